@@ -123,6 +123,11 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	}
 	t := newTopology(n.members)
 	n.topology.Store(t)
+	if n.storage != nil {
+		if err := n.checkRivals(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if n.router, err = router.New(router.Options{
 		Topology: t, Local: n.server, ClusterID: c.Cluster.ID, BucketCount: uint32(c.BucketCount),
 		Zone: c.Node.Zone, Dial: security.dial, Secure: security.secure, Logger: logger,
@@ -155,6 +160,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	n.looking.Go(func() { n.lookAround(look) })
 	if n.storage != nil {
 		n.looking.Go(func() { n.watchNamesake(look) })
+		n.looking.Go(func() { n.watchRivals(look) })
 	}
 	n.served.Go(func() {
 		// Without the port the others count on a node that they cannot reach.

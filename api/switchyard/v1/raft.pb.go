@@ -197,7 +197,9 @@ func (x *RaftStretch) GetBegan() int64 {
 type IdentifyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The receiver's identity is not known: "to" is its name.
-	Sender        *RaftSender `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
+	Sender *RaftSender `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
+	// The sender does not ask whether it can be spared.
+	ClaimOnly     bool `protobuf:"varint,2,opt,name=claim_only,json=claimOnly,proto3" json:"claim_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,6 +241,13 @@ func (x *IdentifyRequest) GetSender() *RaftSender {
 	return nil
 }
 
+func (x *IdentifyRequest) GetClaimOnly() bool {
+	if x != nil {
+		return x.ClaimOnly
+	}
+	return false
+}
+
 type IdentifyResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Identity string                 `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
@@ -246,8 +255,12 @@ type IdentifyResponse struct {
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// The member is the master, and a majority remains without the sender.
 	CanSpareSender bool `protobuf:"varint,3,opt,name=can_spare_sender,json=canSpareSender,proto3" json:"can_spare_sender,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The group has a master, or needs nobody to elect one.
+	Serving bool `protobuf:"varint,4,opt,name=serving,proto3" json:"serving,omitempty"`
+	// The group has one member.
+	Alone         bool `protobuf:"varint,5,opt,name=alone,proto3" json:"alone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *IdentifyResponse) Reset() {
@@ -297,6 +310,20 @@ func (x *IdentifyResponse) GetGroup() string {
 func (x *IdentifyResponse) GetCanSpareSender() bool {
 	if x != nil {
 		return x.CanSpareSender
+	}
+	return false
+}
+
+func (x *IdentifyResponse) GetServing() bool {
+	if x != nil {
+		return x.Serving
+	}
+	return false
+}
+
+func (x *IdentifyResponse) GetAlone() bool {
+	if x != nil {
+		return x.Alone
 	}
 	return false
 }
@@ -1162,13 +1189,17 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\vRaftStretch\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05began\x18\x03 \x01(\x03R\x05began\"D\n" +
+	"\x05began\x18\x03 \x01(\x03R\x05began\"c\n" +
 	"\x0fIdentifyRequest\x121\n" +
-	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\"n\n" +
+	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x1d\n" +
+	"\n" +
+	"claim_only\x18\x02 \x01(\bR\tclaimOnly\"\x9e\x01\n" +
 	"\x10IdentifyResponse\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12(\n" +
-	"\x10can_spare_sender\x18\x03 \x01(\bR\x0ecanSpareSender\"K\n" +
+	"\x10can_spare_sender\x18\x03 \x01(\bR\x0ecanSpareSender\x12\x18\n" +
+	"\aserving\x18\x04 \x01(\bR\aserving\x12\x14\n" +
+	"\x05alone\x18\x05 \x01(\bR\x05alone\"K\n" +
 	"\x16ReportForgottenRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\"\x19\n" +
 	"\x17ReportForgottenResponse\"\xb8\x01\n" +

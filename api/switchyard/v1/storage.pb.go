@@ -825,7 +825,9 @@ type DiscoverResponse struct {
 	Facts uint64 `protobuf:"fixed64,9,opt,name=facts,proto3" json:"facts,omitempty"`
 	// The master's disk, or those of too many members, are so full that only what makes room
 	// should be written.
-	NoRoom        bool `protobuf:"varint,10,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
+	NoRoom bool `protobuf:"varint,10,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
+	// The Raft group whose data this member has. Terms of different groups cannot be compared.
+	Group         string `protobuf:"bytes,11,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -928,6 +930,13 @@ func (x *DiscoverResponse) GetNoRoom() bool {
 		return x.NoRoom
 	}
 	return false
+}
+
+func (x *DiscoverResponse) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 type StorageInfoRequest struct {
@@ -4445,7 +4454,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\rR\x04last\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\rR\x05state\x12\x12\n" +
-	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xb0\x02\n" +
+	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xc6\x02\n" +
 	"\x10DiscoverResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -4459,7 +4468,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\fbucket_count\x18\b \x01(\rR\vbucketCount\x12\x14\n" +
 	"\x05facts\x18\t \x01(\x06R\x05facts\x12\x17\n" +
 	"\ano_room\x18\n" +
-	" \x01(\bR\x06noRoom\"\x14\n" +
+	" \x01(\bR\x06noRoom\x12\x14\n" +
+	"\x05group\x18\v \x01(\tR\x05group\"\x14\n" +
 	"\x12StorageInfoRequest\"\xeb\x01\n" +
 	"\rStorageMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +

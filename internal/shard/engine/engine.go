@@ -276,6 +276,11 @@ type Status struct {
 	// Members are the members of the group in the order in which they came, empty when
 	// this engine is not part of one yet.
 	Members []Member
+	// Group is the id of the group, empty for a member without data.
+	Group string
+	// Former are the names and addresses of all members from before a recovery, for as long as the
+	// recovered member is the only one.
+	Former []Member
 	// Voteless is set while this member has no vote and was not told that it should have none: it began
 	// without data and has not caught up, was not added yet, or was removed.
 	Voteless bool

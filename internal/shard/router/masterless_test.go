@@ -58,3 +58,25 @@ func TestMaster_ofAnOlderTermIsBelievedWhenTheNewerOneIsGoneForLong(t *testing.T
 		}
 	})
 }
+
+func TestMaster_ofARecoveredGroupIsFollowedOnlyWhenTheFormerOneIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSet("a", new(notifier))
+		defer s.close()
+		former, recovered := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
+		s.setMembers([]*member{former, recovered}, func(*member) int { return 0 })
+		hear := func(m *member, group string, term uint64, want *member) {
+			t.Helper()
+			s.heard(m, &v1.DiscoverResponse{Master: m.ID, Term: term, Group: group})
+			if got := s.master.Load(); got != want {
+				t.Errorf("after %s has claimed term %d, the master is %v", m.ID, term, got)
+			}
+		}
+		hear(former, "g", 2, former)
+		hear(recovered, "g/1/x", 3, former)
+		s.lost(former, errors.New("stopped"))
+		time.Sleep(2 * oldTermTime)
+		hear(recovered, "g/1/x", 3, recovered)
+		hear(former, "g", 9, recovered)
+	})
+}

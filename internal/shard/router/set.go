@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 )
 
@@ -38,6 +39,7 @@ type replicaSet struct {
 	mu       sync.Mutex
 	vacant   time.Time // since when there has been no master that answers; zero while there is one
 	term     uint64    // of the master; an older claim is ignored
+	group    string    // of the master; term counts only within it
 	metadata uint64    // the last MetadataSum of the master
 
 	all   *balance.Balancer
@@ -189,14 +191,21 @@ func (s *replicaSet) heard(m *member, resp *v1.DiscoverResponse) {
 	s.mu.Lock()
 	was := s.master.Load()
 	next := was
+	longGone := !s.vacant.IsZero() && time.Since(s.vacant) > oldTermTime
 	// Reports of different members arrive in any order. The term decides which of them is newer:
 	// there is at most one master per term.
 	switch master, term := resp.GetMaster(), resp.GetTerm(); {
+	case engine.Rivals(resp.GetGroup(), s.group) && !(longGone && master == m.ID):
+		// A recovery has split the replica set in two. The router stays with the group that has
+		// acknowledged its writes, for as long as that has a master.
+		if was == m {
+			next = nil
+		}
 	case master == m.ID:
 		// The member itself knows best whether it is the master. Only a newer term contradicts it, and
 		// that only as long as its master answers: it may have been that of a copy of the replica set
 		// which somebody started beside it, and whose terms mean nothing here.
-		if term >= s.term || !s.vacant.IsZero() && time.Since(s.vacant) > oldTermTime {
+		if term >= s.term || longGone {
 			next, s.term = m, term
 		}
 	case master != "" && term > s.term:
@@ -210,6 +219,9 @@ func (s *replicaSet) heard(m *member, resp *v1.DiscoverResponse) {
 		next = s.member(master) // nil if it knows of none
 	}
 	next = s.orOnly(next)
+	if next == m && resp.GetMaster() == m.ID && resp.GetGroup() != s.group {
+		s.term, s.group = resp.GetTerm(), resp.GetGroup()
+	}
 	// If the master was lost and is back, it is the same member as before, but the time without a
 	// master has to end.
 	if next != was || next == m {

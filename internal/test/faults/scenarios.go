@@ -57,6 +57,7 @@ var scenarios = []scenario{
 	{name: "rollback", what: "a member starts from an older copy of its directory, then others are killed", do: rollbacks},
 	{name: "forget", what: "a member that started from an older copy elects one that was down, while the third, which has more data, is dead or frozen", do: forgets},
 	{name: "copy", what: "a copy of a member's directory is started beside it, or in its place on another machine", spares: 1, variants: []string{"beside", "moved"}, do: copies},
+	{name: "rival", what: "a member is recovered while the others still run, or they return with their old data afterwards", variants: []string{"early", "return"}, do: rivals},
 	{name: "lost", what: "a member loses its directory, and gets it back after it has rejoined as a new member", do: losses},
 	{name: "power", what: "what was not synced is lost: on all nodes, or on one while another is behind", mounts: true, before: ownDisks, do: power},
 	{name: "full", what: "a member's disk is full for a while", mounts: true, before: smallDisk, do: fullDisk},

@@ -108,10 +108,16 @@ func (r *run) recoverFrom(n *node) error {
 		return err
 	}
 	r.start(n)
-	for _, m := range r.others(n) {
+	return r.refill(r.others(n))
+}
+
+// refill starts nodes with empty directories and adds them to the replica set.
+func (r *run) refill(nodes []*node) error {
+	for _, m := range nodes {
+		m.kill()
 		r.anew(m)
 	}
-	for _, m := range r.others(n) {
+	for _, m := range nodes {
 		if err := r.eventually(patience, func() error { return r.askCluster(r.ctx, addMember(m)) }); err != nil {
 			return err
 		}
@@ -192,4 +198,82 @@ func (r *run) copied(victim, other, behind, machine *node) error {
 	}
 	r.start(victim, other)
 	return r.heldBack(saved)
+}
+
+// rivals makes the mistakes that leave a replica set with two groups after "switchyard recover". The group that
+// clients are using must go on, and the other one must stop.
+func rivals(r *run) {
+	mistake := r.recoverTooEarly
+	if r.variant == "return" {
+		mistake = r.formerMembersReturn
+	}
+	for r.more() {
+		n := r.masterOr(0.5)
+		if err := errors.Join(mistake(n), r.whole()); err != nil {
+			r.fault("%v; %s", err, n.lastWords())
+			return
+		}
+		r.pause(1, 2)
+	}
+}
+
+// recoverTooEarly recovers a member while the others are still serving.
+func (r *run) recoverTooEarly(n *node) error {
+	n.excuse(true)
+	defer n.excuse(false)
+	n.kill()
+	if err := command(n.program, "recover", n.data, "--yes"); err != nil {
+		return err
+	}
+	r.say("%s is recovered while the others run", n.name)
+	r.start(n)
+	if err := r.heldBack(n.data); err != nil {
+		return fmt.Errorf("%s serves beside the replica set that it was recovered from: %w", n.name, err)
+	}
+	n.kill()
+	r.anew(n)
+	return nil
+}
+
+// formerMembersReturn recovers a member as documented, but then starts the others with their old data.
+func (r *run) formerMembersReturn(n *node) error {
+	// Only the master is sure to have everything that was acknowledged.
+	goOn := r.load.rest()
+	err := r.eventually(patience, func() error {
+		if n = r.master("s1"); n == nil {
+			return errors.New("there is no master")
+		}
+		return nil
+	})
+	for _, m := range r.nodes {
+		m.kill()
+	}
+	goOn()
+	if err != nil {
+		return err
+	}
+	if err := command(n.program, "recover", n.data, "--yes"); err != nil {
+		return err
+	}
+	r.start(n)
+	if err := r.eventually(patience, func() error {
+		if !n.isMaster() {
+			return fmt.Errorf("%s is not the master after its recovery", n.name)
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	r.say("%s is recovered, and the others return with their old data", n.name)
+	for _, m := range r.others(n) {
+		m.excuse(true)
+		defer m.excuse(false)
+		r.start(m)
+	}
+	for _, m := range r.others(n) {
+		if err := r.heldBack(m.data); err != nil {
+			return fmt.Errorf("%s runs on data from before the recovery: %w", m.name, err)
+		}
+	}
+	return r.refill(r.others(n))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
@@ -229,9 +230,8 @@ func (e *Engine) others() map[string]string {
 	// At the start, this node may not have met any other one. Then the members of the last run count, even if
 	// some of them have moved since.
 	if m := e.meta.Load(); m != nil {
-		for line := range strings.Lines(m.Others) {
-			address, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
-			all[name] = address
+		for _, other := range parseMembers(m.Others) {
+			all[other.ID] = other.Address
 		}
 	}
 	delete(all, e.opts.Transport.ID())
@@ -247,6 +247,15 @@ func othersOf(members []raft.Server, self string) string {
 		}
 	}
 	return text.String()
+}
+
+// parseMembers reads what othersOf has written.
+func parseMembers(text string) (members []engine.Member) {
+	for line := range strings.Lines(text) {
+		address, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		members = append(members, engine.Member{ID: name, Address: address})
+	}
+	return members
 }
 
 // canBeSpared asks the others whether one of them is the master and can do without this member.

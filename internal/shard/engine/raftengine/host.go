@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
@@ -22,6 +23,14 @@ func (e *Engine) Group() string {
 		return m.Group
 	}
 	return ""
+}
+
+// Claim implements raftrpc.Host.
+func (e *Engine) Claim() engine.Claim {
+	if e.raftUp.Load() == nil {
+		return engine.Claim{Group: e.Group()}
+	}
+	return e.Status().Claim()
 }
 
 // Adopt implements raftrpc.Host. It is called before the first entries of a master are accepted.

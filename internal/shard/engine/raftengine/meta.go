@@ -66,6 +66,9 @@ type meta struct {
 	// Others are the other members, a line with address and name for each. A member whose data is damaged
 	// asks them whether they can spare it. This is no part of Sum either.
 	Others string `json:"others,omitempty"`
+	// Former are all members from before Recover, in the format of Others, until another member is added.
+	// This is no part of Sum either.
+	Former string `json:"former,omitempty"`
 	// Forgotten are the identities, a line for each, of members that have stopped because they hold committed
 	// entries that their master lacked. This member can be one of them. This is no part of Sum either.
 	Forgotten string `json:"forgotten,omitempty"`

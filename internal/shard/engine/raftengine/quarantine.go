@@ -294,6 +294,9 @@ func (e *Engine) agreed(index uint64, members []raft.Server) error {
 		m.Several = !votes || len(members) > 1
 		m.Others = othersOf(members, e.id())
 		m.Quarantined = m.Quarantined && !votes
+		if m.Several {
+			m.Former = ""
+		}
 	})
 	if err == nil && votes {
 		e.background.Go(e.dropQuarantined)

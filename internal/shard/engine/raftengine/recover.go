@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
@@ -324,12 +325,22 @@ func (r *recovery) makeAlone(m meta) (err error) {
 			return err
 		}
 	}
+	var former string
+	for _, c := range seen.members {
+		if former == "" || len(c.Servers) > 1 {
+			former = othersOf(c.Servers, "")
+		}
+	}
 	// This ends the old replica set. An interrupted run up to here leaves a member of the old one, and
 	// can be repeated.
 	err = e.updateMeta(func(m *meta) {
 		m.MemberID, m.Started, m.Several, m.Recovered = identity, true, false, entry.Index
 		m.Damage, m.Trying, m.Others = "", false, ""
-		m.Group = uuid.NewString() // keeps out former members that come back with old data
+		m.Group = engine.RecoveredGroup(m.Group, uuid.NewString()) // keeps out former members that come back with old data
+		// A repeated recovery finds only this member in the log, and must not forget the others.
+		if m.Former == "" {
+			m.Former = former
+		}
 	})
 	if err != nil || !r.exists(r.home, heldBackName) {
 		return err

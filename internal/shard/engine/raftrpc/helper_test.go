@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -117,6 +118,8 @@ func (n *node) ClusterID() string {
 	defer n.mu.Unlock()
 	return n.cluster
 }
+
+func (n *node) Claim() engine.Claim { return engine.Claim{Group: n.Group()} }
 
 func (n *node) CanSpare(string) bool { return false }
 func (n *node) HoldsBack() bool      { return false }

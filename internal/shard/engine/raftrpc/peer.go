@@ -181,16 +181,8 @@ func (t *Transport) Identify(name, address string) (identity, group string, err 
 // member that keeps out of its group only as an error: of two that ask each other, not both may take
 // the other one for the original.
 func (t *Transport) Namesake(ctx context.Context, address string) (same bool, err error) {
-	c, err := t.dial(address)
-	if err != nil {
-		return false, err
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, t.opts.VoteTimeout)
-	defer cancel()
-	me := t.sender(raft.ServerID(t.opts.ID))
-	r, err := v1.NewRaftServiceClient(c).Identify(ctx, &v1.IdentifyRequest{Sender: me})
-	return err == nil && r.GetIdentity() == me.GetFrom(), err
+	r, err := t.identifyAt(ctx, t.opts.ID, address)
+	return err == nil && r.GetIdentity() == t.sender("").GetFrom(), err
 }
 
 // CanSpare asks a member whether it is the master and has a majority without this one. One of another

@@ -166,7 +166,10 @@ func (s *server) Identify(_ context.Context, req *v1.IdentifyRequest) (*v1.Ident
 	if why := s.t.out.Load(); why != nil {
 		return nil, refuse("member %s takes no part: %v", s.t.opts.ID, *why)
 	}
-	return &v1.IdentifyResponse{Identity: h.Identity(), Group: h.Group(), CanSpareSender: h.CanSpare(req.GetSender().GetFrom())}, nil
+	c := h.Claim()
+	// A member that has been spared counts as gone for a while, so a mere look at the claim must not ask for that.
+	spare := !req.GetClaimOnly() && h.CanSpare(req.GetSender().GetFrom())
+	return &v1.IdentifyResponse{Identity: h.Identity(), Group: c.Group, Serving: c.Serving, Alone: c.Alone, CanSpareSender: spare}, nil
 }
 
 func (s *server) ReportForgotten(_ context.Context, req *v1.ReportForgottenRequest) (*v1.ReportForgottenResponse, error) {

@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
 // Options of New. The zero value of a field is its default.
@@ -109,6 +110,8 @@ type Host interface {
 	ClusterID() string
 	// Group returns the id of the group whose data this member has, "" for one without data.
 	Group() string
+	// Claim returns what this member tells members of rival groups.
+	Claim() engine.Claim
 	// CanSpare tells whether this member is the master, its rows are sound, and a majority of the group
 	// answers it without the member of that identity or name. One that can be spared may leave, so the
 	// host does not count on it for a while when it is asked about another.

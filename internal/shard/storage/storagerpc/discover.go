@@ -100,10 +100,10 @@ type watcher struct {
 // look returns a message with what has changed, and reports whether anything has.
 func (w *watcher) look() (*v1.DiscoverResponse, bool) {
 	s := w.s
-	master, term := s.role()
+	master, term, group := s.role()
 	n := w.storage.BucketCount()
 	resp := &v1.DiscoverResponse{
-		Member: s.opts.Member, Master: master, Term: term,
+		Member: s.opts.Member, Master: master, Term: term, Group: group,
 		ReplicaSet: s.storage.ReplicaSet(), ClusterId: s.storage.ClusterID(), BucketCount: n,
 	}
 	news := master != w.master || term != w.term

@@ -25,7 +25,7 @@ func (s *Server) Info() *v1.StorageInfoResponse { return s.info(s.storage) }
 
 func (s *Server) info(seen Storage) *v1.StorageInfoResponse {
 	st := s.storage.Status()
-	master, term := s.role()
+	master, term, _ := s.role()
 	on, version := s.storage.Rebalancing()
 	resp := &v1.StorageInfoResponse{
 		ReplicaSet: s.storage.ReplicaSet(), ClusterId: s.storage.ClusterID(), BucketCount: seen.BucketCount(),
