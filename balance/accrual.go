@@ -14,7 +14,7 @@ type FailurePolicy interface {
 	Success(now time.Duration)
 	// Failure is called after a failed request. fire reports whether to eject
 	// the endpoint, for the returned time, which must not be negative.
-	Failure(now time.Duration) (sentence time.Duration, fire bool)
+	Failure(now time.Duration) (ejectionTime time.Duration, fire bool)
 	// Revived is called when the endpoint has passed its probe, and once when
 	// the endpoint is new.
 	Revived(now time.Duration)
@@ -35,21 +35,21 @@ type Forgiving interface {
 // Config.Accrual. The random numbers are used for ejection times.
 type NewFailurePolicy func(Rand) FailurePolicy
 
-// Sentence returns the ejection time of an endpoint. n is the number of
+// EjectionTime returns the ejection time of an endpoint. n is the number of
 // ejections since the endpoint was last healthy, starting at 0.
-type Sentence func(n int, random uint64) time.Duration
+type EjectionTime func(n int, random uint64) time.Duration
 
 // unit turns random bits into a number in [0, 1).
 func unit(random uint64) float64 { return float64(random>>11) / (1 << 53) }
 
-// ConstantSentence always returns d.
-func ConstantSentence(d time.Duration) Sentence {
+// ConstantEjectionTime always returns d.
+func ConstantEjectionTime(d time.Duration) EjectionTime {
 	return func(int, uint64) time.Duration { return max(d, 0) }
 }
 
-// JitteredSentence returns start at first. Each further time is twice the
+// JitteredEjectionTime returns start at first. Each further time is twice the
 // previous one, up to limit, and its second half is random.
-func JitteredSentence(start, limit time.Duration) Sentence {
+func JitteredEjectionTime(start, limit time.Duration) EjectionTime {
 	return func(n int, random uint64) time.Duration {
 		if n <= 0 {
 			return max(min(start, limit), 0)
@@ -63,51 +63,51 @@ func JitteredSentence(start, limit time.Duration) Sentence {
 	}
 }
 
-// ScheduledSentence returns the given times in order, and then always 300 s.
-func ScheduledSentence(sentences ...time.Duration) Sentence {
+// ScheduledEjectionTime returns the given times in order, and then always 300 s.
+func ScheduledEjectionTime(ejectionTimes ...time.Duration) EjectionTime {
 	return func(n int, _ uint64) time.Duration {
-		if n < len(sentences) {
-			return max(sentences[n], 0)
+		if n < len(ejectionTimes) {
+			return max(ejectionTimes[n], 0)
 		}
 		return 300 * time.Second
 	}
 }
 
-// DefaultSentence returns times from 5 s to 300 s, with jitter.
-func DefaultSentence() Sentence { return JitteredSentence(5*time.Second, 300*time.Second) }
+// DefaultEjectionTime returns times from 5 s to 300 s, with jitter.
+func DefaultEjectionTime() EjectionTime { return JitteredEjectionTime(5*time.Second, 300*time.Second) }
 
 // DefaultFailureAccrual ejects an endpoint after 5 consecutive failures, or if
 // less than 80 % of at least 5 requests succeed within 30 s.
 func DefaultFailureAccrual() NewFailurePolicy {
 	return AnyOf(
-		SuccessRateWithin(0.8, 30*time.Second, 5, DefaultSentence()),
-		ConsecutiveFailures(5, DefaultSentence()),
+		SuccessRateWithin(0.8, 30*time.Second, 5, DefaultEjectionTime()),
+		ConsecutiveFailures(5, DefaultEjectionTime()),
 	)
 }
 
 // ConsecutiveFailures ejects an endpoint after n consecutive failures. If n is
 // less than 1, it counts as 1.
-func ConsecutiveFailures(n int, sentence Sentence) NewFailurePolicy {
+func ConsecutiveFailures(n int, ejectionTime EjectionTime) NewFailurePolicy {
 	return func(r Rand) FailurePolicy {
-		return &consecutive{limit: max(n, 1), record: record{ejectionTime: sentence, rand: r}}
+		return &consecutive{limit: max(n, 1), record: record{ejectionTime: ejectionTime, rand: r}}
 	}
 }
 
 // SuccessRate ejects an endpoint if the success rate of approximately the last
 // window requests is below required (0 to 1). It needs at least window
 // requests.
-func SuccessRate(required float64, window int, sentence Sentence) NewFailurePolicy {
+func SuccessRate(required float64, window int, ejectionTime EjectionTime) NewFailurePolicy {
 	return func(r Rand) FailurePolicy {
-		return &rateByCount{required: required, window: max(window, 1), record: record{ejectionTime: sentence, rand: r}}
+		return &rateByCount{required: required, window: max(window, 1), record: record{ejectionTime: ejectionTime, rand: r}}
 	}
 }
 
 // SuccessRateWithin ejects an endpoint if the success rate within approximately
 // the last window is below required (0 to 1). It needs at least minRequests
 // requests in this time, and an endpoint that is at least as old as window.
-func SuccessRateWithin(required float64, window time.Duration, minRequests int, sentence Sentence) NewFailurePolicy {
+func SuccessRateWithin(required float64, window time.Duration, minRequests int, ejectionTime EjectionTime) NewFailurePolicy {
 	return func(r Rand) FailurePolicy {
-		return &rateByTime{required: required, window: max(window, parts), min: minRequests, record: record{ejectionTime: sentence, rand: r}}
+		return &rateByTime{required: required, window: max(window, parts), min: minRequests, record: record{ejectionTime: ejectionTime, rand: r}}
 	}
 }
 
@@ -123,9 +123,9 @@ func AnyOf(policies ...NewFailurePolicy) NewFailurePolicy {
 	}
 }
 
-// record counts convictions.
+// record counts ejections.
 type record struct {
-	ejectionTime Sentence
+	ejectionTime EjectionTime
 	rand         Rand
 	count        int
 }

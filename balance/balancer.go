@@ -28,7 +28,7 @@ type Balancer struct {
 
 	dist     atomic.Pointer[distributor]
 	all      atomic.Pointer[[]*Node]
-	nextWake atomic.Int64 // the earliest end of a sentence
+	nextWake atomic.Int64 // the earliest end of an ejection
 	closed   atomic.Bool
 
 	pending atomic.Pointer[[]Endpoint] // the newest set not applied yet
@@ -314,7 +314,7 @@ func (b *Balancer) wakeAt(t time.Duration) {
 	}
 }
 
-// wakeNodes ends the sentences that are over.
+// wakeNodes ends the ejections that are over.
 func (b *Balancer) wakeNodes(now time.Duration) {
 	b.nextWake.Store(never) // what is still to come is planned again below
 	for _, n := range *b.all.Load() {

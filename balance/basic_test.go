@@ -208,7 +208,7 @@ func TestPickDone_readTheClockOnceEach(t *testing.T) {
 func TestBalancer_concurrentUse(t *testing.T) {
 	for name, c := range policies() {
 		t.Run(name, func(t *testing.T) {
-			c.Accrual = ConsecutiveFailures(3, ConstantSentence(time.Millisecond))
+			c.Accrual = ConsecutiveFailures(3, ConstantEjectionTime(time.Millisecond))
 			c.FailFast = &FailFast{Initial: time.Millisecond, Max: time.Millisecond}
 			b, err := New(c)
 			if err != nil {

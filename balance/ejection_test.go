@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// An endpoint dies with many requests under way. They convict it once, so that the
+// An endpoint dies with many requests under way. They eject it once, so that the
 // first failed probe is followed by the second wait and not by the longest.
 func TestEjection_isNotLongerForMoreRequestsUnderWay(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -47,14 +47,14 @@ func TestEjection_isNotLongerForMoreRequestsUnderWay(t *testing.T) {
 
 // A server that hung is restarted. What it still owed runs out of time while it is
 // being probed, and afterwards.
-func TestEjection_requestsFromBeforeDoNotConvictAServerThatIsBack(t *testing.T) {
+func TestEjection_requestsFromBeforeDoNotEjectAServerThatIsBack(t *testing.T) {
 	b, clock, n := accrual(t)
 	late := hold(t, b, nil, 9)
 	for range 3 {
 		send(t, b, Failure)
 	}
 	if n.Status() != Busy {
-		t.Fatal("not convicted")
+		t.Fatal("not ejected")
 	}
 	clock.Add(6 * time.Second)
 	probe := pick(t, b)
@@ -69,6 +69,6 @@ func TestEjection_requestsFromBeforeDoNotConvictAServerThatIsBack(t *testing.T) 
 		p.Done(Failure)
 	}
 	if n.Status() != Open {
-		t.Error("convicted for what it did before it was restarted")
+		t.Error("ejected for what it did before it was restarted")
 	}
 }

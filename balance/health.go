@@ -7,14 +7,14 @@ import (
 
 // What failure accrual and fail-fast think of a node:
 //
-//	alive ──convicted──▶ dead ──sentence over──▶ probeOpen ──a request──▶ probing
+//	alive ───ejected───▶ dead ──ejection over──▶ probeOpen ──a request──▶ probing
 //	  ▲                    ▲                        ▲                       │
-//	  │                    └──── failed, convicted ─┼── failed, acquitted ──┤
+//	  │                    └──── failed, ejected ─┼── failed, acquitted ──┤
 //	  └──────────────────────── succeeded ──────────┴─────── ignored ───────┘
 //
 // A request says something about the node only if it began in the node's present
-// term. A term ends when the node is convicted and when its sentence is over. So
-// the requests that were under way when a server died convict it once, however
+// term. A term ends when the node is ejected and when its ejection is over. So
+// the requests that were under way when a server died eject it once, however
 // many there were, and one that fails late does not spoil the probe of a server
 // that is back.
 //
@@ -34,7 +34,7 @@ type health struct {
 	link        Status // what SetStatus said
 	life        life
 	term        uint8         // modulo 64 in the node's word
-	until       time.Duration // when dead: the end of the sentence
+	until       time.Duration // when dead: the end of the ejection
 	unreachable bool          // when not alive: because no connection could be made
 	attempts    int           // failed connections in a row
 	policy      FailurePolicy // nil: no failure accrual
@@ -157,16 +157,16 @@ func (n *Node) succeeded(now time.Duration) {
 // failed returns when the node must be woken, or -1.
 func (n *Node) failed(unreachable bool, now time.Duration) time.Duration {
 	h, b := &n.health, n.b
-	var sentence time.Duration
+	var ejectionTime time.Duration
 	fire := false
 	if h.policy != nil {
-		sentence, fire = h.policy.Failure(now)
+		ejectionTime, fire = h.policy.Failure(now)
 	}
 	noConnection := false
 	if ff := b.config.FailFast; unreachable && ff != nil && b.size() > 1 {
-		d := JitteredSentence(ff.Initial, ff.Max)(h.attempts, b.config.Rand())
-		noConnection = !fire || d > sentence
-		sentence, fire = max(sentence, d), true
+		d := JitteredEjectionTime(ff.Initial, ff.Max)(h.attempts, b.config.Rand())
+		noConnection = !fire || d > ejectionTime
+		ejectionTime, fire = max(ejectionTime, d), true
 		h.attempts++
 	}
 	switch {
@@ -179,9 +179,9 @@ func (n *Node) failed(unreachable bool, now time.Duration) time.Duration {
 			}
 			h.unreachable = noConnection
 		}
-		h.life, h.until = dead, now+max(sentence, 0)
+		h.life, h.until = dead, now+max(ejectionTime, 0)
 		h.term++
-		b.count.removedFor.Add(int64(max(sentence, 0)))
+		b.count.removedFor.Add(int64(max(ejectionTime, 0)))
 		return h.until
 	case h.life == probing:
 		h.life = probeOpen
@@ -189,7 +189,7 @@ func (n *Node) failed(unreachable bool, now time.Duration) time.Duration {
 	return -1
 }
 
-// wake ends a sentence that is over at now. It returns when the node's sentence
+// wake ends an ejection that is over at now. It returns when the node's ejection
 // ends, -1 if it has none, and whether a connection should be tried.
 func (n *Node) wake(now time.Duration) (until time.Duration, connect bool) {
 	n.mu.Lock()

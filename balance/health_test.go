@@ -10,7 +10,7 @@ import (
 var errTest = errors.New("not used")
 
 func TestConsecutiveFailures(t *testing.T) {
-	p := ConsecutiveFailures(3, ConstantSentence(time.Second))(seeded(1))
+	p := ConsecutiveFailures(3, ConstantEjectionTime(time.Second))(seeded(1))
 	p.Revived(0)
 	fails := func(want ...bool) {
 		t.Helper()
@@ -27,8 +27,8 @@ func TestConsecutiveFailures(t *testing.T) {
 	fails(false, false, true)
 }
 
-func TestSentences(t *testing.T) {
-	s := ScheduledSentence(1, 2, 3, 4, 5, 6)
+func TestEjectionTimes(t *testing.T) {
+	s := ScheduledEjectionTime(1, 2, 3, 4, 5, 6)
 	for i, want := range []time.Duration{1, 2, 3, 4, 5, 6, 300 * time.Second, 300 * time.Second} {
 		if got := s(i, 0); got != want {
 			t.Errorf("scheduled %d: %v, want %v", i, got, want)
@@ -48,14 +48,14 @@ func TestSentences(t *testing.T) {
 	for n, want := range []float64{5, 7.5, 15, 30, 60, 120, 240, 300, 300} {
 		sum := 0.0
 		for range 20_000 {
-			d := DefaultSentence()(n, random()).Seconds()
+			d := DefaultEjectionTime()(n, random()).Seconds()
 			if d > 300 || d < 5 {
-				t.Fatalf("sentence %d: %v s", n, d)
+				t.Fatalf("ejectionTime %d: %v s", n, d)
 			}
 			sum += d
 		}
 		if mean := sum / 20_000; math.Abs(mean/want-1) > 0.02 {
-			t.Errorf("sentence %d: mean %.1f s, want %.1f", n, mean, want)
+			t.Errorf("ejectionTime %d: mean %.1f s, want %.1f", n, mean, want)
 		}
 	}
 }
@@ -72,10 +72,10 @@ func failuresUntilFired(p FailurePolicy, at func(i int) time.Duration) int {
 
 func TestSuccessRate(t *testing.T) {
 	at := func(int) time.Duration { return 0 }
-	if got := failuresUntilFired(SuccessRate(0.5, 5, DefaultSentence())(seeded(1)), at); got != 5 {
+	if got := failuresUntilFired(SuccessRate(0.5, 5, DefaultEjectionTime())(seeded(1)), at); got != 5 {
 		t.Errorf("window 5, only failures: fires on %d, want 5", got)
 	}
-	p := SuccessRate(0.5, 100, DefaultSentence())(seeded(1))
+	p := SuccessRate(0.5, 100, DefaultEjectionTime())(seeded(1))
 	for range 100 {
 		p.Success(0)
 	}
@@ -88,7 +88,7 @@ func TestSuccessRateWithin(t *testing.T) {
 	second := func(from int) func(int) time.Duration {
 		return func(i int) time.Duration { return time.Duration(from+i) * time.Second }
 	}
-	p := SuccessRateWithin(0.5, 100*time.Second, 1, DefaultSentence())(seeded(1))
+	p := SuccessRateWithin(0.5, 100*time.Second, 1, DefaultEjectionTime())(seeded(1))
 	p.Revived(0)
 	for i := range 100 {
 		p.Success(time.Duration(i) * time.Second)
@@ -96,7 +96,7 @@ func TestSuccessRateWithin(t *testing.T) {
 	if got := failuresUntilFired(p, second(100)); got != 70 {
 		t.Errorf("100 successes: fires on failure %d, want 70", got)
 	}
-	p = SuccessRateWithin(0.8, 30*time.Second, 5, DefaultSentence())(seeded(1))
+	p = SuccessRateWithin(0.8, 30*time.Second, 5, DefaultEjectionTime())(seeded(1))
 	p.Revived(0)
 	if got := failuresUntilFired(p, second(30)); got != 5 {
 		t.Errorf("five requests needed: fires on failure %d, want 5", got)
@@ -107,9 +107,9 @@ func TestSuccessRateWithin(t *testing.T) {
 	}
 }
 
-func TestAnyOf_theLongestSentenceCounts(t *testing.T) {
-	short := ConsecutiveFailures(1, ConstantSentence(5*time.Second))
-	long := ConsecutiveFailures(1, ConstantSentence(10*time.Second))
+func TestAnyOf_theLongestEjectionTimeCounts(t *testing.T) {
+	short := ConsecutiveFailures(1, ConstantEjectionTime(5*time.Second))
+	long := ConsecutiveFailures(1, ConstantEjectionTime(10*time.Second))
 	for _, p := range []FailurePolicy{AnyOf(short, long)(seeded(1)), AnyOf(long, short)(seeded(1))} {
 		if d, fire := p.Failure(0); !fire || d != 10*time.Second {
 			t.Errorf("%v, %v", d, fire)
@@ -118,7 +118,7 @@ func TestAnyOf_theLongestSentenceCounts(t *testing.T) {
 }
 
 // A single endpoint's requests, evenly spaced: healthy for a minute, then failing.
-func untilConvicted(t *testing.T, perSecond int, fails func(i int) bool) time.Duration {
+func untilEjected(t *testing.T, perSecond int, fails func(i int) bool) time.Duration {
 	t.Helper()
 	b, clock := newTest(t, Config{Accrual: DefaultFailureAccrual()}, 2)
 	n := b.Nodes()[0]
@@ -151,19 +151,19 @@ func untilConvicted(t *testing.T, perSecond int, fails func(i int) bool) time.Du
 func TestDefaultFailureAccrual(t *testing.T) {
 	always := func(int) bool { return true }
 	for perSecond, want := range map[int]time.Duration{1: 5 * time.Second, 10: 500 * time.Millisecond, 100: 50 * time.Millisecond} {
-		if got := untilConvicted(t, perSecond, always); got != want {
-			t.Errorf("all failing at %d/s: convicted after %v, want %v", perSecond, got, want)
+		if got := untilEjected(t, perSecond, always); got != want {
+			t.Errorf("all failing at %d/s: ejected after %v, want %v", perSecond, got, want)
 		}
 	}
-	got := untilConvicted(t, 100, func(i int) bool { return i%2 == 0 })
+	got := untilEjected(t, 100, func(i int) bool { return i%2 == 0 })
 	if math.Abs(got.Seconds()-15.3) > 0.1 {
-		t.Errorf("every other one failing at 100/s: convicted after %v, want 15.3 s", got)
+		t.Errorf("every other one failing at 100/s: ejected after %v, want 15.3 s", got)
 	}
 }
 
 // accrual makes a balancer of two, of which the first is judged after 3 failures.
 func accrual(t *testing.T) (*Balancer, *fakeClock, *Node) {
-	b, clock := newTest(t, Config{Accrual: ConsecutiveFailures(3, ConstantSentence(5*time.Second))}, 1)
+	b, clock := newTest(t, Config{Accrual: ConsecutiveFailures(3, ConstantEjectionTime(5*time.Second))}, 1)
 	return b, clock, b.Nodes()[0]
 }
 
@@ -187,7 +187,7 @@ func TestAccrual_lifeOfAnEndpoint(t *testing.T) {
 	}
 	clock.Add(4 * time.Second)
 	b.Tick()
-	check("before the sentence is over", Busy, 1, 0, 0)
+	check("before the ejectionTime is over", Busy, 1, 0, 0)
 	clock.Add(2 * time.Second)
 	b.Tick()
 	check("after it", Open, 1, 0, 0)
@@ -198,7 +198,7 @@ func TestAccrual_lifeOfAnEndpoint(t *testing.T) {
 	check("the probe says nothing", Open, 1, 0, 1)
 
 	send(t, b, Failure) // a probe; the policy is silent after one failure more
-	check("the probe failed and the policy convicts", Busy, 1, 0, 2)
+	check("the probe failed and the policy ejects", Busy, 1, 0, 2)
 	clock.Add(6 * time.Second)
 	send(t, b, Success)
 	check("a good probe", Open, 1, 1, 3)
@@ -209,7 +209,7 @@ func TestAccrual_lifeOfAnEndpoint(t *testing.T) {
 	check("the third", Busy, 2, 1, 3)
 }
 
-// silent convicts once and then never again.
+// silent ejects once and then never again.
 type silent struct{ fired bool }
 
 func (s *silent) Success(time.Duration) {}
@@ -227,7 +227,7 @@ func TestAccrual_aFailedProbeWithASilentPolicyProbesAgain(t *testing.T) {
 	n := b.Nodes()[0]
 	send(t, b, Failure)
 	if n.Status() != Busy {
-		t.Fatal("not convicted")
+		t.Fatal("not ejected")
 	}
 	clock.Add(2 * time.Second)
 	send(t, b, Failure)
@@ -255,7 +255,7 @@ func TestAccrual_ignoredNeitherResetsNorCounts(t *testing.T) {
 }
 
 func TestAccrual_oneProbeAtATime(t *testing.T) {
-	b, clock := newTest(t, Config{Accrual: ConsecutiveFailures(1, ConstantSentence(time.Second))}, 2)
+	b, clock := newTest(t, Config{Accrual: ConsecutiveFailures(1, ConstantEjectionTime(time.Second))}, 2)
 	n := b.Nodes()[0]
 	n.word.Add(oneRequest)
 	Pick{node: n}.Done(Failure)
@@ -277,7 +277,7 @@ func TestFailFast_marksAndProbesByConnecting(t *testing.T) {
 	n := b.Nodes()[0]
 	unreachable := func() { n.word.Add(oneRequest); Pick{node: n}.Done(Unreachable) }
 	unreachable()
-	if s := b.Stats(); n.Status() != Busy || s.MarkedUnreachable != 1 || s.Convicted != 1 {
+	if s := b.Stats(); n.Status() != Busy || s.MarkedUnreachable != 1 || s.Ejected != 1 {
 		t.Fatalf("%v, %+v", n.Status(), s)
 	}
 	for _, p := range hold(t, b, nil, 50) {
@@ -302,7 +302,7 @@ func TestFailFast_marksAndProbesByConnecting(t *testing.T) {
 		t.Fatalf("%d connects, want 2", len(r.connects))
 	}
 	n.Connected(true)
-	if s := b.Stats(); n.Status() != Open || s.MarkedReachable != 1 || s.Convicted != 0 {
+	if s := b.Stats(); n.Status() != Open || s.MarkedReachable != 1 || s.Ejected != 0 {
 		t.Errorf("%v, %+v", n.Status(), s)
 	}
 }
@@ -342,7 +342,7 @@ func TestTick_saysWhenItIsDue(t *testing.T) {
 	}
 	clock.Add(time.Second)
 	if got := b.Tick(); got != 4*time.Second {
-		t.Errorf("sentence of 5 s, 1 s ago: %v", got)
+		t.Errorf("ejectionTime of 5 s, 1 s ago: %v", got)
 	}
 }
 

@@ -92,7 +92,7 @@ func (b *Balancer) none() error {
 	return ErrNoEndpoints
 }
 
-// beforePick reads the clock if anything needs it, and ends sentences that are over.
+// beforePick reads the clock if anything needs it, and ends ejections that are over.
 func (b *Balancer) beforePick() time.Duration {
 	wake := b.nextWake.Load()
 	if wake == never && !b.timedPick {

@@ -19,7 +19,7 @@ type Stats struct {
 	Panic                    PanicMode
 	MeanWeight               float64
 	WeightClasses            int
-	Convicted                int // endpoints currently ejected by failure accrual or fail-fast
+	Ejected                  int // endpoints currently ejected by failure accrual or fail-fast
 
 	// Counters.
 	Adds, Removes, Updates, Rebuilds       uint64
@@ -94,7 +94,7 @@ func (b *Balancer) Stats() Stats {
 		}
 		n.mu.Lock()
 		if n.health.life != alive {
-			s.Convicted++
+			s.Ejected++
 		}
 		n.mu.Unlock()
 	}

@@ -304,7 +304,7 @@ func TestCluster_aMemberThatMissedTwoDoublingsComesBack(t *testing.T) {
 	operators := func() v1.ClusterServiceClient { return v1.NewClusterServiceClient(connect(t, c.nodes["n1"].Server)) }
 	begin := func() {
 		await.True(t, "the doubling has begun", func() bool {
-			_, err := operators().StartDoubling(ctx, &v1.StartDoublingRequest{})
+			_, err := operators().StartBucketSplit(ctx, &v1.StartBucketSplitRequest{})
 			return err == nil
 		})
 	}
@@ -322,7 +322,7 @@ func TestCluster_aMemberThatMissedTwoDoublingsComesBack(t *testing.T) {
 	finish := func(force bool) {
 		var err error
 		await.True(t, "the doubling is finished", func() bool {
-			_, err = operators().FinishDoubling(ctx, &v1.FinishDoublingRequest{Force: force})
+			_, err = operators().FinishBucketSplit(ctx, &v1.FinishBucketSplitRequest{Force: force})
 			return err == nil
 		})
 	}
@@ -334,7 +334,7 @@ func TestCluster_aMemberThatMissedTwoDoublingsComesBack(t *testing.T) {
 	restart(64, "n1", "n2")
 	// The nodes of now have never seen n3. Its replica set counts on it.
 	await.True(t, "only n3 is missing", func() bool {
-		_, err := operators().FinishDoubling(ctx, &v1.FinishDoublingRequest{})
+		_, err := operators().FinishBucketSplit(ctx, &v1.FinishBucketSplitRequest{})
 		if err == nil {
 			t.Fatal("it was finished without n3, which may not know the new bucket_count")
 		}

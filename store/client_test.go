@@ -208,7 +208,7 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 	}
 	count()
 	c.operate("the doubling begins", func(ctx context.Context, o v1.ClusterServiceClient) error {
-		_, err := o.StartDoubling(ctx, &v1.StartDoublingRequest{})
+		_, err := o.StartBucketSplit(ctx, &v1.StartBucketSplitRequest{})
 		return err
 	})
 	count()
@@ -218,7 +218,7 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 	c.start(config)
 	count()
 	c.operate("the doubling ends", func(ctx context.Context, o v1.ClusterServiceClient) error {
-		_, err := o.FinishDoubling(ctx, &v1.FinishDoublingRequest{})
+		_, err := o.FinishBucketSplit(ctx, &v1.FinishBucketSplitRequest{})
 		return err
 	})
 	count()

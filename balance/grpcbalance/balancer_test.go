@@ -189,10 +189,10 @@ func TestKilledServer_isLeftAloneAndComesBack(t *testing.T) {
 	await.True(t, "it gets requests", func() bool { check(t, conn); return again.Calls.Load() > 0 })
 }
 
-func TestFailingServer_isConvicted(t *testing.T) {
+func TestFailingServer_isEjected(t *testing.T) {
 	list, addrs := servers(t, 3, nil)
 	list[0].Handle(func(context.Context, string) error { return status.Error(codes.Internal, "broken") })
-	conn := grpctest.Dial(t, grpctest.Resolver(addrs...), config("switchyard_p2c_least_loaded", `{"failureAccrual":{"sentence":"1m"}}`))
+	conn := grpctest.Dial(t, grpctest.Resolver(addrs...), config("switchyard_p2c_least_loaded", `{"failureAccrual":{"ejectionTime":"1m"}}`))
 	check1 := func() { _ = grpctest.Check(t.Context(), conn, "") }
 	check1()
 	await.True(t, "all connected", func() bool { return stats(t).Open == 3 })

@@ -27,7 +27,7 @@ var logger = grpclog.Component("switchyard_balance")
 //	panic           "10%", "30%", "40%", "50%" (default), "majority", "always"
 //	failureAccrual  {"off": true} or any of
 //	                {"consecutive": 5, "successRate": 0.8, "window": "30s",
-//	                 "minRequests": 5, "sentence": "5s", "maxSentence": "300s"};
+//	                 "minRequests": 5, "ejectionTime": "5s", "maxEjectionTime": "300s"};
 //	                "consecutive": 0 or "successRate": 0 switches off that half
 //
 // For all but switchyard_heap and switchyard_round_robin:
@@ -133,13 +133,13 @@ func defaultAccrual() accrual {
 
 func (a *accrual) parse(raw json.RawMessage) error {
 	if err := parseObject(raw, "failureAccrual.", map[string]field{
-		"off":         into(&a.off, "true or false"),
-		"consecutive": into(&a.consecutive, "a whole number"),
-		"successRate": into(&a.successRate, "a number"),
-		"window":      duration(&a.window),
-		"minRequests": into(&a.minRequests, "a whole number"),
-		"sentence":    duration(&a.ejectionTime),
-		"maxSentence": duration(&a.maxEjectionTime),
+		"off":             into(&a.off, "true or false"),
+		"consecutive":     into(&a.consecutive, "a whole number"),
+		"successRate":     into(&a.successRate, "a number"),
+		"window":          duration(&a.window),
+		"minRequests":     into(&a.minRequests, "a whole number"),
+		"ejectionTime":    duration(&a.ejectionTime),
+		"maxEjectionTime": duration(&a.maxEjectionTime),
 	}); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (a *accrual) parse(raw json.RawMessage) error {
 	case a.minRequests < 0:
 		return fmt.Errorf("minRequests is %d; it must not be negative", a.minRequests)
 	case a.ejectionTime <= 0 || a.maxEjectionTime < a.ejectionTime:
-		return fmt.Errorf("sentence is %v and maxSentence %v; they need 0 < sentence ≤ maxSentence", a.ejectionTime, a.maxEjectionTime)
+		return fmt.Errorf("ejectionTime is %v and maxEjectionTime %v; they need 0 < ejectionTime ≤ maxEjectionTime", a.ejectionTime, a.maxEjectionTime)
 	}
 	return nil
 }
@@ -162,13 +162,13 @@ func (a *accrual) policy() balance.NewFailurePolicy {
 	if a.off {
 		return nil
 	}
-	sentence := balance.JitteredSentence(a.ejectionTime, a.maxEjectionTime)
+	ejectionTime := balance.JitteredEjectionTime(a.ejectionTime, a.maxEjectionTime)
 	var list []balance.NewFailurePolicy
 	if a.successRate > 0 {
-		list = append(list, balance.SuccessRateWithin(a.successRate, a.window, a.minRequests, sentence))
+		list = append(list, balance.SuccessRateWithin(a.successRate, a.window, a.minRequests, ejectionTime))
 	}
 	if a.consecutive > 0 {
-		list = append(list, balance.ConsecutiveFailures(a.consecutive, sentence))
+		list = append(list, balance.ConsecutiveFailures(a.consecutive, ejectionTime))
 	}
 	if len(list) == 0 {
 		return nil

@@ -37,7 +37,7 @@ func TestOptions_errorsNameTheField(t *testing.T) {
 		{"switchyard_heap", `{"failureAccrual": {"successRate": 2}}`, `successRate is 2`},
 		{"switchyard_heap", `{"failureAccrual": {"window": "0s"}}`, `window is 0s`},
 		{"switchyard_heap", `{"failureAccrual": {"minRequests": -1}}`, `minRequests is -1`},
-		{"switchyard_heap", `{"failureAccrual": {"sentence": "10m"}}`, `sentence is 10m0s and maxSentence 5m0s`},
+		{"switchyard_heap", `{"failureAccrual": {"ejectionTime": "10m"}}`, `ejectionTime is 10m0s and maxEjectionTime 5m0s`},
 		{"switchyard_p2c_peak_ewma", `{"decay": 10}`, `field "decay" is 10; it must be a duration`},
 		{"switchyard_p2c_peak_ewma", `{"decay": "1ns"}`, `switchyard_p2c_peak_ewma: decay is 1ns`},
 		{"switchyard_p2c_peak_ewma", `{"successBias": "yes"}`, `field "successBias" is "yes"`},

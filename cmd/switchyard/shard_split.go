@@ -57,7 +57,7 @@ to continue.`,
 				}
 			}
 			return a.callCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.StartDoubling(ctx, &v1.StartDoublingRequest{})
+				resp, err := cc.StartBucketSplit(ctx, &v1.StartBucketSplitRequest{})
 				if err != nil {
 					return err
 				}
@@ -87,7 +87,7 @@ waiting for.
 				return a.watchSplit(c.Context())
 			}
 			return a.callCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.DescribeDoubling(ctx, &v1.DescribeDoublingRequest{})
+				resp, err := cc.DescribeBucketSplit(ctx, &v1.DescribeBucketSplitRequest{})
 				if err != nil {
 					return err
 				}
@@ -116,7 +116,7 @@ not find these rows.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.callCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.FinishDoubling(ctx, &v1.FinishDoublingRequest{Force: force})
+				resp, err := cc.FinishBucketSplit(ctx, &v1.FinishBucketSplitRequest{Force: force})
 				if err != nil {
 					return err
 				}
@@ -152,7 +152,7 @@ type splitView struct {
 	Members       []splitMemberView `json:"members"`
 }
 
-func viewSplit(r *v1.DescribeDoublingResponse) splitView {
+func viewSplit(r *v1.DescribeBucketSplitResponse) splitView {
 	v := splitView{
 		Phase: r.GetPhase(), BucketCount: r.GetBucketCount(), Buckets: r.GetBuckets(), Done: r.GetDone(), Rows: r.GetRows(),
 		MovedRows: r.GetMovedRows(), MovedBytes: r.GetMovedBytes(), MisplacedRows: r.GetMisplacedRows(), WaitsFor: r.GetWaitsFor(),
@@ -164,7 +164,7 @@ func viewSplit(r *v1.DescribeDoublingResponse) splitView {
 	return v
 }
 
-func (a *app) printSplit(r *v1.DescribeDoublingResponse) error {
+func (a *app) printSplit(r *v1.DescribeBucketSplitResponse) error {
 	v := viewSplit(r)
 	if a.json() {
 		return a.printJSON(v)
@@ -209,7 +209,7 @@ func (a *app) watchSplit(parent context.Context) error {
 	defer stop()
 	var line statusLine
 	line.set("asking the replica sets")
-	var last *v1.DescribeDoublingResponse
+	var last *v1.DescribeBucketSplitResponse
 	err := a.withCluster(func(cc v1.ClusterServiceClient) error {
 		p := a.startProgress(true, 0, 200*time.Millisecond, line.get)
 		defer p.end()
@@ -217,7 +217,7 @@ func (a *app) watchSplit(parent context.Context) error {
 		defer tick.Stop()
 		for {
 			call, cancel := context.WithTimeout(ctx, a.timeout)
-			resp, err := cc.DescribeDoubling(call, &v1.DescribeDoublingRequest{})
+			resp, err := cc.DescribeBucketSplit(call, &v1.DescribeBucketSplitRequest{})
 			cancel()
 			if err != nil {
 				return err

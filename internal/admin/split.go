@@ -18,8 +18,8 @@ const (
 	phaseSplit     = "split"
 )
 
-// doublingCount returns the bucket_count before the doubling, by what the masters say.
-func doublingCount(all []router.SplitStatus) (uint32, error) {
+// countBeforeSplit returns the bucket_count before the doubling, by what the masters say.
+func countBeforeSplit(all []router.SplitStatus) (uint32, error) {
 	count := uint32(0)
 	for _, st := range all {
 		if n := st.Status.GetBucketCount(); st.Master && st.Err == nil && (count == 0 || n < count) {
@@ -32,10 +32,10 @@ func doublingCount(all []router.SplitStatus) (uint32, error) {
 	return count, nil
 }
 
-// StartDoubling implements v1.ClusterService.
-func (s *Service) StartDoubling(ctx context.Context, _ *v1.StartDoublingRequest) (*v1.StartDoublingResponse, error) {
-	return unary(ctx, func(ctx context.Context) (*v1.StartDoublingResponse, error) {
-		count, err := doublingCount(s.router.SplitStatus(ctx))
+// StartBucketSplit implements v1.ClusterService.
+func (s *Service) StartBucketSplit(ctx context.Context, _ *v1.StartBucketSplitRequest) (*v1.StartBucketSplitResponse, error) {
+	return unary(ctx, func(ctx context.Context) (*v1.StartBucketSplitResponse, error) {
+		count, err := countBeforeSplit(s.router.SplitStatus(ctx))
 		if err != nil {
 			return nil, err
 		}
@@ -43,26 +43,26 @@ func (s *Service) StartDoubling(ctx context.Context, _ *v1.StartDoublingRequest)
 			return nil, err
 		}
 		s.log.Info("started to double bucket_count", "bucket_count", count, "doubled", 2*count)
-		return &v1.StartDoublingResponse{BucketCount: count, Doubled: 2 * count}, nil
+		return &v1.StartBucketSplitResponse{BucketCount: count, Doubled: 2 * count}, nil
 	})
 }
 
-// DescribeDoubling implements v1.ClusterService.
-func (s *Service) DescribeDoubling(ctx context.Context, _ *v1.DescribeDoublingRequest) (*v1.DescribeDoublingResponse, error) {
-	return unary(ctx, func(ctx context.Context) (*v1.DescribeDoublingResponse, error) { return s.describeDoubling(ctx) })
+// DescribeBucketSplit implements v1.ClusterService.
+func (s *Service) DescribeBucketSplit(ctx context.Context, _ *v1.DescribeBucketSplitRequest) (*v1.DescribeBucketSplitResponse, error) {
+	return unary(ctx, func(ctx context.Context) (*v1.DescribeBucketSplitResponse, error) { return s.describeBucketSplit(ctx) })
 }
 
-func (s *Service) describeDoubling(ctx context.Context) (*v1.DescribeDoublingResponse, error) {
+func (s *Service) describeBucketSplit(ctx context.Context) (*v1.DescribeBucketSplitResponse, error) {
 	all := s.router.SplitStatus(ctx)
-	count, err := doublingCount(all)
+	count, err := countBeforeSplit(all)
 	if err != nil {
 		return nil, err
 	}
-	resp := &v1.DescribeDoublingResponse{BucketCount: count, Phase: phaseSteady}
+	resp := &v1.DescribeBucketSplitResponse{BucketCount: count, Phase: phaseSteady}
 	var waits string
 	for _, st := range all {
 		p := st.Status
-		m := &v1.DescribeDoublingResponse_Member{Node: st.Member, ReplicaSet: st.ReplicaSet, Master: st.Master, Phase: p.GetPhase(), Configured: p.GetConfigured(), OldCallers: p.GetOldCallers()}
+		m := &v1.DescribeBucketSplitResponse_Member{Node: st.Member, ReplicaSet: st.ReplicaSet, Master: st.Master, Phase: p.GetPhase(), Configured: p.GetConfigured(), OldCallers: p.GetOldCallers()}
 		if st.Err != nil {
 			m.Error = st.Err.Error()
 		}
@@ -111,10 +111,10 @@ func (s *Service) describeDoubling(ctx context.Context) (*v1.DescribeDoublingRes
 	return resp, nil
 }
 
-// FinishDoubling implements v1.ClusterService.
-func (s *Service) FinishDoubling(ctx context.Context, req *v1.FinishDoublingRequest) (*v1.FinishDoublingResponse, error) {
-	return unary(ctx, func(ctx context.Context) (*v1.FinishDoublingResponse, error) {
-		d, err := s.describeDoubling(ctx)
+// FinishBucketSplit implements v1.ClusterService.
+func (s *Service) FinishBucketSplit(ctx context.Context, req *v1.FinishBucketSplitRequest) (*v1.FinishBucketSplitResponse, error) {
+	return unary(ctx, func(ctx context.Context) (*v1.FinishBucketSplitResponse, error) {
+		d, err := s.describeBucketSplit(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -129,6 +129,6 @@ func (s *Service) FinishDoubling(ctx context.Context, req *v1.FinishDoublingRequ
 			return nil, err
 		}
 		s.log.Info("finished doubling bucket_count", "bucket_count", 2*count)
-		return &v1.FinishDoublingResponse{BucketCount: 2 * count}, nil
+		return &v1.FinishBucketSplitResponse{BucketCount: 2 * count}, nil
 	})
 }

@@ -85,13 +85,13 @@ func TestBadInput_forwarded_calls_that_claim_to_be_from_a_root_or_no_neighbour_a
 	f := newFixture(t, newStore(t, ""), nil)
 	f.makeQueue("q", 30)
 	for _, c := range []struct {
-		to, from int32
-		hop      v1.Hop
+		to, from  int32
+		direction v1.Forward
 	}{
-		{0, 0, v1.Hop_HOP_LENT}, {3, 0, v1.Hop_HOP_LENT}, {0, 25, v1.Hop_HOP_LENT}, {0, -1, v1.Hop_HOP_LENT}, {0, routing.MaxPartitions, v1.Hop_HOP_LENT},
-		{0, 0, v1.Hop_HOP_PULLED}, {0, 1, v1.Hop_HOP_PULLED}, {25, 0, v1.Hop_HOP_PULLED}, {3, 1, v1.Hop(77)},
+		{0, 0, v1.Forward_FORWARD_TO_PARENT}, {3, 0, v1.Forward_FORWARD_TO_PARENT}, {0, 25, v1.Forward_FORWARD_TO_PARENT}, {0, -1, v1.Forward_FORWARD_TO_PARENT}, {0, routing.MaxPartitions, v1.Forward_FORWARD_TO_PARENT},
+		{0, 0, v1.Forward_FORWARD_TO_CHILD}, {0, 1, v1.Forward_FORWARD_TO_CHILD}, {25, 0, v1.Forward_FORWARD_TO_CHILD}, {3, 1, v1.Forward(77)},
 	} {
-		h := &v1.PartitionHeader{Partition: c.to, Source: c.from, Hop: c.hop}
+		h := &v1.PartitionHeader{Partition: c.to, Source: c.from, Forward: c.direction}
 		_, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: h, Request: pollRequest("q", 1, 0)})
 		require.Equal(t, reason.InvalidForward, reason.Of(err), "a poll, %+v", c)
 		_, err = f.PartitionCall(f.ctx, &v1.PartitionCallRequest{Header: h, Request: &v1.CallRequest{Namespace: "default", Queue: "q"}})
@@ -104,7 +104,7 @@ func TestBadInput_forwarded_calls_that_claim_to_be_from_a_root_or_no_neighbour_a
 		require.Equal(t, reason.InvalidForward, reason.Of(err), "an offer from %d", source)
 	}
 	// A header that says that it is forwarded does not get around the counts.
-	h := &v1.PartitionHeader{Partition: 0, StickyWorker: "w", Hop: v1.Hop_HOP_LENT, Source: 1}
+	h := &v1.PartitionHeader{Partition: 0, StickyWorker: "w", Forward: v1.Forward_FORWARD_TO_PARENT, Source: 1}
 	_, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: h, Request: pollRequest("q", 1, 0)})
 	require.Equal(t, reason.InvalidForward, reason.Of(err), "sticky queues forward nothing")
 }

@@ -110,7 +110,7 @@ func (e *Engine) callParent(ctx context.Context, id, parent routing.Partition, r
 	defer cancel()
 	err := e.CallAt(ctx, parent, func(peer v1.MatchingServiceServer) (err error) {
 		resp, err = peer.PartitionCall(ctx, &v1.PartitionCallRequest{
-			Header: &v1.PartitionHeader{Partition: parent.Number, Hop: v1.Hop_HOP_LENT, Source: id.Number}, Request: up,
+			Header: &v1.PartitionHeader{Partition: parent.Number, Forward: v1.Forward_FORWARD_TO_PARENT, Source: id.Number}, Request: up,
 		})
 		return err
 	})
@@ -140,11 +140,11 @@ func (e *Engine) PartitionPollCalls(ctx context.Context, preq *v1.PartitionPollC
 			return &v1.PartitionPollCallsResponse{Response: nonNil(nil)}, nil
 		}
 		left := time.Until(end)
-		p, lend, err := e.calls.poll(id, req.GetIdentity(), max(int(req.GetMaxCalls()), 1), left > 0, e.options.Limits.WaitingPolls)
+		p, forward, err := e.calls.poll(id, req.GetIdentity(), max(int(req.GetMaxCalls()), 1), left > 0, e.options.Limits.WaitingPolls)
 		if err != nil {
 			return nil, err
 		}
-		if lend {
+		if forward {
 			resp, err := e.forwardCallPoll(ctx, id, req, left)
 			e.calls.forwardedBack(id)
 			if len(resp.GetCalls()) > 0 || ctx.Err() != nil || left <= 0 || time.Until(end) <= 0 {
@@ -200,7 +200,7 @@ func (e *Engine) forwardCallPoll(ctx context.Context, id routing.Partition, req 
 	ctx, cancel := context.WithTimeout(ctx, max(wait, 0)+forwardMargin)
 	defer cancel()
 	resp, err := peer.PartitionPollCalls(ctx, &v1.PartitionPollCallsRequest{
-		Header: &v1.PartitionHeader{Partition: parent.Number, Hop: v1.Hop_HOP_LENT, Source: id.Number},
+		Header: &v1.PartitionHeader{Partition: parent.Number, Forward: v1.Forward_FORWARD_TO_PARENT, Source: id.Number},
 		Request: &v1.PollCallsRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Identity: req.GetIdentity(), MaxCalls: req.GetMaxCalls(),
 			Wait: durationpb.New(max(wait, 0))},
 	})

@@ -191,8 +191,8 @@ func (t *callTable) stop() {
 	}
 }
 
-// dropForeign ends what waits at partitions that belong to other nodes: it goes there.
-func (t *callTable) dropForeign(owns func(routing.Partition) bool) {
+// dropNotOwned ends what waits at partitions that belong to other nodes: it goes there.
+func (t *callTable) dropNotOwned(owns func(routing.Partition) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id := range t.lines {
@@ -216,7 +216,7 @@ func (t *callTable) drop(id routing.Partition, err error) {
 }
 
 // poll queues a poll for calls, or says that it should be forwarded to the parent.
-func (t *callTable) poll(id routing.Partition, identity string, most int, mayWait bool, limit int) (p *callPoll, lend bool, err error) {
+func (t *callTable) poll(id routing.Partition, identity string, most int, mayWait bool, limit int) (p *callPoll, forward bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stopping {

@@ -137,7 +137,7 @@ func taskProto(f *rows.Found, o *runner, now int64) *v1.Task {
 	if f.Body.Weight != 0 {
 		t.FairnessWeight = f.Body.Weight
 	}
-	drift := partition.Drift(now, o.engine.steady()+o.ahead)
+	drift := partition.Drift(now, o.engine.monotonic()+o.ahead)
 	switch f.State {
 	case rows.StoredFresh:
 		t.State = v1.TaskState_TASK_STATE_READY

@@ -11,7 +11,8 @@
 // An added task passes through these parts:
 //
 //	queues.Queues        queues/           splits a request by partition and finds the owners
-//	Engine               tasks.go          converts tasks to rows, and looks up IDs that are not in memory
+//	Engine               tasks.go          accepts the add, and looks up IDs that are not in memory
+//	                     convert.go        converts tasks to rows, and a queue's settings to a partition's (settingsOf)
 //	runner               runner.go         one goroutine per partition, which passes events in and takes work out
 //	partition.Partition  partition/        decides; its package comment lists the events
 //	rows.Batch           rows/             the contents of a write

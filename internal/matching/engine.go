@@ -80,9 +80,9 @@ type Engine struct {
 	log    *slog.Logger
 	now    func() int64 // wall clock, unix nanoseconds
 
-	options Options
-	metrics *metrics
-	steady  func() int64 // the wall clock at the start, without jumps since
+	options   Options
+	metrics   *metrics
+	monotonic func() int64 // the wall clock at the start, without jumps since
 	// write gives a batch to the store; benchmarks put another store in its place.
 	write       func(b shard.BucketID, args []byte, done func(result []byte, err error))
 	readRows    func(ctx context.Context, o *runner, request any) (answer any, err error)
@@ -143,7 +143,7 @@ func New(o Options) (*Engine, error) {
 	e.now = func() int64 { return time.Now().UnixNano() }
 	// A clock that no change of the wall clock can move, but whose numbers look like times of day.
 	began := time.Now()
-	e.steady = func() int64 { return began.UnixNano() + int64(time.Since(began)) }
+	e.monotonic = func() int64 { return began.UnixNano() + int64(time.Since(began)) }
 	e.write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
 		o.Router.CallRWAsync(b, fnWrite, args, done)
 	}
@@ -182,7 +182,7 @@ var counted = routing.Root("_all", "_all")
 
 // early is like that of a partition: what is judged by it is not forgotten because the wall
 // clock is ahead for a while.
-func (e *Engine) early() int64 { return min(e.now(), e.steady()) }
+func (e *Engine) early() int64 { return min(e.now(), e.monotonic()) }
 
 // Stop ends waiting polls, refuses new calls, writes what is under way and takes
 // all partitions out of memory. Leases stay: they are in the store. It returns

@@ -27,19 +27,19 @@ func partitionOf(h *v1.PartitionHeader, namespace, queue string) (routing.Partit
 
 // checkOrigin refuses a forwarded request that is not from a neighbour in the tree.
 func checkOrigin(h *v1.PartitionHeader, id routing.Partition) error {
-	switch h.GetHop() {
-	case v1.Hop_HOP_UNSPECIFIED:
+	switch h.GetForward() {
+	case v1.Forward_FORWARD_UNSPECIFIED:
 		return nil
-	case v1.Hop_HOP_LENT:
+	case v1.Forward_FORWARD_TO_PARENT:
 		if id.Sticky == "" {
 			return checkChild(id.Number, h.GetSource())
 		}
-	case v1.Hop_HOP_PULLED:
+	case v1.Forward_FORWARD_TO_CHILD:
 		if id.Sticky == "" {
 			return checkChild(h.GetSource(), id.Number)
 		}
 	}
-	return reason.New(codes.InvalidArgument, reason.InvalidForward, nil, "a request with hop %v cannot be forwarded to partition %v", h.GetHop(), id)
+	return reason.New(codes.InvalidArgument, reason.InvalidForward, nil, "a request with direction %v cannot be forwarded to partition %v", h.GetForward(), id)
 }
 
 // enter is what every call does that a client aims at a partition: it finds the
@@ -49,7 +49,7 @@ func (e *Engine) enter(ctx context.Context, h *v1.PartitionHeader, id routing.Pa
 	var counts *v1.PartitionCounts
 	enter := func(o *runner) error {
 		counts = o.partitionCounts()
-		if op != opEnd && h.GetHop() == v1.Hop_HOP_UNSPECIFIED && id.Sticky == "" {
+		if op != opEnd && h.GetForward() == v1.Forward_FORWARD_UNSPECIFIED && id.Sticky == "" {
 			if err := checkCounts(counts, h.GetCounts(), id, op); err != nil {
 				if !e.lookUpCounts(ctx, o, h.GetCounts()) {
 					return err

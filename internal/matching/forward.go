@@ -79,23 +79,23 @@ func (o *runner) pollIsBack(b partition.PollReturned, resp *v1.PollTasksResponse
 
 func (o *runner) forwardPoll(ctx context.Context, p *partition.Poll, l *forwardedCall) {
 	defer l.breakOff()
-	wait := time.Duration(max(p.Until-o.engine.steady(), 0))
+	wait := time.Duration(max(p.Until-o.engine.monotonic(), 0))
 	ctx, cancel := context.WithTimeout(ctx, wait+forwardMargin)
 	defer cancel()
 	to, _ := o.id.Parent()
-	resp, local, err := o.pollAt(ctx, to, v1.Hop_HOP_LENT, p, wait, l.id)
+	resp, local, err := o.pollAt(ctx, to, v1.Forward_FORWARD_TO_PARENT, p, wait, l.id)
 	o.engine.metrics.forward("poll_parent", len(resp.GetTasks()) > 0, err)
 	o.pollIsBack(partition.PollReturned{P: p, Local: local, Err: err}, resp)
 }
 
 // pollAt polls another partition in p's place.
-func (o *runner) pollAt(ctx context.Context, to routing.Partition, hop v1.Hop, p *partition.Poll, wait time.Duration, id string) (*v1.PollTasksResponse, bool, error) {
+func (o *runner) pollAt(ctx context.Context, to routing.Partition, direction v1.Forward, p *partition.Poll, wait time.Duration, id string) (*v1.PollTasksResponse, bool, error) {
 	peer, local, err := o.engine.peers.Owner(to)
 	if err != nil {
 		return nil, local, err
 	}
 	resp, err := peer.PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{
-		Header: &v1.PartitionHeader{Partition: to.Number, Hop: hop, Source: o.id.Number},
+		Header: &v1.PartitionHeader{Partition: to.Number, Forward: direction, Source: o.id.Number},
 		PollId: id,
 		Request: &v1.PollTasksRequest{
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max),
@@ -131,7 +131,7 @@ func (o *runner) cancelForwarded(l *forwardedCall) {
 func (o *runner) pollChild(p *partition.Poll, offer *partition.Offer) {
 	ctx, cancel := context.WithTimeout(o.forwards, childPollTime)
 	defer cancel()
-	resp, _, err := o.pollAt(ctx, o.id.Sibling(offer.Source), v1.Hop_HOP_PULLED, p, 0, "")
+	resp, _, err := o.pollAt(ctx, o.id.Sibling(offer.Source), v1.Forward_FORWARD_TO_CHILD, p, 0, "")
 	o.engine.metrics.forward("poll_child", len(resp.GetTasks()) > 0, err)
 	o.pollIsBack(partition.PollReturned{P: p, Offer: offer, Err: err}, resp)
 }

@@ -103,7 +103,7 @@ func (e *Engine) ForceLoadPartition(ctx context.Context, req *v1.ForceLoadPartit
 func (o *runner) keep() {
 	if o.working.Load() {
 		o.mu.Lock()
-		o.lastUsed = o.engine.steady()
+		o.lastUsed = o.engine.monotonic()
 		o.mu.Unlock()
 	}
 }
@@ -132,7 +132,7 @@ func (e *Engine) ForceUnloadPartition(ctx context.Context, req *v1.ForceUnloadPa
 // refreshRows has partitions read their queue's row again, each queue's once for all
 // that are here.
 func (e *Engine) refreshRows() {
-	now := e.steady()
+	now := e.monotonic()
 	due := map[queues.QueueName][]*runner{}
 	for _, o := range e.inMemory() {
 		select {
@@ -169,25 +169,25 @@ func (e *Engine) refreshRows() {
 	})
 }
 
-// lookAfterQueues lets each root that is in use do what its queue needs: partitions
+// maintainQueues lets each root that is in use do what its queue needs: partitions
 // with work that went idle, since nobody called them, are kept or loaded again, and
 // partitions that are to go are dropped once they are empty.
-func (e *Engine) lookAfterQueues() {
-	now := e.steady()
+func (e *Engine) maintainQueues() {
+	now := e.monotonic()
 	for _, o := range e.inMemory() {
 		select {
 		case <-o.loaded:
 		default:
 			continue
 		}
-		if o.id.Sticky != "" && o.loadErr == nil && now-o.lookedAfter > int64(stickyNote) {
-			o.lookedAfter = now
+		if o.id.Sticky != "" && o.loadErr == nil && now-o.maintainedAt > int64(stickyNote) {
+			o.maintainedAt = now
 			e.background(func(ctx context.Context) { _ = e.NoteSticky(ctx, o.id, e.now()) }) // again in an hour
 		}
-		if !o.id.IsRoot() || o.loadErr != nil || now-o.lookedAfter < int64(e.options.IdleTime)/2 {
+		if !o.id.IsRoot() || o.loadErr != nil || now-o.maintainedAt < int64(e.options.IdleTime)/2 {
 			continue
 		}
-		o.lookedAfter = now
+		o.maintainedAt = now
 		e.background(func(ctx context.Context) { e.forgetSticky(ctx, o.id) })
 		e.background(func(ctx context.Context) { e.dropLeft(ctx, o.id, e.early()) })
 		counts := o.counts.Load()

@@ -52,7 +52,7 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 		panics: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_partition_panics_total",
 			Help: "Partitions unloaded because of a bug in the server."}, queue),
 		forwards: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_forwards_total",
-			Help: "Calls between the partitions of a queue by kind (lend, offer, pull) and result (match, none, failed)."}, []string{"kind", "result"}),
+			Help: "Calls between the partitions of a queue by kind (forward_poll, offer, poll_child) and result (match, none, failed)."}, []string{"kind", "result"}),
 		forces: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_force_loads_total",
 			Help: "Partitions that a root asked to load, by result: loaded, unnecessary (already in memory), empty (not loaded), failed."}, []string{"result"}),
 		scale: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "switchyard_matching_queue_partitions",
@@ -147,7 +147,7 @@ func (m *metrics) waiting(o *runner, polls int) {
 func (m *metrics) unloaded(o *runner) {
 	m.partitions.Dec()
 	m.waiting(o, 0)
-	m.queues.leave(o.metrics.shown, o.engine.steady())
+	m.queues.leave(o.metrics.shown, o.engine.monotonic())
 }
 
 func (m *metrics) panicked(id routing.Partition) {

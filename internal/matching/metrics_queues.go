@@ -29,7 +29,7 @@ type queueSeries struct {
 
 type shownQueue struct {
 	partitions int   // in memory
-	left       int64 // when the last one left it; steady clock
+	left       int64 // when the last one left it; monotonic clock
 }
 
 // enter counts a partition that is now in memory. It returns the name under which it is shown until it leaves.

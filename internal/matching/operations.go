@@ -191,7 +191,7 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	}
 	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: o.partitionCounts()}
 	resp.Partition, resp.Stats, resp.Pollers = describeProto(d, id)
-	resp.Partition.Failure, _ = e.panics.of(id, e.steady())
+	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())
 	if s := o.scaler.Load(); s != nil {
 		resp.Scaling = s.status.Load()
 	}
@@ -222,7 +222,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 	if found.Oldest != 0 {
 		stats.BacklogAge = durationpb.New(max(0, timeSince(now, found.Oldest)))
 	}
-	failure, _ := e.panics.of(id, e.steady())
+	failure, _ := e.panics.of(id, e.monotonic())
 	return &v1.DescribePartitionResponse{
 		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure}, Stats: stats,
 	}, nil

@@ -19,7 +19,20 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// How partitions get into memory and leave it.
+// A node takes a partition when a call needs it (Engine.runner), or when the queue's root asks it to (load_force.go).
+// Loading increments the range ID in the store, which fences off the previous owner.
+//
+// A node loses a partition when:
+//
+//   - the ring assigns it to another node (OwnershipChanged, unloadNotOwned)
+//   - another node has taken it, so that the store rejects a write (functions.go) or a read (view.go)
+//   - a write or a read fails for another reason (runner.go)
+//   - it has been idle for Options.IdleTime (unloadIdle)
+//   - it is deleted, with its queue or because the queue has shrunk (DropPartition)
+//   - it panics (panics.go)
+//   - the node shuts down (Engine.Close)
+//
+// partition/failure.go decides what happens to the requests in flight.
 
 // loading says what a partition is loaded for.
 type loading uint8
@@ -45,7 +58,7 @@ var errNotOwned = reason.New(codes.Unavailable, reason.PartitionMoved, nil, "ano
 
 func (e *Engine) owns(id routing.Partition) bool { return e.options.Owns == nil || e.options.Owns(id) }
 
-// owner returns the loaded owner of a partition.
+// runner returns the runner of a partition, and loads the partition if necessary.
 func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) (*runner, error) {
 	e.mu.Lock()
 	for {
@@ -111,7 +124,7 @@ func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) 
 	o := &runner{
 		engine: e, id: id, key: id.Key(), bucket: shard.BucketOf(id.Hash(), e.router.BucketCount()), limits: e.options.Limits,
 		loaded: make(chan struct{}), signal: make(chan struct{}, 1), exited: make(chan struct{}),
-		lastUsed: e.steady(),
+		lastUsed: e.monotonic(),
 	}
 	o.forwards, o.endForwards = context.WithCancel(e.forwards)
 	o.offers, o.endOffers = context.WithCancel(o.forwards)
@@ -129,6 +142,22 @@ func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) 
 	}
 	if o.loadErr != nil {
 		return nil, o.loadErr
+	}
+	return o, nil
+}
+
+// ownerToAdd returns the owner of the partition to add to. A sticky queue is not
+// loaded by an add: when it is not in memory, its worker is not there.
+func (e *Engine) ownerToAdd(ctx context.Context, id routing.Partition) (*runner, error) {
+	if id.Sticky == "" {
+		return e.runner(ctx, id, loadCreate)
+	}
+	if !e.owns(id) {
+		return nil, errNotOwned
+	}
+	o := e.present(id)
+	if o == nil || o.waiting.Load() == 0 && e.monotonic()-o.polledAt.Load() > int64(stickyAbsence) {
+		return nil, errStickyUnavailable(id)
 	}
 	return o, nil
 }
@@ -153,7 +182,7 @@ func (e *Engine) load(o *runner, uid uint64, rng *rand.Rand, why loading) {
 				err = queues.Caught(v)
 			}
 		}()
-		return e.loadCore(ctx, o, uid, rng, why)
+		return e.loadPartition(ctx, o, uid, rng, why)
 	}()
 	if err != nil {
 		o.loadErr = e.partitionError(o.id, err)
@@ -178,7 +207,7 @@ func (e *Engine) load(o *runner, uid uint64, rng *rand.Rand, why loading) {
 	}
 }
 
-func (e *Engine) loadCore(ctx context.Context, o *runner, uid uint64, rng *rand.Rand, why loading) (*partition.Partition, error) {
+func (e *Engine) loadPartition(ctx context.Context, o *runner, uid uint64, rng *rand.Rand, why loading) (*partition.Partition, error) {
 	if _, err := e.queueToLoad(ctx, o.id, why); err != nil {
 		return nil, err
 	}
@@ -205,14 +234,14 @@ func (e *Engine) loadCore(ctx context.Context, o *runner, uid uint64, rng *rand.
 		if err := e.NoteSticky(ctx, o.id, e.now()); err != nil {
 			return nil, err
 		}
-		o.lookedAfter = e.steady()
+		o.maintainedAt = e.monotonic()
 	}
 	e.log.Debug("partition loaded", "partition", o.id.String(), "range_id", o.rangeID)
 	st := settingsOf(q)
 	o.settings.Store(&st)
 	o.configured = q.GetUpdatedAt().AsTime().UnixNano()
 	o.setCounts(q)
-	c := partition.New(e.steady(), e.now(), o.id, st, o.limits, e.options.Forwarding, rng, from)
+	c := partition.New(e.monotonic(), e.now(), o.id, st, o.limits, e.options.Forwarding, rng, from)
 	o.ahead = c.TimeAhead()
 	if why != loadDrop {
 		o.scale(q)
@@ -311,16 +340,16 @@ func (e *Engine) janitor() {
 		case <-ticker.C:
 			_ = e.Guarded(func() error { // a panic is logged
 				e.unloadIdle()
-				e.unloadForeign() // in case nobody told
-				e.lookAfterQueues()
+				e.unloadNotOwned() // in case nobody told
+				e.maintainQueues()
 				e.refreshRows()
-				e.metrics.queues.sweep(e.steady())
+				e.metrics.queues.sweep(e.monotonic())
 				return nil
 			})
 		case <-e.changed:
 			settled.Reset(e.options.OwnershipDelay)
 		case <-settled.C:
-			e.unloadForeign()
+			e.unloadNotOwned()
 		}
 	}
 }
@@ -341,10 +370,10 @@ func (e *Engine) OwnershipChanged() {
 	}
 }
 
-// unloadForeign unloads the partitions that belong to other nodes. Their waiting
+// unloadNotOwned unloads the partitions that belong to other nodes. Their waiting
 // polls end empty; the pollers find the new owner. Those that are back are unloaded if
 // another node has taken them meanwhile: polls that wait there would miss its tasks.
-func (e *Engine) unloadForeign() {
+func (e *Engine) unloadNotOwned() {
 	if e.options.Owns == nil {
 		return
 	}
@@ -360,7 +389,7 @@ func (e *Engine) unloadForeign() {
 	if len(back) > 0 {
 		e.background(func(ctx context.Context) { e.confirmAll(ctx, back) })
 	}
-	e.calls.dropForeign(e.owns)
+	e.calls.dropNotOwned(e.owns)
 }
 
 func (e *Engine) confirmAll(ctx context.Context, all []*runner) {
@@ -379,7 +408,7 @@ func (e *Engine) confirmAll(ctx context.Context, all []*runner) {
 }
 
 func (e *Engine) unloadIdle() {
-	before := e.steady() - int64(e.options.IdleTime)
+	before := e.monotonic() - int64(e.options.IdleTime)
 	for _, o := range e.inMemory() {
 		o.mu.Lock()
 		idle := o.lastUsed < before && o.waiting.Load() == 0

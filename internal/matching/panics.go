@@ -37,7 +37,7 @@ type panicBook struct {
 }
 
 type panicRecord struct {
-	times []int64 // steady clock; the last maxPanics
+	times []int64 // monotonic clock; the last maxPanics
 	last  string
 	until int64 // the partition stays away; 0: it does not
 }
@@ -104,16 +104,16 @@ func errPartitionFailed(id routing.Partition, what string) error {
 
 // panicked notes that a partition's work panicked, and returns the error for its callers.
 func (e *Engine) panicked(id routing.Partition, p *queues.PanicError) error {
-	away := e.panics.add(id, e.steady(), p.Value)
+	away := e.panics.add(id, e.monotonic(), p.Value)
 	e.metrics.panicked(id)
 	e.log.Error("a partition panicked and was unloaded; please report this", "partition", id.String(), "stays_away", away, "panic", p.Value, "stack", string(p.Stack))
-	what, _ := e.panics.of(id, e.steady())
+	what, _ := e.panics.of(id, e.monotonic())
 	return errPartitionFailed(id, what)
 }
 
 // away refuses a partition that is not to be loaded.
 func (e *Engine) away(id routing.Partition) error {
-	if what, away := e.panics.of(id, e.steady()); away {
+	if what, away := e.panics.of(id, e.monotonic()); away {
 		return errPartitionFailed(id, what)
 	}
 	return nil

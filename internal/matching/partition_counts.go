@@ -54,7 +54,7 @@ func (e *Engine) lookUpCounts(ctx context.Context, o *runner, client *v1.Partiti
 	if v := client.GetVersion(); !queues.Plausible(client) || v < mine.GetVersion() || v == mine.GetVersion() && v > 0 {
 		return false // those without a version come from the row alone: either may be the newer
 	}
-	now, last := e.steady(), o.countsAt.Load()
+	now, last := e.monotonic(), o.countsAt.Load()
 	if now-last < int64(queues.CountsPause) || !o.countsAt.CompareAndSwap(last, now) {
 		return false // clients can say anything
 	}

@@ -257,19 +257,19 @@ func TestForwarded_calls_that_are_not_from_a_neighbour_are_refused(t *testing.T)
 	for _, c := range []struct {
 		name           string
 		target, source int32
-		hop            v1.Hop
+		direction      v1.Forward
 	}{
-		{"a root lends to nobody", 0, 0, v1.Hop_HOP_LENT},
-		{"a grandchild", 0, 21, v1.Hop_HOP_LENT},
-		{"a sibling", 2, 1, v1.Hop_HOP_LENT},
-		{"a parent that lends", 1, 0, v1.Hop_HOP_LENT},
-		{"a source that cannot be", 0, -1, v1.Hop_HOP_LENT},
-		{"another that cannot be", 0, 1 << 30, v1.Hop_HOP_LENT},
-		{"a root is not polled by a parent", 0, 0, v1.Hop_HOP_PULLED},
-		{"nor a child by its child", 0, 1, v1.Hop_HOP_PULLED},
-		{"a hop that is none", 0, 1, v1.Hop(77)},
+		{"a root forwards to nobody", 0, 0, v1.Forward_FORWARD_TO_PARENT},
+		{"a grandchild", 0, 21, v1.Forward_FORWARD_TO_PARENT},
+		{"a sibling", 2, 1, v1.Forward_FORWARD_TO_PARENT},
+		{"a parent that forwards", 1, 0, v1.Forward_FORWARD_TO_PARENT},
+		{"a source that cannot be", 0, -1, v1.Forward_FORWARD_TO_PARENT},
+		{"another that cannot be", 0, 1 << 30, v1.Forward_FORWARD_TO_PARENT},
+		{"a root is not polled by a parent", 0, 0, v1.Forward_FORWARD_TO_CHILD},
+		{"nor a child by its child", 0, 1, v1.Forward_FORWARD_TO_CHILD},
+		{"a direction that is none", 0, 1, v1.Forward(77)},
 	} {
-		h := &v1.PartitionHeader{Partition: c.target, Hop: c.hop, Source: c.source}
+		h := &v1.PartitionHeader{Partition: c.target, Forward: c.direction, Source: c.source}
 		_, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: h, Request: pollRequest("q", 1, time.Second)})
 		require.Equal(t, reason.InvalidForward, reason.Of(err), c.name)
 		_, err = f.PartitionCall(f.ctx, &v1.PartitionCallRequest{Header: h, Request: callRequest("q", "x", time.Second)})
@@ -320,7 +320,7 @@ func TestPoll_that_does_not_wait_finds_a_task_in_any_partition(t *testing.T) {
 	require.Empty(t, f.poll("q", 1, 0, 0))
 }
 
-func TestPoll_is_cancelled_by_its_id_also_when_it_was_lent(t *testing.T) {
+func TestPoll_is_cancelled_by_its_id_also_when_it_was_forwarded(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	f.makeQueue("q", 22)
 	for _, n := range []int32{0, 3, 21} {

@@ -26,17 +26,17 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	}
 	call := newPoll(partition.Poll{Max: int(req.GetMaxTasks()), Identity: req.GetIdentity(), LeaseTime: req.GetLeaseTime().AsDuration()})
 	p := &call.Poll
-	p.Origin, p.Source = originOf(h.GetHop()), h.GetSource()
+	p.Origin, p.Source = originOf(h.GetForward()), h.GetSource()
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend
 	p.NoWait = wait <= 0
-	p.Until = e.steady() + int64(wait)
+	p.Until = e.monotonic() + int64(wait)
 	var o *runner
 	counts, err := e.enter(ctx, h, id, opRead, func(to *runner) error {
 		o = to
 		if err := e.polls.begin(preq.GetPollId(), o, p); err != nil {
 			return err
 		}
-		err := o.submit(p, h.GetHop() != v1.Hop_HOP_PULLED)
+		err := o.submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD)
 		if err != nil {
 			e.polls.end(preq.GetPollId(), p)
 		}
@@ -46,12 +46,12 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		return nil, err
 	}
 	defer e.polls.end(preq.GetPollId(), p)
-	if counts != nil && h.GetHop() == v1.Hop_HOP_UNSPECIFIED && o.backlog.Load() == 0 && queues.HasBacklog(counts) && queues.OlderCounts(h.GetCounts(), counts) {
+	if counts != nil && h.GetForward() == v1.Forward_FORWARD_UNSPECIFIED && o.backlog.Load() == 0 && queues.HasBacklog(counts) && queues.OlderCounts(h.GetCounts(), counts) {
 		// The client does not know of a backlog elsewhere: it is told soon.
 		wait = min(wait, routing.EmptyWait)
 	}
-	o.polledAt.Store(e.steady())
-	defer func() { o.polledAt.Store(e.steady()) }()
+	o.polledAt.Store(e.monotonic())
+	defer func() { o.polledAt.Store(e.monotonic()) }()
 	var over <-chan time.Time // never for a poll that does not wait: the partition ends it
 	if !p.NoWait {
 		timer := timers.Get().(*time.Timer)
@@ -82,7 +82,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	if err := ctx.Err(); err != nil {
 		tasks := resp.GetTasks()
 		giveBack := func(ctx context.Context) { e.giveBack(ctx, id, tasks) }
-		if h.GetHop() == v1.Hop_HOP_UNSPECIFIED {
+		if h.GetForward() == v1.Forward_FORWARD_UNSPECIFIED {
 			// An orderly stop waits for clients' calls before it unloads partitions. Afterwards
 			// nobody could give the tasks back.
 			giveBack(context.WithoutCancel(ctx))
@@ -97,11 +97,11 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 }
 
 // originOf is the partition's word for the way that a poll came; checkOrigin has refused unknown ones.
-func originOf(h v1.Hop) partition.Origin {
+func originOf(h v1.Forward) partition.Origin {
 	switch h {
-	case v1.Hop_HOP_LENT:
+	case v1.Forward_FORWARD_TO_PARENT:
 		return partition.FromChild
-	case v1.Hop_HOP_PULLED:
+	case v1.Forward_FORWARD_TO_CHILD:
 		return partition.FromParent
 	}
 	return partition.FromWorker
@@ -147,7 +147,7 @@ type timedTask struct {
 func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 	n := len(p.Granted)
 	now := o.engine.now()
-	jumps := now - o.engine.steady() // of the wall clock
+	jumps := now - o.engine.monotonic() // of the wall clock
 	resp := &v1.PollTasksResponse{ServerTime: queues.Timestamp(now)}
 	if n == 0 {
 		return resp, nil

@@ -32,7 +32,7 @@ type runner struct {
 	loadErr error
 	uid     uint64
 	rangeID uint64
-	ahead   int64 // the partition's time less the steady clock
+	ahead   int64 // the partition's time less the monotonic clock
 	limits  partition.Limits
 	// settings are the queue's, for callers; the partition has its own copy. configured is when the
 	// row was changed from which they are, in unix nanoseconds; under configuring.
@@ -58,21 +58,21 @@ type runner struct {
 	counts   atomic.Pointer[v1.PartitionCounts]
 	scaler   atomic.Pointer[scaler]
 	previous atomic.Pointer[previousCounts] // nil for none
-	// countsAt is when the partition last looked for newer counts; steady clock.
-	countsAt    atomic.Int64
-	waiting     atomic.Int64 // polls that wait, here or elsewhere
-	working     atomic.Bool  // there are tasks that are not dead
-	backlog     atomic.Int64 // tasks that are ready
-	added       atomic.Int64 // tasks taken since the partition was loaded
-	polledAt    atomic.Int64 // when a poll last came or went; steady clock
-	lookedAfter int64        // of the janitor only
-	refreshed   int64        // when the queue's row was last read; of the janitor only
-	forwards    context.Context
-	endForwards context.CancelFunc
-	offers      context.Context // over when the partition is to be unloaded
-	endOffers   context.CancelFunc
-	metrics     runnerMetrics // of the goroutine only
-	fault       error         // why the partition is being dropped; of the goroutine only
+	// countsAt is when the partition last looked for newer counts; monotonic clock.
+	countsAt     atomic.Int64
+	waiting      atomic.Int64 // polls that wait, here or elsewhere
+	working      atomic.Bool  // there are tasks that are not dead
+	backlog      atomic.Int64 // tasks that are ready
+	added        atomic.Int64 // tasks taken since the partition was loaded
+	polledAt     atomic.Int64 // when a poll last came or went; monotonic clock
+	maintainedAt int64        // of the janitor only
+	refreshed    int64        // when the queue's row was last read; of the janitor only
+	forwards     context.Context
+	endForwards  context.CancelFunc
+	offers       context.Context // over when the partition is to be unloaded
+	endOffers    context.CancelFunc
+	metrics      runnerMetrics // of the goroutine only
+	fault        error         // why the partition is being dropped; of the goroutine only
 }
 
 // errUnloaded says that the partition left memory before it took the call; the
@@ -99,7 +99,7 @@ func (o *runner) submit(ev any, use bool) error {
 		}
 	}
 	if use {
-		o.lastUsed = o.engine.steady()
+		o.lastUsed = o.engine.monotonic()
 	}
 	o.calls = append(o.calls, ev)
 	first := len(o.calls) == 1
@@ -168,7 +168,7 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 		stopped := o.stopped
 		o.mu.Unlock()
 
-		c.Advance(o.engine.steady(), o.engine.now())
+		c.Advance(o.engine.monotonic(), o.engine.now())
 		for i, ev := range t.inner {
 			o.handle(c, ev)
 			t.inner[i] = nil
@@ -191,7 +191,7 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 		// The timer is set anew only when it would come too late.
 		if t.work.Wake < wake {
 			wake = t.work.Wake
-			timer.Reset(time.Duration(max(wake-o.engine.steady(), 0)))
+			timer.Reset(time.Duration(max(wake-o.engine.monotonic(), 0)))
 		}
 		o.mu.Lock()
 		idle := len(o.inner) == 0 && (len(o.calls) == 0 || t.work.Full)

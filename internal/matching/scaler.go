@@ -165,7 +165,7 @@ func (s *scaler) step(ctx context.Context) time.Duration {
 	if s.m == nil {
 		return long
 	}
-	now := s.o.engine.steady()
+	now := s.o.engine.monotonic()
 	if s.m.Observe(now, int(s.adds.Swap(0))) {
 		due = true
 	}
@@ -186,7 +186,7 @@ func (s *scaler) step(ctx context.Context) time.Duration {
 	case s.eager:
 		return 0
 	}
-	wait := time.Duration(max(at-s.o.engine.steady(), 0))
+	wait := time.Duration(max(at-s.o.engine.monotonic(), 0))
 	if s.status.Load().GetAddRate() > 0 {
 		wait = min(wait, shown) // the rate falls even if nothing happens
 	}
@@ -202,7 +202,7 @@ func (s *scaler) take(row *v1.StoredQueue) bool {
 		often := cmp.Or(pace.BacklogInterval, backlogInterval)
 		set.Interval = min(cmp.Or(set.Interval, often), often)
 	}
-	now := s.o.engine.steady()
+	now := s.o.engine.monotonic()
 	var err error
 	if s.m == nil || !bytes.Equal(s.state, row.GetScalingState()) {
 		// Somebody else's, or the first.
@@ -228,7 +228,7 @@ func (s *scaler) tell() {
 		c.Read = s.o.partitionCounts().GetRead()
 	}
 	s.write.Store(c.Write)
-	st := &v1.QueueScalingStatus{AddRate: s.m.Rate(s.o.engine.steady())}
+	st := &v1.QueueScalingStatus{AddRate: s.m.Rate(s.o.engine.monotonic())}
 	st.Target, st.Largest, st.ShadowTarget = s.m.Targets()
 	s.status.Store(st)
 	s.o.engine.metrics.scaled(s.o, st, c)
@@ -237,14 +237,14 @@ func (s *scaler) tell() {
 // round asks all partitions how they are.
 func (s *scaler) round(ctx context.Context) {
 	e := s.o.engine
-	read := s.m.Round(e.steady(), rand.Uint64())
+	read := s.m.Round(e.monotonic(), rand.Uint64())
 	counts := s.counts()
 	reports := make([]*scaling.Report, read)
 	missed := make([]bool, read)
 	var g errgroup.Group
 	g.SetLimit(fanOut)
 	for n := range read {
-		draining := s.m.Draining(e.steady(), n)
+		draining := s.m.Draining(e.monotonic(), n)
 		look := s.missed[n] >= missedRounds
 		g.Go(func() (err error) {
 			defer e.Catch(&err)
@@ -265,7 +265,7 @@ func (s *scaler) round(ctx context.Context) {
 	}
 	before := s.missed
 	s.missed = map[int32]int{}
-	now := e.steady()
+	now := e.monotonic()
 	for n, r := range reports {
 		if r != nil {
 			s.m.Answer(now, *r)
@@ -378,7 +378,7 @@ var errScalingMoved = errors.New("matching: the partition counts of the queue we
 // change stores what the manager proposes, and has it take effect.
 func (s *scaler) change(ctx context.Context) {
 	e := s.o.engine
-	p := s.m.Propose(e.steady(), e.now())
+	p := s.m.Propose(e.monotonic(), e.now())
 	if p == nil {
 		return
 	}
@@ -412,7 +412,7 @@ func (s *scaler) change(ctx context.Context) {
 		return
 	}
 	before := s.o.partitionCounts()
-	s.m.Commit(e.steady(), p)
+	s.m.Commit(e.monotonic(), p)
 	s.state = p.Row
 	s.eager = s.eager || p.After.BacklogCap > 0 && (p.Before.BacklogCap == 0 || p.After.Read > p.Before.Read)
 	e.metrics.scaleEvent(s.o)

@@ -178,7 +178,7 @@ func (e *Engine) PartitionExtendLeases(ctx context.Context, preq *v1.PartitionEx
 		return nil, err
 	}
 	resp := &v1.ExtendLeasesResponse{}
-	jumps := e.now() - e.steady()
+	jumps := e.now() - e.monotonic()
 	for i := range c.Items {
 		r := &v1.ExtendLeasesResponse_Result{LeaseDeadline: queues.Timestamp(c.Items[i].At + jumps)}
 		if errs != nil && errs[i] != nil {

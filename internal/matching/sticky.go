@@ -33,22 +33,6 @@ func errStickyUnavailable(id routing.Partition) error {
 		"worker %q is not polling its sticky queue of queue %q; add the task to the queue itself", id.Sticky, id.Queue)
 }
 
-// ownerToAdd returns the owner of the partition to add to. A sticky queue is not
-// loaded by an add: when it is not in memory, its worker is not there.
-func (e *Engine) ownerToAdd(ctx context.Context, id routing.Partition) (*runner, error) {
-	if id.Sticky == "" {
-		return e.runner(ctx, id, loadCreate)
-	}
-	if !e.owns(id) {
-		return nil, errNotOwned
-	}
-	o := e.present(id)
-	if o == nil || o.waiting.Load() == 0 && e.steady()-o.polledAt.Load() > int64(stickyAbsence) {
-		return nil, errStickyUnavailable(id)
-	}
-	return o, nil
-}
-
 // addSticky runs fn with a sticky queue's owner if its worker is there.
 func (e *Engine) addSticky(ctx context.Context, id routing.Partition, fn func(*runner) error) error {
 	o, err := e.ownerToAdd(ctx, id)

@@ -54,7 +54,7 @@ func TestSticky_an_add_is_refused_when_the_worker_has_not_polled_for_ten_seconds
 	require.NoError(t, err)
 	o := f.present(routing.Partition{Namespace: "default", Queue: "q", Sticky: "w"})
 	require.NoError(t, f.addSticky("q", "w", spec("x")))
-	o.polledAt.Store(f.steady() - int64(stickyAbsence) - 1)
+	o.polledAt.Store(f.monotonic() - int64(stickyAbsence) - 1)
 	require.Equal(t, reason.StickyWorkerUnavailable, reason.Of(f.addSticky("q", "w", spec("x"))))
 }
 

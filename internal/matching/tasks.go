@@ -74,7 +74,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		var b rows.Body
 		specBody(&b, it.ID, now, ttl, t)
 		if b.ExpiresAt != 0 {
-			b.ExpiresAt += max(e.steady()-now, 0) // the wall clock is behind, perhaps for a while
+			b.ExpiresAt += max(e.monotonic()-now, 0) // the wall clock is behind, perhaps for a while
 		}
 		it.RunAt = b.RunAt
 		at := len(buf)

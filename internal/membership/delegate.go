@@ -138,7 +138,7 @@ func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 	g.m.mu.Lock()
 	for _, p := range peers {
 		if n, err := nodeOf(p.Name, p.Meta); err == nil {
-			g.m.seeDoubling(n)
+			g.m.noteSplit(n)
 		}
 	}
 	g.m.mu.Unlock()
@@ -164,7 +164,7 @@ func (g *gossip) check(peer *memberlist.Node) error {
 	}
 	g.m.mu.Lock()
 	defer g.m.mu.Unlock()
-	g.m.seeDoubling(n)
+	g.m.noteSplit(n)
 	if n.Name == g.m.self.Name && n.ClusterID == g.m.self.ClusterID {
 		return nil // an older version of itself, or a namesake, which has its own check
 	}

@@ -69,7 +69,7 @@ const (
 const (
 	minDetection  = 100 * time.Millisecond
 	defaultRejoin = 10 * time.Second
-	// tellTimeout bounds how long news of this node, and goodbye, wait to be sent.
+	// tellTimeout bounds how long news of this node, and its leave notice, wait to be sent.
 	tellTimeout = 10 * time.Second
 	// maxSeeds bounds the list.
 	maxSeeds = 1000
@@ -94,7 +94,7 @@ type gossip struct {
 	mu       sync.Mutex
 	seeds    []string
 	address  map[string]string    // of nodes alive, by name
-	vanished map[string]vanished  // nodes that went without goodbye, by name
+	vanished map[string]vanished  // nodes that went without a leave notice, by name
 	seen     map[string]time.Time // when a node was last at an address; for Options.Remember
 	told     map[string]toldTime  // by the nodes alive, by name
 	refusal  *RefusedError        // the last one
@@ -356,7 +356,7 @@ func (g *gossip) leave(ctx context.Context) error {
 	if err != nil {
 		g.m.log.Warn("cluster: other nodes may look for this node for a while", "err", err)
 	}
-	return within(ctx, "saying goodbye", g.list.Leave)
+	return within(ctx, "sending the leave notice", g.list.Leave)
 }
 
 func (g *gossip) close() error {

@@ -49,7 +49,7 @@ func TestNode_that_leaves_is_gone_and_not_looked_for(t *testing.T) {
 	b := mustStart(t, "b", list(a))
 	sees(t, a, "a", "b")
 	require.NoError(t, b.Leave(ctx))
-	require.NoError(t, b.Leave(ctx), "a second goodbye does nothing")
+	require.NoError(t, b.Leave(ctx), "a second Leave does nothing")
 	sees(t, a, "a")
 	require.Empty(t, a.gossip.missing())
 	require.NoError(t, b.Close())
@@ -220,7 +220,7 @@ func hasEntry(t *testing.T, m *Membership, key, want string) {
 	})
 }
 
-func TestFacts_reach_all_and_stay_when_their_node_is_gone(t *testing.T) {
+func TestEntries_reach_all_and_stay_when_their_node_is_gone(t *testing.T) {
 	a := mustStart(t, "a", nil)
 	b := mustStart(t, "b", list(a))
 	c := mustStart(t, "c", list(a))

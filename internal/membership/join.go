@@ -157,8 +157,8 @@ func (g *gossip) noteMoved() {
 	}
 }
 
-// remember hands out the addresses of the nodes that were seen lately, until ctx is over. Nodes that said
-// goodbye are among them: when a whole cluster is stopped, all do.
+// remember hands out the addresses of the nodes that were seen lately, until ctx is over. Nodes that sent
+// a leave notice are among them: when a whole cluster is stopped, all do.
 func (g *gossip) remember(ctx context.Context, fn func([]string)) {
 	var last []string
 	for {
@@ -195,7 +195,7 @@ func (g *gossip) went(name, address string, n Node, now time.Time) {
 	delete(g.vanished, name)
 	g.seen[address] = now
 	g.noteMoved()
-	if n.Stop != 0 { // it said goodbye
+	if n.Stop != 0 { // it sent a leave notice
 		return
 	}
 	for other := range g.vanished {

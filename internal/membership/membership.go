@@ -38,12 +38,12 @@ type Membership struct {
 	isIn     bool // joined is closed
 }
 
-// Static is a cluster with a fixed list of nodes, which may name self again. Facts stay
+// Static is a cluster with a fixed list of nodes, which may name self again. Entries stay
 // on this node.
 func Static(self Node, others []Node) (*Membership, error) {
 	m := newMembership(self, slog.Default())
 	for _, n := range others {
-		m.seeDoubling(n)
+		m.noteSplit(n)
 	}
 	for _, n := range append([]Node{self}, others...) {
 		if err := n.check(); err != nil {
@@ -70,7 +70,7 @@ func newMembership(self Node, log *slog.Logger) *Membership {
 		alive: map[string]Node{}, doubling: map[uint32]struct{}{}, metadata: metadata{}, subs: map[*Subscription]struct{}{},
 	}
 	m.view.Store(&View{})
-	m.seeDoubling(self)
+	m.noteSplit(self)
 	return m
 }
 
@@ -142,7 +142,7 @@ func (m *Membership) change(change func(*Node)) error {
 		return err
 	}
 	m.self = n
-	m.seeDoubling(n)
+	m.noteSplit(n)
 	if m.gossip == nil {
 		if _, ok := m.alive[n.Name]; ok {
 			m.alive[n.Name] = n
@@ -169,7 +169,7 @@ func (m *Membership) Drain(ctx context.Context, at time.Time) error {
 	}
 }
 
-// Leave says goodbye: the others take this node out at once, and do not look for it. The
+// Leave sends a leave notice: the others take this node out at once, and do not look for it. The
 // node itself still answers; Close ends that. A second call does nothing.
 func (m *Membership) Leave(ctx context.Context) error {
 	if m.gossip != nil {
@@ -182,7 +182,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 	return nil
 }
 
-// Close ends everything, without goodbye. Subscriptions hear nothing more.
+// Close ends everything, without a leave notice. Subscriptions hear nothing more.
 func (m *Membership) Close() error {
 	m.mu.Lock()
 	if m.closed {
@@ -225,16 +225,16 @@ func (m *Membership) refuses(n Node) error {
 	return nil
 }
 
-// seeDoubling notes that a node's store doubles its bucket_count; under mu, except where m is
+// noteSplit notes that a node's store doubles its bucket_count; under mu, except where m is
 // not shared yet.
-func (m *Membership) seeDoubling(n Node) {
-	if n.Doubling != 0 && n.ClusterID == m.self.ClusterID && len(m.doubling) < maxDoublings {
+func (m *Membership) noteSplit(n Node) {
+	if n.Doubling != 0 && n.ClusterID == m.self.ClusterID && len(m.doubling) < maxSplits {
 		m.doubling[n.Doubling] = struct{}{}
 	}
 }
 
-// maxDoublings is more often than a bucket_count can be doubled.
-const maxDoublings = 32
+// maxSplits is more often than a bucket_count can be doubled.
+const maxSplits = 32
 
 // doubles says whether one bucket_count is being doubled to the other; under mu.
 func (m *Membership) doubles(a, b uint32) bool {

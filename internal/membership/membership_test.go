@@ -34,19 +34,19 @@ func TestSubscription_hears_only_of_its_role(t *testing.T) {
 	m, err := Static(Node{Name: "a", Roles: Matching}, nil)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, m.Close()) }()
-	matching, storage, facts := m.Subscribe(Matching), m.Subscribe(Storage), m.SubscribeEntries()
-	for _, s := range []*Subscription{matching, storage, facts} {
+	matching, storage, entries := m.Subscribe(Matching), m.Subscribe(Storage), m.SubscribeEntries()
+	for _, s := range []*Subscription{matching, storage, entries} {
 		require.True(t, isClosed(s.C()), "there is something to look at, at first")
 		require.False(t, isClosed(s.C()))
 	}
 	require.NoError(t, m.Update(t.Context(), func(n *Node) { n.PublicAddress = "a:1" }))
 	require.True(t, isClosed(matching.C()))
 	require.False(t, isClosed(storage.C()))
-	require.False(t, isClosed(facts.C()))
+	require.False(t, isClosed(entries.C()))
 	require.NoError(t, m.Publish("k", []byte("v"), 1))
-	require.True(t, isClosed(facts.C()))
+	require.True(t, isClosed(entries.C()))
 	require.NoError(t, m.Publish("k", []byte("v"), 1))
-	require.False(t, isClosed(facts.C()), "that is no news")
+	require.False(t, isClosed(entries.C()), "that is no news")
 	require.False(t, isClosed(matching.C()))
 	matching.Close()
 	require.NoError(t, m.Leave(t.Context()))
@@ -125,7 +125,7 @@ func FuzzMessages_from_others_do_no_harm(f *testing.F) {
 	})
 }
 
-func TestFacts_end_the_same_in_whatever_order_they_come(t *testing.T) {
+func TestEntries_end_the_same_in_whatever_order_they_come(t *testing.T) {
 	list := []Entry{
 		{"k", []byte("1"), 1, "z"}, {"k", []byte("2"), 2, "a"}, {"k", []byte("3"), 2, "b"}, {"k", []byte("4"), 2, "b"}, {"k", nil, 2, "b"},
 	}
@@ -139,7 +139,7 @@ func TestFacts_end_the_same_in_whatever_order_they_come(t *testing.T) {
 	}
 }
 
-func TestFacts_are_bounded(t *testing.T) {
+func TestEntries_are_bounded(t *testing.T) {
 	have := metadata{}
 	for _, f := range []Entry{{"", nil, 1, "a"}, {strings.Repeat("k", MaxEntryKey+1), nil, 1, "a"}, {"k", make([]byte, MaxEntryValue+1), 1, "a"}, {"k", nil, 1, ""}} {
 		_, err := have.merge(f)

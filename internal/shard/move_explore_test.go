@@ -15,8 +15,8 @@ import (
 // rules are the functions that decide; a test breaks one of them to see it caught.
 type rules struct {
 	step            func(Row, Event) (Row, Effect, error)
-	transferOutcome func(Row, uint64) Verdict
-	onVerdict       func(BucketID, uint64, Verdict, Progress) (Event, bool)
+	transferOutcome func(Row, uint64) TransferOutcome
+	onOutcome       func(BucketID, uint64, TransferOutcome, Progress) (Event, bool)
 	reply           func(Row, uint64) Reply
 	confirm         func(Row, BucketID, uint64, Progress, Reply) (Event, error)
 	onReply         func(Row, BucketID, uint64, Reply) (Event, bool, error)
@@ -28,7 +28,7 @@ type rules struct {
 
 func trueRules() rules {
 	return rules{
-		step: Row.Step, transferOutcome: Row.Verdict, onVerdict: OnVerdict, reply: Row.Reply, confirm: Row.Confirm,
+		step: Row.Step, transferOutcome: Row.TransferOutcome, onOutcome: OnOutcome, reply: Row.Reply, confirm: Row.Confirm,
 		onReply: Row.OnReply, recoveryTask: Row.RecoveryTask,
 		mayWrite: func(r Row) bool { return r.CheckWrite(1) == nil },
 		count:    func(n *node) uint8 { return n.data },
@@ -214,12 +214,12 @@ func (x *explorer) deliverNow(w *world, m message) {
 		x.replied(w, to, m)
 	case msgLook:
 		v := x.transferOutcome(n.row, m.t)
-		if v == VerdictUnknown && x.losses == 0 {
+		if v == TransferUnknown && x.losses == 0 {
 			x.fault("%s has not heard of transfer %d, which %s is receiving", setNames[to], m.t, setNames[m.from])
 		}
-		x.send(w, message{kind: msgVerdict, from: m.to, to: m.from, t: m.t, transferOutcome: v, taken: n.row.Taken})
-	case msgVerdict:
-		if ev, ok := x.onVerdict(1, m.t, m.transferOutcome, m.taken); ok {
+		x.send(w, message{kind: msgOutcome, from: m.to, to: m.from, t: m.t, transferOutcome: v, taken: n.row.Taken})
+	case msgOutcome:
+		if ev, ok := x.onOutcome(1, m.t, m.transferOutcome, m.taken); ok {
 			x.propose(w, to, ev)
 		}
 	case msgProposal:

@@ -93,35 +93,35 @@ func TestMove_brokenRulesAreCaught(t *testing.T) {
 			}
 		}},
 		{"a live transfer counts as sent", "", nil, func(r *rules) {
-			r.transferOutcome = func(row Row, tr uint64) Verdict {
-				if v := row.Verdict(tr); v != VerdictLive {
+			r.transferOutcome = func(row Row, tr uint64) TransferOutcome {
+				if v := row.TransferOutcome(tr); v != TransferLive {
 					return v
 				}
-				return VerdictSent
+				return TransferSent
 			}
 		}},
 		{"a destination gives up by itself, and SENT comes after", "", nil, func(r *rules) {
-			r.onVerdict = func(b BucketID, tr uint64, v Verdict, taken Progress) (Event, bool) {
-				if v == VerdictLive {
-					v = VerdictOver
+			r.onOutcome = func(b BucketID, tr uint64, v TransferOutcome, taken Progress) (Event, bool) {
+				if v == TransferLive {
+					v = TransferOver
 				}
-				return OnVerdict(b, tr, v, taken)
+				return OnOutcome(b, tr, v, taken)
 			}
 		}},
 		{"a source says that a SENT transfer is over", "", nil, func(r *rules) {
-			r.transferOutcome = func(row Row, tr uint64) Verdict {
-				if v := row.Verdict(tr); v != VerdictSent {
+			r.transferOutcome = func(row Row, tr uint64) TransferOutcome {
+				if v := row.TransferOutcome(tr); v != TransferSent {
 					return v
 				}
-				return VerdictOver
+				return TransferOver
 			}
 		}},
 		{"a collected source says that the transfer is over", "", nil, func(r *rules) {
-			r.transferOutcome = func(row Row, tr uint64) Verdict {
+			r.transferOutcome = func(row Row, tr uint64) TransferOutcome {
 				if row.State == Garbage || row.State == Absent {
-					return VerdictOver
+					return TransferOver
 				}
-				return row.Verdict(tr)
+				return row.TransferOutcome(tr)
 			}
 		}},
 		{"a repeated prepare wipes what was taken", "", nil, func(r *rules) {
@@ -182,8 +182,8 @@ func TestMove_brokenRulesAreCaught(t *testing.T) {
 		}},
 		{"a source takes back what the destination has not refused", "", nil, func(r *rules) {
 			r.onReply = func(row Row, b BucketID, tr uint64, got Reply) (Event, bool, error) {
-				if row.State == Sent && row.Transfer == tr && got.Standing == ReplyReceiving {
-					got.Standing = ReplyDropped
+				if row.State == Sent && row.Transfer == tr && got.ReceiverState == ReplyReceiving {
+					got.ReceiverState = ReplyDropped
 				}
 				return row.OnReply(b, tr, got)
 			}

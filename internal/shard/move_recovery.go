@@ -2,96 +2,96 @@ package shard
 
 import "fmt"
 
-// Verdict is what a replica set answers when the destination of a transfer asks what became of it.
-type Verdict uint8
+// TransferOutcome is what a replica set answers when the destination of a transfer asks what became of it.
+type TransferOutcome uint8
 
-// Verdicts. VerdictSent and VerdictOver are true for ever once given, so any replica may give
+// Transfer outcomes. TransferSent and TransferOver are true for ever once given, so any replica may give
 // them; the other two only a master that has made sure that it is one.
 const (
-	// VerdictUnknown: the replica set has not heard of the transfer.
-	VerdictUnknown Verdict = 0
-	// VerdictLive: the transfer is going on.
-	VerdictLive Verdict = 1
-	// VerdictSent: the source has logged SENT.
-	VerdictSent Verdict = 2
-	// VerdictOver: the transfer has ended and will never be SENT.
-	VerdictOver Verdict = 3
+	// TransferUnknown: the replica set has not heard of the transfer.
+	TransferUnknown TransferOutcome = 0
+	// TransferLive: the transfer is going on.
+	TransferLive TransferOutcome = 1
+	// TransferSent: the source has logged SENT.
+	TransferSent TransferOutcome = 2
+	// TransferOver: the transfer has ended and will never be SENT.
+	TransferOver TransferOutcome = 3
 )
 
-var verdictNames = [...]string{"unknown", "live", "sent", "over"}
+var outcomeNames = [...]string{"unknown", "live", "sent", "over"}
 
-// String returns the verdict's name.
-func (v Verdict) String() string {
-	if int(v) < len(verdictNames) {
-		return verdictNames[v]
+// String returns the outcome's name.
+func (v TransferOutcome) String() string {
+	if int(v) < len(outcomeNames) {
+		return outcomeNames[v]
 	}
-	return fmt.Sprintf("verdict(%d)", uint8(v))
+	return fmt.Sprintf("outcome(%d)", uint8(v))
 }
 
-// Verdict is the answer of a replica set whose row is r to the destination of transfer t. The
-// destination asks the source, and, if that one says VerdictUnknown, all replica sets that it knows.
+// TransferOutcome is the answer of a replica set whose row is r to the destination of transfer t. The
+// destination asks the source, and, if that one says TransferUnknown, all replica sets that it knows.
 //
 // A source whose transfer nobody works on (Row.RecoveryTask says RecoverAbort) aborts it first and answers then:
-// until it does, the answer is VerdictLive.
-func (r Row) Verdict(t uint64) Verdict {
+// until it does, the answer is TransferLive.
+func (r Row) TransferOutcome(t uint64) TransferOutcome {
 	switch {
 	case r.Transfer < t:
-		return VerdictUnknown
+		return TransferUnknown
 	case r.Transfer > t:
-		return VerdictOver
+		return TransferOver
 	case r.Moving():
-		return VerdictLive
+		return TransferLive
 	case r.State == Sent || r.State == Garbage || r.State == Absent:
-		return VerdictSent
+		return TransferSent
 	}
-	return VerdictOver
+	return TransferOver
 }
 
-// OnVerdict returns what the destination of transfer t does about an answer: an event for its log, or
-// nothing (false). taken is the Taken of the row that gave the answer. VerdictUnknown is nothing too: the
+// OnOutcome returns what the destination of transfer t does about an answer: an event for its log, or
+// nothing (false). taken is the Taken of the row that gave the answer. TransferUnknown is nothing too: the
 // source has lost what it knew. Then the other replica sets are asked, and when none of them says
-// VerdictOver, somebody has to look: the rows here may be the last.
-func OnVerdict(b BucketID, t uint64, v Verdict, taken Progress) (Event, bool) {
+// TransferOver, somebody has to look: the rows here may be the last.
+func OnOutcome(b BucketID, t uint64, v TransferOutcome, taken Progress) (Event, bool) {
 	switch v {
-	case VerdictSent:
+	case TransferSent:
 		return Event{Kind: EventActivate, Bucket: b, Transfer: t, Taken: taken}, true
-	case VerdictOver:
+	case TransferOver:
 		return Event{Kind: EventDrop, Bucket: b, Transfer: t}, true
 	}
 	return Event{}, false
 }
 
-// Standing is how a destination stands towards a transfer.
-type Standing uint8
+// ReceiverState is the state of a transfer at its destination.
+type ReceiverState uint8
 
-// Standings. All but ReplyMissing and ReplyReceiving are true for ever once given.
+// Receiver states. All but ReplyMissing and ReplyReceiving are true for ever once given.
 const (
 	// ReplyMissing: the destination has not heard of the transfer.
-	ReplyMissing Standing = 0
+	ReplyMissing ReceiverState = 0
 	// ReplyReceiving: it is taking the bucket; Reply.Taken says how far it is.
-	ReplyReceiving Standing = 1
+	ReplyReceiving ReceiverState = 1
 	// ReplyTook: it has made the bucket its own.
-	ReplyTook Standing = 2
+	ReplyTook ReceiverState = 2
 	// ReplyDropped: it has dropped what came.
-	ReplyDropped Standing = 3
+	ReplyDropped ReceiverState = 3
 	// ReplyNewer: it has seen a newer transfer of the bucket.
-	ReplyNewer Standing = 4
+	ReplyNewer ReceiverState = 4
 )
 
-var standingNames = [...]string{"missing", "receiving", "took", "dropped", "newer"}
+var receiverStateNames = [...]string{"missing", "receiving", "took", "dropped", "newer"}
 
-// String returns the standing's name.
-func (s Standing) String() string {
-	if int(s) < len(standingNames) {
-		return standingNames[s]
+// String returns the state's name.
+func (s ReceiverState) String() string {
+	if int(s) < len(receiverStateNames) {
+		return receiverStateNames[s]
 	}
-	return fmt.Sprintf("standing(%d)", uint8(s))
+	return fmt.Sprintf("receiver_state(%d)", uint8(s))
 }
 
 // Reply is what a destination answers to every message of a transfer, after it has logged
 // what the message asked for.
 type Reply struct {
-	Standing Standing
+	ReceiverState ReceiverState
 	// Transfer is the highest transfer id of the bucket that the destination has seen.
 	Transfer uint64
 	// Taken of ReplyReceiving.
@@ -104,15 +104,15 @@ func (r Row) Reply(t uint64) Reply {
 	reply := Reply{Transfer: r.Transfer}
 	switch {
 	case r.Transfer < t:
-		reply.Standing = ReplyMissing
+		reply.ReceiverState = ReplyMissing
 	case r.Transfer > t:
-		reply.Standing = ReplyNewer
+		reply.ReceiverState = ReplyNewer
 	case r.State == Receiving:
-		reply.Standing, reply.Taken = ReplyReceiving, r.Taken
+		reply.ReceiverState, reply.Taken = ReplyReceiving, r.Taken
 	case r.Owns():
-		reply.Standing = ReplyTook
+		reply.ReceiverState = ReplyTook
 	default:
-		reply.Standing = ReplyDropped
+		reply.ReceiverState = ReplyDropped
 	}
 	return reply
 }
@@ -130,9 +130,9 @@ func (r Row) Confirm(b BucketID, t uint64, given Progress, got Reply) (Event, er
 	if r.State != Sending || r.Transfer != t {
 		return Event{}, r.over(ev)
 	}
-	if got.Standing != ReplyReceiving {
+	if got.ReceiverState != ReplyReceiving {
 		return Event{}, &Error{Code: TransferIsOver, Bucket: b, Destination: r.Peer,
-			Reason: fmt.Sprintf("transfer %d: the destination says %v", t, got.Standing)}
+			Reason: fmt.Sprintf("transfer %d: the destination says %v", t, got.ReceiverState)}
 	}
 	if got.Taken != given {
 		return Event{}, &Error{Code: BucketReceiveData, Bucket: b, Destination: r.Peer,
@@ -149,13 +149,13 @@ func (r Row) Confirm(b BucketID, t uint64, given Progress, got Reply) (Event, er
 func (r Row) OnReply(b BucketID, t uint64, got Reply) (Event, bool, error) {
 	cannotBe := func() error {
 		return &Error{Code: BucketIsCorrupted, Bucket: b, Destination: r.Peer,
-			Reason: fmt.Sprintf("transfer %d is %v here, and the destination says %v", t, r.State, got.Standing)}
+			Reason: fmt.Sprintf("transfer %d is %v here, and the destination says %v", t, r.State, got.ReceiverState)}
 	}
 	switch {
 	case r.Transfer != t:
 		return Event{}, false, nil
 	case r.Moving():
-		switch got.Standing {
+		switch got.ReceiverState {
 		case ReplyMissing, ReplyReceiving:
 			return Event{}, false, nil
 		case ReplyTook:
@@ -163,7 +163,7 @@ func (r Row) OnReply(b BucketID, t uint64, got Reply) (Event, bool, error) {
 		}
 		return Event{Kind: EventAbort, Bucket: b, Transfer: t}, true, nil
 	case r.State == Sent:
-		switch got.Standing {
+		switch got.ReceiverState {
 		case ReplyMissing, ReplyReceiving: // a late answer; the destination answers a commit that cannot be with an error
 			return Event{}, false, nil
 		case ReplyTook, ReplyNewer:
@@ -177,7 +177,7 @@ func (r Row) OnReply(b BucketID, t uint64, got Reply) (Event, bool, error) {
 // RecoveryTask is what a master owes a bucket's row.
 type RecoveryTask uint8
 
-// Chores.
+// Recovery tasks.
 const (
 	// RecoverNone: nothing.
 	RecoverNone RecoveryTask = 0
@@ -186,7 +186,7 @@ const (
 	RecoverAbort RecoveryTask = 1
 	// RecoverCommit: send commit to Peer until it answers, then act by OnReply.
 	RecoverCommit RecoveryTask = 2
-	// RecoverAsk: ask Peer for its Verdict, then act by OnVerdict.
+	// RecoverAsk: ask Peer for its TransferOutcome, then act by OnOutcome.
 	RecoverAsk RecoveryTask = 3
 	// RecoverDelete: delete the bucket's rows in steps, then log EventDeleted.
 	RecoverDelete RecoveryTask = 4
@@ -201,7 +201,7 @@ func (c RecoveryTask) String() string {
 	if int(c) < len(recoveryTaskNames) {
 		return recoveryTaskNames[c]
 	}
-	return fmt.Sprintf("chore(%d)", uint8(c))
+	return fmt.Sprintf("recovery(%d)", uint8(c))
 }
 
 // RecoveryTask returns what the master has to do about the row r. live says that a running transfer looks

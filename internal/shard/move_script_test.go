@@ -22,7 +22,7 @@ import (
 //	SET confirms [t=N] given=CHUNKS/ROWS/SUM from=SET    the source hears the destination's answer to the last chunk
 //	SET hears-of [t=N] from=SET                          the source hears any other answer, and logs what follows
 //	SET asks SET [t=N]                                   the destination asks what became of a transfer, and logs what follows
-//	SET chore [live]                                     what its master owes the bucket
+//	SET recovery [live]                                     what its master owes the bucket
 //	SET reads, SET writes                                a call
 //
 // Without t=N a step is about the transfer that the set's row has.
@@ -105,19 +105,19 @@ func (s *script) step(t *testing.T, set, what string, words []string) string {
 		ev, ok, err := row.OnReply(7, tr, from)
 		switch {
 		case err != nil:
-			return fmt.Sprintf("hears %v, %s", from.Standing, describeError(err))
+			return fmt.Sprintf("hears %v, %s", from.ReceiverState, describeError(err))
 		case !ok:
-			return fmt.Sprintf("hears %v, does nothing", from.Standing)
+			return fmt.Sprintf("hears %v, does nothing", from.ReceiverState)
 		}
-		return fmt.Sprintf("hears %v, %s", from.Standing, s.log(set, ev, Progress{}))
+		return fmt.Sprintf("hears %v, %s", from.ReceiverState, s.log(set, ev, Progress{}))
 	case "asks":
-		v := s.rows[words[0]].Verdict(tr)
-		ev, ok := OnVerdict(7, tr, v, s.rows[words[0]].Taken)
+		v := s.rows[words[0]].TransferOutcome(tr)
+		ev, ok := OnOutcome(7, tr, v, s.rows[words[0]].Taken)
 		if !ok {
 			return fmt.Sprintf("hears %v, does nothing", v)
 		}
 		return fmt.Sprintf("hears %v, %s", v, s.log(set, ev, Progress{}))
-	case "chore":
+	case "recovery":
 		return row.RecoveryTask(a.words["live"]).String()
 	case "reads", "writes":
 		check := Row.CheckRead

@@ -107,7 +107,7 @@ func (x *explorer) ends(w *world) error {
 	return nil
 }
 
-// settle lets every master do its chores and every message arrive, until nothing changes.
+// settle lets every master do its recovery tasks and every message arrive, until nothing changes.
 func (x *explorer) settle(w world) string {
 	for range 50 {
 		before := w

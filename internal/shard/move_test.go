@@ -109,14 +109,14 @@ func TestRow_Step_aSourceTakesWritesAgainByItself(t *testing.T) {
 	})
 }
 
-func TestRow_Chore_everyPassingStateHasOne(t *testing.T) {
+func TestRow_RecoveryTask_everyPassingStateHasOne(t *testing.T) {
 	allRows(func(r Row) {
 		passing := r.Moving() || !r.Owns() && r.State != Absent
 		if c := r.RecoveryTask(false); passing && c == RecoverNone {
 			t.Errorf("nobody looks after %+v", r)
 		}
 		if c := r.RecoveryTask(true); c != RecoverNone {
-			t.Errorf("%+v has chore %v although a transfer looks after it", r, c)
+			t.Errorf("%+v has recovery %v although a transfer looks after it", r, c)
 		}
 	})
 }
@@ -165,8 +165,8 @@ func TestRow_Valid_refusesWhatCannotBe(t *testing.T) {
 
 func TestNames_ofWhatIsNotThere(t *testing.T) {
 	for got, want := range map[string]string{
-		EventKind(200).String(): "event(200)", Verdict(9).String(): "verdict(9)",
-		Standing(9).String(): "standing(9)", RecoveryTask(9).String(): "chore(9)",
+		EventKind(200).String(): "event(200)", TransferOutcome(9).String(): "outcome(9)",
+		ReceiverState(9).String(): "receiver_state(9)", RecoveryTask(9).String(): "recovery(9)",
 	} {
 		if got != want {
 			t.Errorf("%q, want %q", got, want)

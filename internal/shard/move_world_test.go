@@ -60,11 +60,11 @@ const (
 	msgDrop
 	msgReply
 	msgLook
-	msgVerdict
+	msgOutcome
 	msgProposal
 )
 
-var messageNames = [...]string{"prepare", "chunk", "commit", "drop", "reply", "look", "verdict", "log"}
+var messageNames = [...]string{"prepare", "chunk", "commit", "drop", "reply", "look", "outcome", "log"}
 
 type message struct {
 	kind            messageKind
@@ -73,9 +73,9 @@ type message struct {
 	readOnly        bool
 	seq, ver        uint8
 	reply           Reply
-	transferOutcome Verdict
+	transferOutcome TransferOutcome
 	event           EventKind
-	taken           Progress // of a commit, of a verdict and of events
+	taken           Progress // of a commit, of an outcome and of events
 }
 
 func (m message) String() string {
@@ -84,8 +84,8 @@ func (m message) String() string {
 	case msgChunk:
 		s += fmt.Sprintf(" #%d v%d", m.seq, m.ver)
 	case msgReply:
-		s += fmt.Sprintf(" %v %+v", m.reply.Standing, m.reply.Taken)
-	case msgVerdict:
+		s += fmt.Sprintf(" %v %+v", m.reply.ReceiverState, m.reply.Taken)
+	case msgOutcome:
 		s += " " + m.transferOutcome.String()
 	case msgProposal:
 		s += " " + m.event.String()

@@ -3309,26 +3309,26 @@ func (x *CheckStoreSummary) GetTook() *durationpb.Duration {
 	return nil
 }
 
-type StartDoublingRequest struct {
+type StartBucketSplitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *StartDoublingRequest) Reset() {
-	*x = StartDoublingRequest{}
+func (x *StartBucketSplitRequest) Reset() {
+	*x = StartBucketSplitRequest{}
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *StartDoublingRequest) String() string {
+func (x *StartBucketSplitRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*StartDoublingRequest) ProtoMessage() {}
+func (*StartBucketSplitRequest) ProtoMessage() {}
 
-func (x *StartDoublingRequest) ProtoReflect() protoreflect.Message {
+func (x *StartBucketSplitRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3340,12 +3340,12 @@ func (x *StartDoublingRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use StartDoublingRequest.ProtoReflect.Descriptor instead.
-func (*StartDoublingRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use StartBucketSplitRequest.ProtoReflect.Descriptor instead.
+func (*StartBucketSplitRequest) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
-type StartDoublingResponse struct {
+type StartBucketSplitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Old and new bucket_count.
 	BucketCount   uint32 `protobuf:"varint,1,opt,name=bucket_count,json=bucketCount,proto3" json:"bucket_count,omitempty"`
@@ -3354,20 +3354,20 @@ type StartDoublingResponse struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *StartDoublingResponse) Reset() {
-	*x = StartDoublingResponse{}
+func (x *StartBucketSplitResponse) Reset() {
+	*x = StartBucketSplitResponse{}
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *StartDoublingResponse) String() string {
+func (x *StartBucketSplitResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*StartDoublingResponse) ProtoMessage() {}
+func (*StartBucketSplitResponse) ProtoMessage() {}
 
-func (x *StartDoublingResponse) ProtoReflect() protoreflect.Message {
+func (x *StartBucketSplitResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3379,45 +3379,45 @@ func (x *StartDoublingResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use StartDoublingResponse.ProtoReflect.Descriptor instead.
-func (*StartDoublingResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use StartBucketSplitResponse.ProtoReflect.Descriptor instead.
+func (*StartBucketSplitResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
-func (x *StartDoublingResponse) GetBucketCount() uint32 {
+func (x *StartBucketSplitResponse) GetBucketCount() uint32 {
 	if x != nil {
 		return x.BucketCount
 	}
 	return 0
 }
 
-func (x *StartDoublingResponse) GetDoubled() uint32 {
+func (x *StartBucketSplitResponse) GetDoubled() uint32 {
 	if x != nil {
 		return x.Doubled
 	}
 	return 0
 }
 
-type DescribeDoublingRequest struct {
+type DescribeBucketSplitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DescribeDoublingRequest) Reset() {
-	*x = DescribeDoublingRequest{}
+func (x *DescribeBucketSplitRequest) Reset() {
+	*x = DescribeBucketSplitRequest{}
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DescribeDoublingRequest) String() string {
+func (x *DescribeBucketSplitRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DescribeDoublingRequest) ProtoMessage() {}
+func (*DescribeBucketSplitRequest) ProtoMessage() {}
 
-func (x *DescribeDoublingRequest) ProtoReflect() protoreflect.Message {
+func (x *DescribeBucketSplitRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3429,12 +3429,12 @@ func (x *DescribeDoublingRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DescribeDoublingRequest.ProtoReflect.Descriptor instead.
-func (*DescribeDoublingRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use DescribeBucketSplitRequest.ProtoReflect.Descriptor instead.
+func (*DescribeBucketSplitRequest) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
-type DescribeDoublingResponse struct {
+type DescribeBucketSplitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "steady", "held", "splitting", or "split" when every bucket is split.
 	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
@@ -3449,29 +3449,29 @@ type DescribeDoublingResponse struct {
 	MovedBytes uint64 `protobuf:"varint,7,opt,name=moved_bytes,json=movedBytes,proto3" json:"moved_bytes,omitempty"`
 	// Rows whose hash does not match their bucket. Nodes with the new bucket_count may not find them.
 	MisplacedRows uint64 `protobuf:"varint,8,opt,name=misplaced_rows,json=misplacedRows,proto3" json:"misplaced_rows,omitempty"`
-	// What FinishDoubling is waiting for; empty if it can be called.
-	WaitsFor string                             `protobuf:"bytes,9,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
-	Members  []*DescribeDoublingResponse_Member `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
+	// What FinishBucketSplit is waiting for; empty if it can be called.
+	WaitsFor string                                `protobuf:"bytes,9,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	Members  []*DescribeBucketSplitResponse_Member `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
 	// Nodes that still have the old bucket_count, whatever their role.
 	OldNodes      []string `protobuf:"bytes,11,rep,name=old_nodes,json=oldNodes,proto3" json:"old_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DescribeDoublingResponse) Reset() {
-	*x = DescribeDoublingResponse{}
+func (x *DescribeBucketSplitResponse) Reset() {
+	*x = DescribeBucketSplitResponse{}
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DescribeDoublingResponse) String() string {
+func (x *DescribeBucketSplitResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DescribeDoublingResponse) ProtoMessage() {}
+func (*DescribeBucketSplitResponse) ProtoMessage() {}
 
-func (x *DescribeDoublingResponse) ProtoReflect() protoreflect.Message {
+func (x *DescribeBucketSplitResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3483,89 +3483,89 @@ func (x *DescribeDoublingResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DescribeDoublingResponse.ProtoReflect.Descriptor instead.
-func (*DescribeDoublingResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use DescribeBucketSplitResponse.ProtoReflect.Descriptor instead.
+func (*DescribeBucketSplitResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
-func (x *DescribeDoublingResponse) GetPhase() string {
+func (x *DescribeBucketSplitResponse) GetPhase() string {
 	if x != nil {
 		return x.Phase
 	}
 	return ""
 }
 
-func (x *DescribeDoublingResponse) GetBucketCount() uint32 {
+func (x *DescribeBucketSplitResponse) GetBucketCount() uint32 {
 	if x != nil {
 		return x.BucketCount
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse) GetBuckets() uint32 {
+func (x *DescribeBucketSplitResponse) GetBuckets() uint32 {
 	if x != nil {
 		return x.Buckets
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse) GetDone() uint32 {
+func (x *DescribeBucketSplitResponse) GetDone() uint32 {
 	if x != nil {
 		return x.Done
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse) GetRows() uint64 {
+func (x *DescribeBucketSplitResponse) GetRows() uint64 {
 	if x != nil {
 		return x.Rows
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse) GetMovedRows() uint64 {
+func (x *DescribeBucketSplitResponse) GetMovedRows() uint64 {
 	if x != nil {
 		return x.MovedRows
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse) GetMovedBytes() uint64 {
+func (x *DescribeBucketSplitResponse) GetMovedBytes() uint64 {
 	if x != nil {
 		return x.MovedBytes
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse) GetMisplacedRows() uint64 {
+func (x *DescribeBucketSplitResponse) GetMisplacedRows() uint64 {
 	if x != nil {
 		return x.MisplacedRows
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse) GetWaitsFor() string {
+func (x *DescribeBucketSplitResponse) GetWaitsFor() string {
 	if x != nil {
 		return x.WaitsFor
 	}
 	return ""
 }
 
-func (x *DescribeDoublingResponse) GetMembers() []*DescribeDoublingResponse_Member {
+func (x *DescribeBucketSplitResponse) GetMembers() []*DescribeBucketSplitResponse_Member {
 	if x != nil {
 		return x.Members
 	}
 	return nil
 }
 
-func (x *DescribeDoublingResponse) GetOldNodes() []string {
+func (x *DescribeBucketSplitResponse) GetOldNodes() []string {
 	if x != nil {
 		return x.OldNodes
 	}
 	return nil
 }
 
-type FinishDoublingRequest struct {
+type FinishBucketSplitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Finish even if nodes have the old bucket_count or do not answer, or rows are misplaced. These
 	// nodes are rejected from then on.
@@ -3574,20 +3574,20 @@ type FinishDoublingRequest struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *FinishDoublingRequest) Reset() {
-	*x = FinishDoublingRequest{}
+func (x *FinishBucketSplitRequest) Reset() {
+	*x = FinishBucketSplitRequest{}
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *FinishDoublingRequest) String() string {
+func (x *FinishBucketSplitRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*FinishDoublingRequest) ProtoMessage() {}
+func (*FinishBucketSplitRequest) ProtoMessage() {}
 
-func (x *FinishDoublingRequest) ProtoReflect() protoreflect.Message {
+func (x *FinishBucketSplitRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3599,39 +3599,39 @@ func (x *FinishDoublingRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use FinishDoublingRequest.ProtoReflect.Descriptor instead.
-func (*FinishDoublingRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use FinishBucketSplitRequest.ProtoReflect.Descriptor instead.
+func (*FinishBucketSplitRequest) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
-func (x *FinishDoublingRequest) GetForce() bool {
+func (x *FinishBucketSplitRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
 	}
 	return false
 }
 
-type FinishDoublingResponse struct {
+type FinishBucketSplitResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BucketCount   uint32                 `protobuf:"varint,1,opt,name=bucket_count,json=bucketCount,proto3" json:"bucket_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *FinishDoublingResponse) Reset() {
-	*x = FinishDoublingResponse{}
+func (x *FinishBucketSplitResponse) Reset() {
+	*x = FinishBucketSplitResponse{}
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *FinishDoublingResponse) String() string {
+func (x *FinishBucketSplitResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*FinishDoublingResponse) ProtoMessage() {}
+func (*FinishBucketSplitResponse) ProtoMessage() {}
 
-func (x *FinishDoublingResponse) ProtoReflect() protoreflect.Message {
+func (x *FinishBucketSplitResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3643,12 +3643,12 @@ func (x *FinishDoublingResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use FinishDoublingResponse.ProtoReflect.Descriptor instead.
-func (*FinishDoublingResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use FinishBucketSplitResponse.ProtoReflect.Descriptor instead.
+func (*FinishBucketSplitResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
-func (x *FinishDoublingResponse) GetBucketCount() uint32 {
+func (x *FinishBucketSplitResponse) GetBucketCount() uint32 {
 	if x != nil {
 		return x.BucketCount
 	}
@@ -3805,7 +3805,7 @@ func (x *MapFunctionResponse_Result) GetResult() []byte {
 	return nil
 }
 
-type DescribeDoublingResponse_Member struct {
+type DescribeBucketSplitResponse_Member struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Node       string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	ReplicaSet string                 `protobuf:"bytes,2,opt,name=replica_set,json=replicaSet,proto3" json:"replica_set,omitempty"`
@@ -3822,20 +3822,20 @@ type DescribeDoublingResponse_Member struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DescribeDoublingResponse_Member) Reset() {
-	*x = DescribeDoublingResponse_Member{}
+func (x *DescribeBucketSplitResponse_Member) Reset() {
+	*x = DescribeBucketSplitResponse_Member{}
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DescribeDoublingResponse_Member) String() string {
+func (x *DescribeBucketSplitResponse_Member) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DescribeDoublingResponse_Member) ProtoMessage() {}
+func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
-func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
+func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
 	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3847,54 +3847,54 @@ func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DescribeDoublingResponse_Member.ProtoReflect.Descriptor instead.
-func (*DescribeDoublingResponse_Member) Descriptor() ([]byte, []int) {
+// Deprecated: Use DescribeBucketSplitResponse_Member.ProtoReflect.Descriptor instead.
+func (*DescribeBucketSplitResponse_Member) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52, 0}
 }
 
-func (x *DescribeDoublingResponse_Member) GetNode() string {
+func (x *DescribeBucketSplitResponse_Member) GetNode() string {
 	if x != nil {
 		return x.Node
 	}
 	return ""
 }
 
-func (x *DescribeDoublingResponse_Member) GetReplicaSet() string {
+func (x *DescribeBucketSplitResponse_Member) GetReplicaSet() string {
 	if x != nil {
 		return x.ReplicaSet
 	}
 	return ""
 }
 
-func (x *DescribeDoublingResponse_Member) GetMaster() bool {
+func (x *DescribeBucketSplitResponse_Member) GetMaster() bool {
 	if x != nil {
 		return x.Master
 	}
 	return false
 }
 
-func (x *DescribeDoublingResponse_Member) GetPhase() string {
+func (x *DescribeBucketSplitResponse_Member) GetPhase() string {
 	if x != nil {
 		return x.Phase
 	}
 	return ""
 }
 
-func (x *DescribeDoublingResponse_Member) GetConfigured() uint32 {
+func (x *DescribeBucketSplitResponse_Member) GetConfigured() uint32 {
 	if x != nil {
 		return x.Configured
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse_Member) GetOldCallers() uint32 {
+func (x *DescribeBucketSplitResponse_Member) GetOldCallers() uint32 {
 	if x != nil {
 		return x.OldCallers
 	}
 	return 0
 }
 
-func (x *DescribeDoublingResponse_Member) GetError() string {
+func (x *DescribeBucketSplitResponse_Member) GetError() string {
 	if x != nil {
 		return x.Error
 	}
@@ -4160,13 +4160,13 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\amembers\x18\x04 \x01(\rR\amembers\x12\x12\n" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12-\n" +
-	"\x04took\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04took\"\x16\n" +
-	"\x14StartDoublingRequest\"T\n" +
-	"\x15StartDoublingResponse\x12!\n" +
+	"\x04took\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04took\"\x19\n" +
+	"\x17StartBucketSplitRequest\"W\n" +
+	"\x18StartBucketSplitResponse\x12!\n" +
 	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\x12\x18\n" +
-	"\adoubled\x18\x02 \x01(\rR\adoubled\"\x19\n" +
-	"\x17DescribeDoublingRequest\"\xc5\x04\n" +
-	"\x18DescribeDoublingResponse\x12\x14\n" +
+	"\adoubled\x18\x02 \x01(\rR\adoubled\"\x1c\n" +
+	"\x1aDescribeBucketSplitRequest\"\xcb\x04\n" +
+	"\x1bDescribeBucketSplitResponse\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12!\n" +
 	"\fbucket_count\x18\x02 \x01(\rR\vbucketCount\x12\x18\n" +
 	"\abuckets\x18\x03 \x01(\rR\abuckets\x12\x12\n" +
@@ -4177,9 +4177,9 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\vmoved_bytes\x18\a \x01(\x04R\n" +
 	"movedBytes\x12%\n" +
 	"\x0emisplaced_rows\x18\b \x01(\x04R\rmisplacedRows\x12\x1b\n" +
-	"\twaits_for\x18\t \x01(\tR\bwaitsFor\x12H\n" +
+	"\twaits_for\x18\t \x01(\tR\bwaitsFor\x12K\n" +
 	"\amembers\x18\n" +
-	" \x03(\v2..switchyard.v1.DescribeDoublingResponse.MemberR\amembers\x12\x1b\n" +
+	" \x03(\v21.switchyard.v1.DescribeBucketSplitResponse.MemberR\amembers\x12\x1b\n" +
 	"\told_nodes\x18\v \x03(\tR\boldNodes\x1a\xc2\x01\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1f\n" +
@@ -4192,10 +4192,10 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"configured\x12\x1f\n" +
 	"\vold_callers\x18\x06 \x01(\rR\n" +
 	"oldCallers\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\"-\n" +
-	"\x15FinishDoublingRequest\x12\x14\n" +
-	"\x05force\x18\x01 \x01(\bR\x05force\";\n" +
-	"\x16FinishDoublingResponse\x12!\n" +
+	"\x05error\x18\a \x01(\tR\x05error\"0\n" +
+	"\x18FinishBucketSplitRequest\x12\x14\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\">\n" +
+	"\x19FinishBucketSplitResponse\x12!\n" +
 	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount*P\n" +
 	"\aKeyHash\x12\x18\n" +
 	"\x14KEY_HASH_UNSPECIFIED\x10\x00\x12\x14\n" +
@@ -4208,7 +4208,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\rCALL_MODE_BRO\x10\x03\x12\x10\n" +
 	"\fCALL_MODE_RE\x10\x04\x12\x11\n" +
 	"\rCALL_MODE_BRE\x10\x05\x12\x10\n" +
-	"\fCALL_MODE_MR\x10\x062\x90\x10\n" +
+	"\fCALL_MODE_MR\x10\x062\xab\x10\n" +
 	"\x0eClusterService\x12`\n" +
 	"\x0fDescribeCluster\x12%.switchyard.v1.DescribeClusterRequest\x1a&.switchyard.v1.DescribeClusterResponse\x12c\n" +
 	"\x10BootstrapCluster\x12&.switchyard.v1.BootstrapClusterRequest\x1a'.switchyard.v1.BootstrapClusterResponse\x12Z\n" +
@@ -4226,10 +4226,10 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\rRemoveReplica\x12#.switchyard.v1.RemoveReplicaRequest\x1a$.switchyard.v1.RemoveReplicaResponse\x12W\n" +
 	"\fChangeMaster\x12\".switchyard.v1.ChangeMasterRequest\x1a#.switchyard.v1.ChangeMasterResponse\x12]\n" +
 	"\x0eSetRebalancing\x12$.switchyard.v1.SetRebalancingRequest\x1a%.switchyard.v1.SetRebalancingResponse\x12l\n" +
-	"\x13DescribeRebalancing\x12).switchyard.v1.DescribeRebalancingRequest\x1a*.switchyard.v1.DescribeRebalancingResponse\x12Z\n" +
-	"\rStartDoubling\x12#.switchyard.v1.StartDoublingRequest\x1a$.switchyard.v1.StartDoublingResponse\x12c\n" +
-	"\x10DescribeDoubling\x12&.switchyard.v1.DescribeDoublingRequest\x1a'.switchyard.v1.DescribeDoublingResponse\x12]\n" +
-	"\x0eFinishDoubling\x12$.switchyard.v1.FinishDoublingRequest\x1a%.switchyard.v1.FinishDoublingResponse\x12W\n" +
+	"\x13DescribeRebalancing\x12).switchyard.v1.DescribeRebalancingRequest\x1a*.switchyard.v1.DescribeRebalancingResponse\x12c\n" +
+	"\x10StartBucketSplit\x12&.switchyard.v1.StartBucketSplitRequest\x1a'.switchyard.v1.StartBucketSplitResponse\x12l\n" +
+	"\x13DescribeBucketSplit\x12).switchyard.v1.DescribeBucketSplitRequest\x1a*.switchyard.v1.DescribeBucketSplitResponse\x12f\n" +
+	"\x11FinishBucketSplit\x12'.switchyard.v1.FinishBucketSplitRequest\x1a(.switchyard.v1.FinishBucketSplitResponse\x12W\n" +
 	"\fCallFunction\x12\".switchyard.v1.CallFunctionRequest\x1a#.switchyard.v1.CallFunctionResponse\x12V\n" +
 	"\vMapFunction\x12!.switchyard.v1.MapFunctionRequest\x1a\".switchyard.v1.MapFunctionResponse0\x01\x12S\n" +
 	"\n" +
@@ -4250,73 +4250,73 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
-	(KeyHash)(0),                            // 0: switchyard.v1.KeyHash
-	(CallMode)(0),                           // 1: switchyard.v1.CallMode
-	(*DescribeClusterRequest)(nil),          // 2: switchyard.v1.DescribeClusterRequest
-	(*ClusterNode)(nil),                     // 3: switchyard.v1.ClusterNode
-	(*DescribeClusterResponse)(nil),         // 4: switchyard.v1.DescribeClusterResponse
-	(*PlannedReplicaSet)(nil),               // 5: switchyard.v1.PlannedReplicaSet
-	(*BucketSpan)(nil),                      // 6: switchyard.v1.BucketSpan
-	(*BootstrapClusterRequest)(nil),         // 7: switchyard.v1.BootstrapClusterRequest
-	(*BootstrapClusterResponse)(nil),        // 8: switchyard.v1.BootstrapClusterResponse
-	(*AddReplicaSetRequest)(nil),            // 9: switchyard.v1.AddReplicaSetRequest
-	(*AddReplicaSetResponse)(nil),           // 10: switchyard.v1.AddReplicaSetResponse
-	(*RemoveReplicaSetRequest)(nil),         // 11: switchyard.v1.RemoveReplicaSetRequest
-	(*RemoveReplicaSetResponse)(nil),        // 12: switchyard.v1.RemoveReplicaSetResponse
-	(*DescribeStoreRequest)(nil),            // 13: switchyard.v1.DescribeStoreRequest
-	(*StoreAlert)(nil),                      // 14: switchyard.v1.StoreAlert
-	(*ReplicaSetStatus)(nil),                // 15: switchyard.v1.ReplicaSetStatus
-	(*ReplicaStatus)(nil),                   // 16: switchyard.v1.ReplicaStatus
-	(*DescribeStoreResponse)(nil),           // 17: switchyard.v1.DescribeStoreResponse
-	(*DescribeBucketsRequest)(nil),          // 18: switchyard.v1.DescribeBucketsRequest
-	(*BucketPlace)(nil),                     // 19: switchyard.v1.BucketPlace
-	(*DescribeBucketsResponse)(nil),         // 20: switchyard.v1.DescribeBucketsResponse
-	(*ShardingKey)(nil),                     // 21: switchyard.v1.ShardingKey
-	(*LocateKeyRequest)(nil),                // 22: switchyard.v1.LocateKeyRequest
-	(*LocateKeyResponse)(nil),               // 23: switchyard.v1.LocateKeyResponse
-	(*MoveBucketsRequest)(nil),              // 24: switchyard.v1.MoveBucketsRequest
-	(*BucketFailure)(nil),                   // 25: switchyard.v1.BucketFailure
-	(*MoveBucketsResponse)(nil),             // 26: switchyard.v1.MoveBucketsResponse
-	(*CancelMovesRequest)(nil),              // 27: switchyard.v1.CancelMovesRequest
-	(*CancelMovesResponse)(nil),             // 28: switchyard.v1.CancelMovesResponse
-	(*UpdateBucketsRequest)(nil),            // 29: switchyard.v1.UpdateBucketsRequest
-	(*UpdateBucketsResponse)(nil),           // 30: switchyard.v1.UpdateBucketsResponse
-	(*UpdateReplicaSetRequest)(nil),         // 31: switchyard.v1.UpdateReplicaSetRequest
-	(*UpdateReplicaSetResponse)(nil),        // 32: switchyard.v1.UpdateReplicaSetResponse
-	(*AddReplicaRequest)(nil),               // 33: switchyard.v1.AddReplicaRequest
-	(*AddReplicaResponse)(nil),              // 34: switchyard.v1.AddReplicaResponse
-	(*RemoveReplicaRequest)(nil),            // 35: switchyard.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),           // 36: switchyard.v1.RemoveReplicaResponse
-	(*ChangeMasterRequest)(nil),             // 37: switchyard.v1.ChangeMasterRequest
-	(*ChangeMasterResponse)(nil),            // 38: switchyard.v1.ChangeMasterResponse
-	(*SetRebalancingRequest)(nil),           // 39: switchyard.v1.SetRebalancingRequest
-	(*SetRebalancingResponse)(nil),          // 40: switchyard.v1.SetRebalancingResponse
-	(*DescribeRebalancingRequest)(nil),      // 41: switchyard.v1.DescribeRebalancingRequest
-	(*DescribeRebalancingResponse)(nil),     // 42: switchyard.v1.DescribeRebalancingResponse
-	(*CallFunctionRequest)(nil),             // 43: switchyard.v1.CallFunctionRequest
-	(*CallFunctionResponse)(nil),            // 44: switchyard.v1.CallFunctionResponse
-	(*MapFunctionRequest)(nil),              // 45: switchyard.v1.MapFunctionRequest
-	(*MapFunctionResponse)(nil),             // 46: switchyard.v1.MapFunctionResponse
-	(*CheckStoreRequest)(nil),               // 47: switchyard.v1.CheckStoreRequest
-	(*StoreFinding)(nil),                    // 48: switchyard.v1.StoreFinding
-	(*CheckStoreResponse)(nil),              // 49: switchyard.v1.CheckStoreResponse
-	(*CheckStoreSummary)(nil),               // 50: switchyard.v1.CheckStoreSummary
-	(*StartDoublingRequest)(nil),            // 51: switchyard.v1.StartDoublingRequest
-	(*StartDoublingResponse)(nil),           // 52: switchyard.v1.StartDoublingResponse
-	(*DescribeDoublingRequest)(nil),         // 53: switchyard.v1.DescribeDoublingRequest
-	(*DescribeDoublingResponse)(nil),        // 54: switchyard.v1.DescribeDoublingResponse
-	(*FinishDoublingRequest)(nil),           // 55: switchyard.v1.FinishDoublingRequest
-	(*FinishDoublingResponse)(nil),          // 56: switchyard.v1.FinishDoublingResponse
-	nil,                                     // 57: switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	nil,                                     // 58: switchyard.v1.ReplicaSetStatus.BucketsEntry
-	(*ShardingKey_Part)(nil),                // 59: switchyard.v1.ShardingKey.Part
-	(*MapFunctionResponse_Result)(nil),      // 60: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeDoublingResponse_Member)(nil), // 61: switchyard.v1.DescribeDoublingResponse.Member
-	(*timestamppb.Timestamp)(nil),           // 62: google.protobuf.Timestamp
-	(*StorageMember)(nil),                   // 63: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                      // 64: switchyard.v1.BucketMove
-	(BucketChange)(0),                       // 65: switchyard.v1.BucketChange
-	(*durationpb.Duration)(nil),             // 66: google.protobuf.Duration
+	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
+	(CallMode)(0),                              // 1: switchyard.v1.CallMode
+	(*DescribeClusterRequest)(nil),             // 2: switchyard.v1.DescribeClusterRequest
+	(*ClusterNode)(nil),                        // 3: switchyard.v1.ClusterNode
+	(*DescribeClusterResponse)(nil),            // 4: switchyard.v1.DescribeClusterResponse
+	(*PlannedReplicaSet)(nil),                  // 5: switchyard.v1.PlannedReplicaSet
+	(*BucketSpan)(nil),                         // 6: switchyard.v1.BucketSpan
+	(*BootstrapClusterRequest)(nil),            // 7: switchyard.v1.BootstrapClusterRequest
+	(*BootstrapClusterResponse)(nil),           // 8: switchyard.v1.BootstrapClusterResponse
+	(*AddReplicaSetRequest)(nil),               // 9: switchyard.v1.AddReplicaSetRequest
+	(*AddReplicaSetResponse)(nil),              // 10: switchyard.v1.AddReplicaSetResponse
+	(*RemoveReplicaSetRequest)(nil),            // 11: switchyard.v1.RemoveReplicaSetRequest
+	(*RemoveReplicaSetResponse)(nil),           // 12: switchyard.v1.RemoveReplicaSetResponse
+	(*DescribeStoreRequest)(nil),               // 13: switchyard.v1.DescribeStoreRequest
+	(*StoreAlert)(nil),                         // 14: switchyard.v1.StoreAlert
+	(*ReplicaSetStatus)(nil),                   // 15: switchyard.v1.ReplicaSetStatus
+	(*ReplicaStatus)(nil),                      // 16: switchyard.v1.ReplicaStatus
+	(*DescribeStoreResponse)(nil),              // 17: switchyard.v1.DescribeStoreResponse
+	(*DescribeBucketsRequest)(nil),             // 18: switchyard.v1.DescribeBucketsRequest
+	(*BucketPlace)(nil),                        // 19: switchyard.v1.BucketPlace
+	(*DescribeBucketsResponse)(nil),            // 20: switchyard.v1.DescribeBucketsResponse
+	(*ShardingKey)(nil),                        // 21: switchyard.v1.ShardingKey
+	(*LocateKeyRequest)(nil),                   // 22: switchyard.v1.LocateKeyRequest
+	(*LocateKeyResponse)(nil),                  // 23: switchyard.v1.LocateKeyResponse
+	(*MoveBucketsRequest)(nil),                 // 24: switchyard.v1.MoveBucketsRequest
+	(*BucketFailure)(nil),                      // 25: switchyard.v1.BucketFailure
+	(*MoveBucketsResponse)(nil),                // 26: switchyard.v1.MoveBucketsResponse
+	(*CancelMovesRequest)(nil),                 // 27: switchyard.v1.CancelMovesRequest
+	(*CancelMovesResponse)(nil),                // 28: switchyard.v1.CancelMovesResponse
+	(*UpdateBucketsRequest)(nil),               // 29: switchyard.v1.UpdateBucketsRequest
+	(*UpdateBucketsResponse)(nil),              // 30: switchyard.v1.UpdateBucketsResponse
+	(*UpdateReplicaSetRequest)(nil),            // 31: switchyard.v1.UpdateReplicaSetRequest
+	(*UpdateReplicaSetResponse)(nil),           // 32: switchyard.v1.UpdateReplicaSetResponse
+	(*AddReplicaRequest)(nil),                  // 33: switchyard.v1.AddReplicaRequest
+	(*AddReplicaResponse)(nil),                 // 34: switchyard.v1.AddReplicaResponse
+	(*RemoveReplicaRequest)(nil),               // 35: switchyard.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),              // 36: switchyard.v1.RemoveReplicaResponse
+	(*ChangeMasterRequest)(nil),                // 37: switchyard.v1.ChangeMasterRequest
+	(*ChangeMasterResponse)(nil),               // 38: switchyard.v1.ChangeMasterResponse
+	(*SetRebalancingRequest)(nil),              // 39: switchyard.v1.SetRebalancingRequest
+	(*SetRebalancingResponse)(nil),             // 40: switchyard.v1.SetRebalancingResponse
+	(*DescribeRebalancingRequest)(nil),         // 41: switchyard.v1.DescribeRebalancingRequest
+	(*DescribeRebalancingResponse)(nil),        // 42: switchyard.v1.DescribeRebalancingResponse
+	(*CallFunctionRequest)(nil),                // 43: switchyard.v1.CallFunctionRequest
+	(*CallFunctionResponse)(nil),               // 44: switchyard.v1.CallFunctionResponse
+	(*MapFunctionRequest)(nil),                 // 45: switchyard.v1.MapFunctionRequest
+	(*MapFunctionResponse)(nil),                // 46: switchyard.v1.MapFunctionResponse
+	(*CheckStoreRequest)(nil),                  // 47: switchyard.v1.CheckStoreRequest
+	(*StoreFinding)(nil),                       // 48: switchyard.v1.StoreFinding
+	(*CheckStoreResponse)(nil),                 // 49: switchyard.v1.CheckStoreResponse
+	(*CheckStoreSummary)(nil),                  // 50: switchyard.v1.CheckStoreSummary
+	(*StartBucketSplitRequest)(nil),            // 51: switchyard.v1.StartBucketSplitRequest
+	(*StartBucketSplitResponse)(nil),           // 52: switchyard.v1.StartBucketSplitResponse
+	(*DescribeBucketSplitRequest)(nil),         // 53: switchyard.v1.DescribeBucketSplitRequest
+	(*DescribeBucketSplitResponse)(nil),        // 54: switchyard.v1.DescribeBucketSplitResponse
+	(*FinishBucketSplitRequest)(nil),           // 55: switchyard.v1.FinishBucketSplitRequest
+	(*FinishBucketSplitResponse)(nil),          // 56: switchyard.v1.FinishBucketSplitResponse
+	nil,                                        // 57: switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	nil,                                        // 58: switchyard.v1.ReplicaSetStatus.BucketsEntry
+	(*ShardingKey_Part)(nil),                   // 59: switchyard.v1.ShardingKey.Part
+	(*MapFunctionResponse_Result)(nil),         // 60: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 61: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*timestamppb.Timestamp)(nil),              // 62: google.protobuf.Timestamp
+	(*StorageMember)(nil),                      // 63: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 64: switchyard.v1.BucketMove
+	(BucketChange)(0),                          // 65: switchyard.v1.BucketChange
+	(*durationpb.Duration)(nil),                // 66: google.protobuf.Duration
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
 	62, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
@@ -4356,7 +4356,7 @@ var file_switchyard_v1_cluster_proto_depIdxs = []int32{
 	48, // 34: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
 	50, // 35: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
 	66, // 36: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	61, // 37: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
+	61, // 37: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
 	2,  // 38: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
 	7,  // 39: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
 	9,  // 40: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
@@ -4373,9 +4373,9 @@ var file_switchyard_v1_cluster_proto_depIdxs = []int32{
 	37, // 51: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
 	39, // 52: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
 	41, // 53: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	51, // 54: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
-	53, // 55: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
-	55, // 56: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
+	51, // 54: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	53, // 55: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	55, // 56: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
 	43, // 57: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
 	45, // 58: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
 	47, // 59: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
@@ -4395,9 +4395,9 @@ var file_switchyard_v1_cluster_proto_depIdxs = []int32{
 	38, // 73: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
 	40, // 74: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
 	42, // 75: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	52, // 76: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
-	54, // 77: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
-	56, // 78: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
+	52, // 76: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	54, // 77: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	56, // 78: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
 	44, // 79: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
 	46, // 80: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
 	49, // 81: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse

@@ -35,9 +35,9 @@ const (
 	ClusterService_ChangeMaster_FullMethodName        = "/switchyard.v1.ClusterService/ChangeMaster"
 	ClusterService_SetRebalancing_FullMethodName      = "/switchyard.v1.ClusterService/SetRebalancing"
 	ClusterService_DescribeRebalancing_FullMethodName = "/switchyard.v1.ClusterService/DescribeRebalancing"
-	ClusterService_StartDoubling_FullMethodName       = "/switchyard.v1.ClusterService/StartDoubling"
-	ClusterService_DescribeDoubling_FullMethodName    = "/switchyard.v1.ClusterService/DescribeDoubling"
-	ClusterService_FinishDoubling_FullMethodName      = "/switchyard.v1.ClusterService/FinishDoubling"
+	ClusterService_StartBucketSplit_FullMethodName    = "/switchyard.v1.ClusterService/StartBucketSplit"
+	ClusterService_DescribeBucketSplit_FullMethodName = "/switchyard.v1.ClusterService/DescribeBucketSplit"
+	ClusterService_FinishBucketSplit_FullMethodName   = "/switchyard.v1.ClusterService/FinishBucketSplit"
 	ClusterService_CallFunction_FullMethodName        = "/switchyard.v1.ClusterService/CallFunction"
 	ClusterService_MapFunction_FullMethodName         = "/switchyard.v1.ClusterService/MapFunction"
 	ClusterService_CheckStore_FullMethodName          = "/switchyard.v1.ClusterService/CheckStore"
@@ -90,15 +90,15 @@ type ClusterServiceClient interface {
 	SetRebalancing(ctx context.Context, in *SetRebalancingRequest, opts ...grpc.CallOption) (*SetRebalancingResponse, error)
 	// DescribeRebalancing returns the state of the rebalancer.
 	DescribeRebalancing(ctx context.Context, in *DescribeRebalancingRequest, opts ...grpc.CallOption) (*DescribeRebalancingResponse, error)
-	// StartDoubling starts to double bucket_count. Every bucket is split in place, in the background.
+	// StartBucketSplit starts to double bucket_count. Every bucket is split in place, in the background.
 	// Nodes with the old and the doubled count can work side by side. This cannot be undone. If a
-	// replica set could not start, call StartDoubling again.
-	StartDoubling(ctx context.Context, in *StartDoublingRequest, opts ...grpc.CallOption) (*StartDoublingResponse, error)
-	// DescribeDoubling returns the progress, and what FinishDoubling is waiting for.
-	DescribeDoubling(ctx context.Context, in *DescribeDoublingRequest, opts ...grpc.CallOption) (*DescribeDoublingResponse, error)
-	// FinishDoubling completes the doubling when every bucket is split and every node has the new
+	// replica set could not start, call StartBucketSplit again.
+	StartBucketSplit(ctx context.Context, in *StartBucketSplitRequest, opts ...grpc.CallOption) (*StartBucketSplitResponse, error)
+	// DescribeBucketSplit returns the progress, and what FinishBucketSplit is waiting for.
+	DescribeBucketSplit(ctx context.Context, in *DescribeBucketSplitRequest, opts ...grpc.CallOption) (*DescribeBucketSplitResponse, error)
+	// FinishBucketSplit completes the doubling when every bucket is split and every node has the new
 	// bucket_count. Otherwise it fails with SPLIT_IS_IN_PROGRESS, which says what is missing.
-	FinishDoubling(ctx context.Context, in *FinishDoublingRequest, opts ...grpc.CallOption) (*FinishDoublingResponse, error)
+	FinishBucketSplit(ctx context.Context, in *FinishBucketSplitRequest, opts ...grpc.CallOption) (*FinishBucketSplitResponse, error)
 	// CallFunction calls a function on a bucket.
 	CallFunction(ctx context.Context, in *CallFunctionRequest, opts ...grpc.CallOption) (*CallFunctionResponse, error)
 	// MapFunction calls a function on many buckets.
@@ -285,30 +285,30 @@ func (c *clusterServiceClient) DescribeRebalancing(ctx context.Context, in *Desc
 	return out, nil
 }
 
-func (c *clusterServiceClient) StartDoubling(ctx context.Context, in *StartDoublingRequest, opts ...grpc.CallOption) (*StartDoublingResponse, error) {
+func (c *clusterServiceClient) StartBucketSplit(ctx context.Context, in *StartBucketSplitRequest, opts ...grpc.CallOption) (*StartBucketSplitResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(StartDoublingResponse)
-	err := c.cc.Invoke(ctx, ClusterService_StartDoubling_FullMethodName, in, out, cOpts...)
+	out := new(StartBucketSplitResponse)
+	err := c.cc.Invoke(ctx, ClusterService_StartBucketSplit_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-func (c *clusterServiceClient) DescribeDoubling(ctx context.Context, in *DescribeDoublingRequest, opts ...grpc.CallOption) (*DescribeDoublingResponse, error) {
+func (c *clusterServiceClient) DescribeBucketSplit(ctx context.Context, in *DescribeBucketSplitRequest, opts ...grpc.CallOption) (*DescribeBucketSplitResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(DescribeDoublingResponse)
-	err := c.cc.Invoke(ctx, ClusterService_DescribeDoubling_FullMethodName, in, out, cOpts...)
+	out := new(DescribeBucketSplitResponse)
+	err := c.cc.Invoke(ctx, ClusterService_DescribeBucketSplit_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-func (c *clusterServiceClient) FinishDoubling(ctx context.Context, in *FinishDoublingRequest, opts ...grpc.CallOption) (*FinishDoublingResponse, error) {
+func (c *clusterServiceClient) FinishBucketSplit(ctx context.Context, in *FinishBucketSplitRequest, opts ...grpc.CallOption) (*FinishBucketSplitResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(FinishDoublingResponse)
-	err := c.cc.Invoke(ctx, ClusterService_FinishDoubling_FullMethodName, in, out, cOpts...)
+	out := new(FinishBucketSplitResponse)
+	err := c.cc.Invoke(ctx, ClusterService_FinishBucketSplit_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -410,15 +410,15 @@ type ClusterServiceServer interface {
 	SetRebalancing(context.Context, *SetRebalancingRequest) (*SetRebalancingResponse, error)
 	// DescribeRebalancing returns the state of the rebalancer.
 	DescribeRebalancing(context.Context, *DescribeRebalancingRequest) (*DescribeRebalancingResponse, error)
-	// StartDoubling starts to double bucket_count. Every bucket is split in place, in the background.
+	// StartBucketSplit starts to double bucket_count. Every bucket is split in place, in the background.
 	// Nodes with the old and the doubled count can work side by side. This cannot be undone. If a
-	// replica set could not start, call StartDoubling again.
-	StartDoubling(context.Context, *StartDoublingRequest) (*StartDoublingResponse, error)
-	// DescribeDoubling returns the progress, and what FinishDoubling is waiting for.
-	DescribeDoubling(context.Context, *DescribeDoublingRequest) (*DescribeDoublingResponse, error)
-	// FinishDoubling completes the doubling when every bucket is split and every node has the new
+	// replica set could not start, call StartBucketSplit again.
+	StartBucketSplit(context.Context, *StartBucketSplitRequest) (*StartBucketSplitResponse, error)
+	// DescribeBucketSplit returns the progress, and what FinishBucketSplit is waiting for.
+	DescribeBucketSplit(context.Context, *DescribeBucketSplitRequest) (*DescribeBucketSplitResponse, error)
+	// FinishBucketSplit completes the doubling when every bucket is split and every node has the new
 	// bucket_count. Otherwise it fails with SPLIT_IS_IN_PROGRESS, which says what is missing.
-	FinishDoubling(context.Context, *FinishDoublingRequest) (*FinishDoublingResponse, error)
+	FinishBucketSplit(context.Context, *FinishBucketSplitRequest) (*FinishBucketSplitResponse, error)
 	// CallFunction calls a function on a bucket.
 	CallFunction(context.Context, *CallFunctionRequest) (*CallFunctionResponse, error)
 	// MapFunction calls a function on many buckets.
@@ -484,14 +484,14 @@ func (UnimplementedClusterServiceServer) SetRebalancing(context.Context, *SetReb
 func (UnimplementedClusterServiceServer) DescribeRebalancing(context.Context, *DescribeRebalancingRequest) (*DescribeRebalancingResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeRebalancing not implemented")
 }
-func (UnimplementedClusterServiceServer) StartDoubling(context.Context, *StartDoublingRequest) (*StartDoublingResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method StartDoubling not implemented")
+func (UnimplementedClusterServiceServer) StartBucketSplit(context.Context, *StartBucketSplitRequest) (*StartBucketSplitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StartBucketSplit not implemented")
 }
-func (UnimplementedClusterServiceServer) DescribeDoubling(context.Context, *DescribeDoublingRequest) (*DescribeDoublingResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method DescribeDoubling not implemented")
+func (UnimplementedClusterServiceServer) DescribeBucketSplit(context.Context, *DescribeBucketSplitRequest) (*DescribeBucketSplitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeBucketSplit not implemented")
 }
-func (UnimplementedClusterServiceServer) FinishDoubling(context.Context, *FinishDoublingRequest) (*FinishDoublingResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method FinishDoubling not implemented")
+func (UnimplementedClusterServiceServer) FinishBucketSplit(context.Context, *FinishBucketSplitRequest) (*FinishBucketSplitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinishBucketSplit not implemented")
 }
 func (UnimplementedClusterServiceServer) CallFunction(context.Context, *CallFunctionRequest) (*CallFunctionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CallFunction not implemented")
@@ -804,56 +804,56 @@ func _ClusterService_DescribeRebalancing_Handler(srv interface{}, ctx context.Co
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ClusterService_StartDoubling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(StartDoublingRequest)
+func _ClusterService_StartBucketSplit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StartBucketSplitRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServiceServer).StartDoubling(ctx, in)
+		return srv.(ClusterServiceServer).StartBucketSplit(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: ClusterService_StartDoubling_FullMethodName,
+		FullMethod: ClusterService_StartBucketSplit_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServiceServer).StartDoubling(ctx, req.(*StartDoublingRequest))
+		return srv.(ClusterServiceServer).StartBucketSplit(ctx, req.(*StartBucketSplitRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ClusterService_DescribeDoubling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(DescribeDoublingRequest)
+func _ClusterService_DescribeBucketSplit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeBucketSplitRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServiceServer).DescribeDoubling(ctx, in)
+		return srv.(ClusterServiceServer).DescribeBucketSplit(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: ClusterService_DescribeDoubling_FullMethodName,
+		FullMethod: ClusterService_DescribeBucketSplit_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServiceServer).DescribeDoubling(ctx, req.(*DescribeDoublingRequest))
+		return srv.(ClusterServiceServer).DescribeBucketSplit(ctx, req.(*DescribeBucketSplitRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ClusterService_FinishDoubling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(FinishDoublingRequest)
+func _ClusterService_FinishBucketSplit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinishBucketSplitRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServiceServer).FinishDoubling(ctx, in)
+		return srv.(ClusterServiceServer).FinishBucketSplit(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: ClusterService_FinishDoubling_FullMethodName,
+		FullMethod: ClusterService_FinishBucketSplit_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServiceServer).FinishDoubling(ctx, req.(*FinishDoublingRequest))
+		return srv.(ClusterServiceServer).FinishBucketSplit(ctx, req.(*FinishBucketSplitRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -966,16 +966,16 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _ClusterService_DescribeRebalancing_Handler,
 		},
 		{
-			MethodName: "StartDoubling",
-			Handler:    _ClusterService_StartDoubling_Handler,
+			MethodName: "StartBucketSplit",
+			Handler:    _ClusterService_StartBucketSplit_Handler,
 		},
 		{
-			MethodName: "DescribeDoubling",
-			Handler:    _ClusterService_DescribeDoubling_Handler,
+			MethodName: "DescribeBucketSplit",
+			Handler:    _ClusterService_DescribeBucketSplit_Handler,
 		},
 		{
-			MethodName: "FinishDoubling",
-			Handler:    _ClusterService_FinishDoubling_Handler,
+			MethodName: "FinishBucketSplit",
+			Handler:    _ClusterService_FinishBucketSplit_Handler,
 		},
 		{
 			MethodName: "CallFunction",

@@ -23,56 +23,56 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Hop says how a request got to a partition of a queue.
-type Hop int32
+// Forward says how a request got to a partition of a queue.
+type Forward int32
 
 const (
 	// From a client.
-	Hop_HOP_UNSPECIFIED Hop = 0
-	// Upwards: a child lends a poll for which it has no task.
-	Hop_HOP_LENT Hop = 1
+	Forward_FORWARD_UNSPECIFIED Forward = 0
+	// Upwards: a child forwards a poll for which it has no task.
+	Forward_FORWARD_TO_PARENT Forward = 1
 	// Downwards, as the answer to an offer: the parent polls in its poller's place.
-	Hop_HOP_PULLED Hop = 2
+	Forward_FORWARD_TO_CHILD Forward = 2
 )
 
-// Enum value maps for Hop.
+// Enum value maps for Forward.
 var (
-	Hop_name = map[int32]string{
-		0: "HOP_UNSPECIFIED",
-		1: "HOP_LENT",
-		2: "HOP_PULLED",
+	Forward_name = map[int32]string{
+		0: "FORWARD_UNSPECIFIED",
+		1: "FORWARD_TO_PARENT",
+		2: "FORWARD_TO_CHILD",
 	}
-	Hop_value = map[string]int32{
-		"HOP_UNSPECIFIED": 0,
-		"HOP_LENT":        1,
-		"HOP_PULLED":      2,
+	Forward_value = map[string]int32{
+		"FORWARD_UNSPECIFIED": 0,
+		"FORWARD_TO_PARENT":   1,
+		"FORWARD_TO_CHILD":    2,
 	}
 )
 
-func (x Hop) Enum() *Hop {
-	p := new(Hop)
+func (x Forward) Enum() *Forward {
+	p := new(Forward)
 	*p = x
 	return p
 }
 
-func (x Hop) String() string {
+func (x Forward) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (Hop) Descriptor() protoreflect.EnumDescriptor {
+func (Forward) Descriptor() protoreflect.EnumDescriptor {
 	return file_switchyard_v1_matching_proto_enumTypes[0].Descriptor()
 }
 
-func (Hop) Type() protoreflect.EnumType {
+func (Forward) Type() protoreflect.EnumType {
 	return &file_switchyard_v1_matching_proto_enumTypes[0]
 }
 
-func (x Hop) Number() protoreflect.EnumNumber {
+func (x Forward) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use Hop.Descriptor instead.
-func (Hop) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use Forward.Descriptor instead.
+func (Forward) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{0}
 }
 
@@ -176,9 +176,9 @@ type PartitionHeader struct {
 	// it, partition is 0.
 	StickyWorker string `protobuf:"bytes,2,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
 	// What the caller believes; absent: it has no idea, and is not refused.
-	Counts *PartitionCounts `protobuf:"bytes,3,opt,name=counts,proto3" json:"counts,omitempty"`
-	Hop    Hop              `protobuf:"varint,4,opt,name=hop,proto3,enum=switchyard.v1.Hop" json:"hop,omitempty"`
-	// The partition that forwards, when there is a hop.
+	Counts  *PartitionCounts `protobuf:"bytes,3,opt,name=counts,proto3" json:"counts,omitempty"`
+	Forward Forward          `protobuf:"varint,4,opt,name=forward,proto3,enum=switchyard.v1.Forward" json:"forward,omitempty"`
+	// The partition that forwards, if the request was forwarded.
 	Source        int32 `protobuf:"varint,5,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -235,11 +235,11 @@ func (x *PartitionHeader) GetCounts() *PartitionCounts {
 	return nil
 }
 
-func (x *PartitionHeader) GetHop() Hop {
+func (x *PartitionHeader) GetForward() Forward {
 	if x != nil {
-		return x.Hop
+		return x.Forward
 	}
-	return Hop_HOP_UNSPECIFIED
+	return Forward_FORWARD_UNSPECIFIED
 }
 
 func (x *PartitionHeader) GetSource() int32 {
@@ -3388,12 +3388,12 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"backlogCap\x12\x18\n" +
 	"\abacklog\x18\x04 \x01(\fR\abacklog\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\x03R\aversion\x12'\n" +
-	"\x0fbacklog_version\x18\x06 \x01(\x03R\x0ebacklogVersion\"\xca\x01\n" +
+	"\x0fbacklog_version\x18\x06 \x01(\x03R\x0ebacklogVersion\"\xd6\x01\n" +
 	"\x0fPartitionHeader\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12#\n" +
 	"\rsticky_worker\x18\x02 \x01(\tR\fstickyWorker\x126\n" +
-	"\x06counts\x18\x03 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\x12$\n" +
-	"\x03hop\x18\x04 \x01(\x0e2\x12.switchyard.v1.HopR\x03hop\x12\x16\n" +
+	"\x06counts\x18\x03 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\x120\n" +
+	"\aforward\x18\x04 \x01(\x0e2\x16.switchyard.v1.ForwardR\aforward\x12\x16\n" +
 	"\x06source\x18\x05 \x01(\x05R\x06source\"\x8c\x01\n" +
 	"\x18PartitionAddTasksRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x128\n" +
@@ -3601,12 +3601,11 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0fleft_partitions\x18\f \x01(\x05R\x0eleftPartitions\"m\n" +
 	"\x0ePastPartitions\x12)\n" +
 	"\x10write_partitions\x18\x01 \x01(\x05R\x0fwritePartitions\x120\n" +
-	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until*8\n" +
-	"\x03Hop\x12\x13\n" +
-	"\x0fHOP_UNSPECIFIED\x10\x00\x12\f\n" +
-	"\bHOP_LENT\x10\x01\x12\x0e\n" +
-	"\n" +
-	"HOP_PULLED\x10\x022\xa7\x14\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until*O\n" +
+	"\aForward\x12\x17\n" +
+	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xa7\x14\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -3651,7 +3650,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_switchyard_v1_matching_proto_goTypes = []any{
-	(Hop)(0),                               // 0: switchyard.v1.Hop
+	(Forward)(0),                           // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                // 1: switchyard.v1.PartitionCounts
 	(*PartitionHeader)(nil),                // 2: switchyard.v1.PartitionHeader
 	(*PartitionAddTasksRequest)(nil),       // 3: switchyard.v1.PartitionAddTasksRequest
@@ -3742,7 +3741,7 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,  // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
-	0,  // 1: switchyard.v1.PartitionHeader.hop:type_name -> switchyard.v1.Hop
+	0,  // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,  // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
 	56, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
 	57, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse

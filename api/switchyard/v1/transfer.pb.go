@@ -324,15 +324,15 @@ type TransferResponse_Reply struct {
 	// Not set when all is well.
 	Error *StorageError `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
 	// How the destination stands towards the transfer, a number of package shard.
-	Standing uint32 `protobuf:"varint,2,opt,name=standing,proto3" json:"standing,omitempty"`
+	ReceiverState uint32 `protobuf:"varint,2,opt,name=receiver_state,json=receiverState,proto3" json:"receiver_state,omitempty"`
 	// The highest transfer of the bucket that is known.
 	Transfer uint64 `protobuf:"varint,3,opt,name=transfer,proto3" json:"transfer,omitempty"`
 	// What has been taken; ASK: what the destination has confirmed.
 	Chunks uint64 `protobuf:"varint,4,opt,name=chunks,proto3" json:"chunks,omitempty"`
 	Rows   uint64 `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`
 	Sum    uint64 `protobuf:"fixed64,6,opt,name=sum,proto3" json:"sum,omitempty"`
-	// ASK: the verdict, a number of package shard.
-	Verdict       uint32 `protobuf:"varint,7,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// ASK: the outcome, a number of package shard.
+	Outcome       uint32 `protobuf:"varint,7,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,9 +374,9 @@ func (x *TransferResponse_Reply) GetError() *StorageError {
 	return nil
 }
 
-func (x *TransferResponse_Reply) GetStanding() uint32 {
+func (x *TransferResponse_Reply) GetReceiverState() uint32 {
 	if x != nil {
-		return x.Standing
+		return x.ReceiverState
 	}
 	return 0
 }
@@ -409,9 +409,9 @@ func (x *TransferResponse_Reply) GetSum() uint64 {
 	return 0
 }
 
-func (x *TransferResponse_Reply) GetVerdict() uint32 {
+func (x *TransferResponse_Reply) GetOutcome() uint32 {
 	if x != nil {
-		return x.Verdict
+		return x.Outcome
 	}
 	return 0
 }
@@ -438,17 +438,17 @@ const file_switchyard_v1_transfer_proto_rawDesc = "" +
 	"\ftaken_chunks\x18\x06 \x01(\x04R\vtakenChunks\x12\x1d\n" +
 	"\n" +
 	"taken_rows\x18\a \x01(\x04R\ttakenRows\x12\x1b\n" +
-	"\ttaken_sum\x18\b \x01(\x06R\btakenSum\"\xa0\x02\n" +
+	"\ttaken_sum\x18\b \x01(\x06R\btakenSum\"\xab\x02\n" +
 	"\x10TransferResponse\x12?\n" +
-	"\areplies\x18\x01 \x03(\v2%.switchyard.v1.TransferResponse.ReplyR\areplies\x1a\xca\x01\n" +
+	"\areplies\x18\x01 \x03(\v2%.switchyard.v1.TransferResponse.ReplyR\areplies\x1a\xd5\x01\n" +
 	"\x05Reply\x121\n" +
-	"\x05error\x18\x01 \x01(\v2\x1b.switchyard.v1.StorageErrorR\x05error\x12\x1a\n" +
-	"\bstanding\x18\x02 \x01(\rR\bstanding\x12\x1a\n" +
+	"\x05error\x18\x01 \x01(\v2\x1b.switchyard.v1.StorageErrorR\x05error\x12%\n" +
+	"\x0ereceiver_state\x18\x02 \x01(\rR\rreceiverState\x12\x1a\n" +
 	"\btransfer\x18\x03 \x01(\x04R\btransfer\x12\x16\n" +
 	"\x06chunks\x18\x04 \x01(\x04R\x06chunks\x12\x12\n" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x10\n" +
 	"\x03sum\x18\x06 \x01(\x06R\x03sum\x12\x18\n" +
-	"\averdict\x18\a \x01(\rR\averdict*\xaa\x01\n" +
+	"\aoutcome\x18\a \x01(\rR\aoutcome*\xaa\x01\n" +
 	"\fTransferKind\x12\x1d\n" +
 	"\x19TRANSFER_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15TRANSFER_KIND_PREPARE\x10\x01\x12\x17\n" +

@@ -68,7 +68,9 @@
 //	                       ▼
 //	                      due ──Poll──▶ leased
 //
-// retry_delay.go has the pause before a failed task is retried, leases.go and settle.go have the rules of a lease.
+// match.go grants leases, and settle.go extends, ends and expires them; leases.go is only their index in memory.
+// retry_delay.go computes the delay before a failed task is retried.
+//
 // Fresh tasks are the backlog: they have had no attempt yet, and no row beside their body. A scheduled task keeps its
 // row until it is leased, so "due" exists only in memory.
 //
@@ -77,7 +79,8 @@
 // By priority, then by pass, then by sequence number (rows.Position). The pass is a virtual time: with every task, a
 // fairness key advances by the inverse of its weight, so a key with many tasks does not hold up the others (passes.go).
 // Tasks that came due have no pass. They take the next turn of their key, and within the key go by how long they have
-// been ready. ready.go has the order in memory, and window.go decides how much of the backlog is there.
+// been ready. In memory, ready.go picks the next key and keyqueue.go the next task of that key. window.go decides
+// how much of the backlog is in memory.
 //
 // # Neighbours
 //

@@ -42,7 +42,7 @@ func TestForward_an_offer_climbs_to_the_root_and_a_poll_comes_down_along_it(t *t
 	require.Equal(t, []string{id}, s.got(p))
 }
 
-func TestForward_one_poll_is_lent_and_one_offer_stands_at_a_time(t *testing.T) {
+func TestForward_one_poll_is_forwarded_and_one_offer_stands_at_a_time(t *testing.T) {
 	s := newTree(t, 0, 1)
 	polls := []*partition.Poll{s.ask(1, time.Minute), s.ask(1, time.Minute), s.ask(1, time.Minute)}
 	s.deliverAll()
@@ -70,7 +70,7 @@ func TestForward_a_task_that_a_local_poll_can_take_is_not_forwarded(t *testing.T
 	require.False(t, partitiontest.Answered(first))
 }
 
-func TestForward_a_lent_poll_comes_back_for_a_task_here(t *testing.T) {
+func TestForward_a_forwarded_poll_comes_back_for_a_task_here(t *testing.T) {
 	s := newTree(t, 0, 1)
 	p := s.ask(1, time.Minute)
 	s.deliverAll()
@@ -82,7 +82,7 @@ func TestForward_a_lent_poll_comes_back_for_a_task_here(t *testing.T) {
 	require.Zero(t, s.At(0).Observe().Polls)
 }
 
-func TestForward_a_lent_poll_returns_when_its_caller_goes_away(t *testing.T) {
+func TestForward_a_forwarded_poll_returns_when_its_caller_goes_away(t *testing.T) {
 	s := newTree(t, 0, 1, 21)
 	p := s.ask(21, time.Minute)
 	s.deliverAll()
@@ -96,7 +96,7 @@ func TestForward_a_lent_poll_returns_when_its_caller_goes_away(t *testing.T) {
 	}
 }
 
-func TestForward_a_task_that_meets_a_lent_poll_whose_caller_leaves_is_not_lost(t *testing.T) {
+func TestForward_a_task_that_meets_a_forwarded_poll_whose_caller_leaves_is_not_lost(t *testing.T) {
 	s := newTree(t, 0, 1)
 	p := s.ask(1, time.Minute)
 	s.deliverAll()
@@ -229,7 +229,7 @@ func TestForward_an_offer_whose_task_was_taken_here_meanwhile_costs_the_next_one
 	require.True(t, s.At(1).Offering())
 }
 
-func TestForward_a_poll_that_could_not_be_lent_waits_here_and_tries_again_later(t *testing.T) {
+func TestForward_a_poll_that_could_not_be_forwarded_waits_here_and_tries_again_later(t *testing.T) {
 	s := newTree(t, 0, 1)
 	p := s.ask(1, time.Hour)
 	tries := 0
@@ -264,7 +264,7 @@ func TestForward_a_paused_queue_forwards_nothing(t *testing.T) {
 	require.Empty(t, s.messages, "nor does a paused parent poll its children")
 }
 
-func TestForward_own_polls_come_before_lent_ones(t *testing.T) {
+func TestForward_own_polls_come_before_forwarded_ones(t *testing.T) {
 	s := newTree(t, 0, 1)
 	p := s.ask(1, time.Minute)
 	s.deliverAll()
@@ -306,7 +306,7 @@ func TestForward_what_came_up_does_not_go_down_and_what_came_down_not_up(t *test
 	p := s.ask(1, time.Minute)
 	s.deliverAll()
 	s.offer(0, 1)
-	require.Empty(t, s.messages, "a lent poll is not sent to where it came from")
+	require.Empty(t, s.messages, "a forwarded poll is not sent to where it came from")
 	require.False(t, partitiontest.Answered(p))
 
 	s = newTree(t, 0, 1, 21)

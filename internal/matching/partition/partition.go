@@ -157,7 +157,7 @@ func (c *Partition) configure(q Settings, share float64) {
 	lowered := q.MaxAttempts < c.queue.MaxAttempts
 	c.queue = q
 	if lowered {
-		c.buryReady()
+		c.markSpentDead()
 	}
 	c.setQueueLimit(q.Limit)
 	c.ready.setRates(q.Fairness, share)

@@ -86,7 +86,7 @@ func (c *Partition) gotBodies(r fetchedBodies) {
 			panic("matching: scheduled task without a body in " + c.id.String())
 		}
 		if c.isSpent(t) {
-			c.bury(t)
+			c.markUnleasedDead(t)
 			continue
 		}
 		c.ready.pushDue(t)

@@ -13,8 +13,8 @@ func (c *Partition) isSpent(t *task) bool {
 	return t.attempt >= c.queue.MaxAttempts && t.attempt > 0 && t.body[1]&rows.BodyMaxAttempts == 0
 }
 
-// buryReady marks the ready tasks as dead that have used up their attempts.
-func (c *Partition) buryReady() {
+// markSpentDead marks the ready tasks as dead that have used up their attempts.
+func (c *Partition) markSpentDead() {
 	var spent []*task
 	for _, t := range c.ready.due {
 		if c.isSpent(t) {
@@ -26,12 +26,12 @@ func (c *Partition) buryReady() {
 	for _, t := range spent {
 		c.open() // if it closes a batch, the task still counts as ready there
 		c.ready.removeDue(t.seq)
-		c.bury(t)
+		c.markUnleasedDead(t)
 	}
 }
 
-// bury marks a task as dead that has just left the ready ones, or was about to join them.
-func (c *Partition) bury(t *task) {
+// markUnleasedDead marks a task as dead that has just left the ready ones, or was about to join them.
+func (c *Partition) markUnleasedDead(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
 	c.putDead(b, t.seq, &rows.DeadRow{Attempt: t.attempt, Loc: t.loc, DeadAt: c.wall, LastError: t.lastError})

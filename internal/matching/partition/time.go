@@ -72,7 +72,7 @@ func (c *Partition) noteTime(b *Batch) {
 	if b.number < c.noteFrom || c.time()-c.noted.Time < noteTimeEvery && !c.jumped() {
 		return
 	}
-	c.noted = rows.TimeNote{Time: c.time(), Wall: c.wall, Steady: c.now}
+	c.noted = rows.TimeNote{Time: c.time(), Wall: c.wall, Monotonic: c.now}
 	k := b.Op(rows.OpPut, rows.SpaceClock)
 	b.Args = binary.BigEndian.AppendUint64(b.Args, c.m.UID)
 	b.EndKey(k)

@@ -25,10 +25,10 @@ func (c *clocks) pass(d time.Duration) {
 	c.rig.pass(d)
 }
 
-// reload has another process take the partition, whose steady clock begins with the wall
+// reload has another process take the partition, whose monotonic clock begins with the wall
 // clock.
 func (c *clocks) reload() {
-	c.Steady += c.Jump
+	c.Monotonic += c.Jump
 	c.Jump = 0
 	c.Load()
 	c.rest()
@@ -141,14 +141,14 @@ func TestWait_isNotCutShort_whenThePartitionGoesToANodeWithAnotherClock(t *testi
 	next := map[string]func(c *clocks){
 		"that has jumped ahead": func(c *clocks) { c.Jump = time.Hour },
 		"that has jumped back":  func(c *clocks) { c.Jump = -time.Hour },
-		"that began behind":     func(c *clocks) { c.Steady -= time.Hour },
+		"that began behind":     func(c *clocks) { c.Monotonic -= time.Hour },
 		"that began ahead": func(c *clocks) {
 			if c.Observe().Counts.Leased == 0 {
 				c.t.Skip("retries may come early then")
 			}
-			c.Steady += time.Hour
+			c.Monotonic += time.Hour
 		},
-		"that was set right": func(c *clocks) { c.Steady += time.Hour; c.Jump = -time.Hour },
+		"that was set right": func(c *clocks) { c.Monotonic += time.Hour; c.Jump = -time.Hour },
 	}
 	for name, begin := range waits {
 		for clock, change := range next {
@@ -205,7 +205,7 @@ func TestLease_isNotOver_whenThePartitionHadNoOwnerForLong(t *testing.T) {
 	c := newClocks(t)
 	c.addAt(0)
 	g := c.pollNow(1)
-	c.Steady += time.Hour
+	c.Monotonic += time.Hour
 	for range 3 { // the first owners fail at once
 		c.Load()
 		c.rest()
@@ -225,7 +225,7 @@ func TestLease_isNotOver_whenTheFirstOwnerAfterLongFailsHalfWay(t *testing.T) {
 			c.addAt(0)
 		}
 		require.Len(t, c.pollNow(leases), leases)
-		c.Steady += time.Hour
+		c.Monotonic += time.Hour
 		var writes []*partitiontest.Work
 		begin := c.Queue.Begin
 		c.Queue.Begin = func(w *partitiontest.Work) {

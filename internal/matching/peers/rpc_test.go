@@ -146,9 +146,9 @@ func TestClient_keeps_the_reason_of_an_error(t *testing.T) {
 	_, err = there.PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: 1}})
 	require.Equal(t, reason.InvalidRequest, reason.Of(err), "a poll without a request is refused")
 	_, err = there.PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{
-		Header: &v1.PartitionHeader{Partition: 1, Hop: v1.Hop_HOP_LENT, Source: 0}, Request: &v1.PollTasksRequest{Namespace: "default", Queue: "q", MaxTasks: 1},
+		Header: &v1.PartitionHeader{Partition: 1, Forward: v1.Forward_FORWARD_TO_PARENT, Source: 0}, Request: &v1.PollTasksRequest{Namespace: "default", Queue: "q", MaxTasks: 1},
 	})
-	require.Equal(t, reason.InvalidForward, reason.Of(err), "the root lends to nobody")
+	require.Equal(t, reason.InvalidForward, reason.Of(err), "the root forwards to nobody")
 }
 
 // clientsOf makes the second node look like a remote one, without a wire between.

@@ -61,14 +61,6 @@ func (k *known) asHeader() *v1.PartitionCounts {
 	return k.header
 }
 
-// writeTo is the partition to which a task goes.
-func (k *known) writeTo(id routing.TaskID) int32 {
-	if k.hasRoom {
-		return k.room.Choose(routing.TaskBits(id))
-	}
-	return WritePartition(id, k.counts.GetWrite())
-}
-
 // queueTable remembers queues as long as they are used. An entry that is not used
 // for one to two hours is forgotten.
 type queueTable struct {
@@ -182,78 +174,4 @@ func (e *queueEntry) learn(c *v1.PartitionCounts) {
 			return
 		}
 	}
-}
-
-// choosePoll chooses where a poll waits next, and for how long: by the backlogs, if they
-// are known, else where this process has the fewest polls. The poll counts there until
-// e.polls.end.
-func (e *queueEntry) choosePoll(k *known, t *pollTurns, left time.Duration) (int32, time.Duration) {
-	switch {
-	case k.byBacklog:
-		by, turn := k.polls, &t.empty
-		if t.wasEmpty {
-			by = k.bare
-		}
-		p := by.Choose(e.random.Next())
-		e.polls.beginAt(p)
-		if t.wasEmpty = k.backlogs[p] == 0; !t.wasEmpty {
-			turn = &t.backlog
-		}
-		*turn++
-		return p, routing.PollTurn(k.backlogs[p], *turn-1, left)
-	case k.backlogs != nil:
-		left = min(left, routing.ChooseAgain) // there may be a backlog by then
-	}
-	return e.polls.begin(k.counts.GetRead()), left
-}
-
-// pollTurns counts how often a poll has waited at partitions with backlog and without.
-type pollTurns struct {
-	empty, backlog int
-	wasEmpty       bool // the last one
-}
-
-// WritePartition is the partition, of n, to which a task goes.
-func WritePartition(id [16]byte, n int32) int32 { return routing.Uniform(n, routing.TaskBits(id)) }
-
-// pollCounts are the outstanding polls of this process by partition.
-type pollCounts struct {
-	mu    sync.Mutex
-	n     []int32
-	begun bool
-	next  int32 // of those with as few polls, the one whose turn it is
-}
-
-// begin chooses the partition, of n, with the fewest polls and counts a poll there until
-// end. Those with as few take turns, so that all partitions are polled as often: with
-// chance instead, the ages of their backlogs would drift apart.
-func (c *pollCounts) begin(n int32) int32 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.begun {
-		c.begun, c.next = true, rand.Int32N(n) // processes start at different places
-	}
-	for len(c.n) < int(n) {
-		c.n = append(c.n, 0)
-	}
-	best := routing.Fewest(c.n[:n], c.next%n)
-	c.n[best]++
-	c.next = (best + 1) % n
-	return best
-}
-
-// beginAt counts a poll at partition p until end.
-func (c *pollCounts) beginAt(p int32) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for len(c.n) <= int(p) {
-		c.n = append(c.n, 0)
-	}
-	c.n[p]++
-}
-
-func (c *pollCounts) end(p int32) {
-	c.mu.Lock()
-	c.n[p]--
-	c.mu.Unlock()
 }

@@ -1,5 +1,6 @@
-// Package routing names partitions and decides where they are: which partition of a queue a task or a poll
-// goes to (choose.go, weights.go), and which node owns a partition (owner.go). Rings, counts, backlogs, time
+// Package routing names partitions and decides which node owns each (owner.go). It also has the arithmetic for
+// spreading tasks and polls over partitions (choose.go, weights.go); queues/choose.go decides which rule applies
+// to a call. Rings, counts, backlogs, time
 // and randomness are parameters, and nothing here waits or makes calls.
 //
 // The owner of a partition follows from its key on the ring of matching nodes (Owner).

@@ -7,15 +7,15 @@ import (
 )
 
 // TimeNote is the row of the space clock: the time of the partition's own clock, and what the clocks of its owner
-// showed at that moment. All three are in nanoseconds since the unix epoch, more or less: the steady clock is the wall
+// showed at that moment. All three are in nanoseconds since the unix epoch, more or less: the monotonic clock is the wall
 // clock at the start of the process plus the monotonic time since, and the partition's clock continues from owner to
 // owner. internal/matching/partition/time.go explains why a partition has a clock of its own.
-type TimeNote struct{ Time, Wall, Steady int64 }
+type TimeNote struct{ Time, Wall, Monotonic int64 }
 
 // Append appends the stored form of n.
 func (n TimeNote) Append(b []byte) []byte {
 	b = append(b, FormatV1)
-	for _, t := range [...]int64{n.Time, n.Wall, n.Steady} {
+	for _, t := range [...]int64{n.Time, n.Wall, n.Monotonic} {
 		b = binary.BigEndian.AppendUint64(b, uint64(t))
 	}
 	return b
@@ -39,22 +39,22 @@ func readTime(v View, uid uint64) (n TimeNote, err error) {
 const ClockError = int64(5 * time.Second)
 
 // At returns the partition's time, given that it has had no owner since the note was written and that the clocks of
-// this process show wall and steady.
-func (n TimeNote) At(wall, steady int64) int64 {
+// this process show wall and monotonic.
+func (n TimeNote) At(wall, monotonic int64) int64 {
 	// The clock of a new partition starts as the wall clock.
 	if n == (TimeNote{}) {
 		return wall
 	}
-	return n.Time + n.Passed(wall, steady)
+	return n.Time + n.Passed(wall, monotonic)
 }
 
 // Passed returns how long the partition has had no owner, in nanoseconds.
-func (n TimeNote) Passed(wall, steady int64) int64 {
+func (n TimeNote) Passed(wall, monotonic int64) int64 {
 	passed := int64(math.MaxInt64)
-	// A steady clock differs from its wall clock if that was set while the process ran, and there is no telling which
+	// A monotonic clock differs from its wall clock if that was set while the process ran, and there is no telling which
 	// of them is right. The shortest plausible time is safe: it can only make a lease or a pause end late.
-	for _, now := range [...]int64{wall, steady} {
-		for _, then := range [...]int64{n.Wall, n.Steady} {
+	for _, now := range [...]int64{wall, monotonic} {
+		for _, then := range [...]int64{n.Wall, n.Monotonic} {
 			// Going backwards by more than the usual error means that one of the two clocks is wrong. Such a pair
 			// is ignored: counted as zero, it would win over the pairs that say how long it really was.
 			if d := now - then; d > -ClockError {

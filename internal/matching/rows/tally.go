@@ -42,7 +42,7 @@ func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 		var note TimeNote
 		note, err = readTime(v, m.UID)
 		// The next owner would continue the partition's clock in the same way, except that the wall clock also stands
-		// in for the steady one.
+		// in for the monotonic one.
 		t.drift = wall - note.At(wall, wall)
 		t.Cost += seekCost
 	}

@@ -5,6 +5,14 @@
 // members. For the engine, keys and values are just bytes. The [Machine], which package storage
 // implements, knows about functions and the states of buckets.
 //
-// The interface is deliberately small: apply a command, read a snapshot, report the status. An
-// engine can therefore also be a database that runs the functions in its transactions.
+// [Engine] is deliberately small, so that a database that runs the functions in its transactions could implement it:
+//
+//	Propose              apply a command
+//	View, ReadBarrier    read a snapshot; wait until reads reflect all committed commands
+//	Watch, Status        report changes of mastership, and the member's state
+//	NoRoom, Size         report a nearly full disk, and the size of a key range
+//	BucketCount, Close   report the number of buckets; shut down
+//
+// Package raftengine is the only implementation. To add another, make it pass the conformance tests of package
+// enginetest, and open it in openEngine (server/node.go).
 package engine

@@ -366,7 +366,7 @@ func TestRef_holdsMovesBackUntilItIsOver(t *testing.T) {
 	c.mustSend("a", "b", 1)
 }
 
-func TestFacts_surviveARestart(t *testing.T) {
+func TestEntries_surviveARestart(t *testing.T) {
 	c := newCluster(t, 4, true, "a")
 	ctx, a := testContext(t), c.set("a")
 	if err := errors.Join(a.SetWeight(ctx, 2.5), a.SetLock(ctx, true), a.RememberReplicaSet(ctx, "b"), a.RememberReplicaSet(ctx, "c"), a.ForgetReplicaSet(ctx, "b")); err != nil {

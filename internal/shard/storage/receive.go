@@ -57,7 +57,7 @@ func (s *Storage) Receive(ctx context.Context, req *v1.TransferRequest) (*v1.Tra
 			row = s.BucketRow(shard.BucketID(it.GetBucket())) // it says how the transfer has ended
 		}
 		r := row.Reply(it.GetTransfer())
-		resp.Replies[i] = &v1.TransferResponse_Reply{Standing: uint32(r.Standing), Transfer: r.Transfer,
+		resp.Replies[i] = &v1.TransferResponse_Reply{ReceiverState: uint32(r.ReceiverState), Transfer: r.Transfer,
 			Chunks: r.Taken.Chunks, Rows: r.Taken.Rows, Sum: r.Taken.Sum}
 	}
 	return resp, nil
@@ -223,8 +223,8 @@ func (s *Storage) receiveAsk(ctx context.Context, req *v1.TransferRequest) (*v1.
 	resp := &v1.TransferResponse{Replies: make([]*v1.TransferResponse_Reply, len(req.GetItems()))}
 	for i, it := range req.GetItems() {
 		row := s.table.row(shard.BucketID(it.GetBucket()))
-		v := row.Verdict(it.GetTransfer())
-		resp.Replies[i] = &v1.TransferResponse_Reply{Verdict: uint32(v), Transfer: row.Transfer,
+		v := row.TransferOutcome(it.GetTransfer())
+		resp.Replies[i] = &v1.TransferResponse_Reply{Outcome: uint32(v), Transfer: row.Transfer,
 			Chunks: row.Taken.Chunks, Rows: row.Taken.Rows, Sum: row.Taken.Sum}
 	}
 	return resp, nil
@@ -252,6 +252,6 @@ func replyError(b shard.BucketID, from string, r *v1.TransferResponse_Reply) err
 }
 
 func reply(r *v1.TransferResponse_Reply) shard.Reply {
-	return shard.Reply{Standing: shard.Standing(r.GetStanding()), Transfer: r.GetTransfer(),
+	return shard.Reply{ReceiverState: shard.ReceiverState(r.GetReceiverState()), Transfer: r.GetTransfer(),
 		Taken: shard.Progress{Chunks: r.GetChunks(), Rows: r.GetRows(), Sum: r.GetSum()}}
 }

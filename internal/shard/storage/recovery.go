@@ -312,11 +312,11 @@ func (s *Storage) recoverByAsking(ctx context.Context, source string, items []st
 	// the source says that the transfer is live, there is nothing to do.
 	for i, it := range items {
 		r := resp.GetReplies()[i]
-		v := shard.Verdict(r.GetVerdict())
-		if ev, do := shard.OnVerdict(it.bucket, it.transfer, v, reply(r).Taken); do {
+		v := shard.TransferOutcome(r.GetOutcome())
+		if ev, do := shard.OnOutcome(it.bucket, it.transfer, v, reply(r).Taken); do {
 			it.taken = ev.Taken
 			events[ev.Kind] = append(events[ev.Kind], it)
-		} else if v == shard.VerdictUnknown {
+		} else if v == shard.TransferUnknown {
 			unknown = append(unknown, it)
 		}
 	}
@@ -359,7 +359,7 @@ func (s *Storage) overElsewhere(ctx context.Context, source string, items []step
 			mu.Lock()
 			defer mu.Unlock()
 			for i := range items {
-				found[i] = found[i] || shard.Verdict(resp.GetReplies()[i].GetVerdict()) == shard.VerdictOver
+				found[i] = found[i] || shard.TransferOutcome(resp.GetReplies()[i].GetOutcome()) == shard.TransferOver
 			}
 			return nil
 		})

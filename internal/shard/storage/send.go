@@ -367,7 +367,7 @@ func (sd *send) commit(ctx context.Context) error {
 			sd.failed[m.bucket] = replyError(m.bucket, sd.to, resp.GetReplies()[i])
 		// The destination has lost rows since it confirmed them. Its refusal is in its log for
 		// good, so it is safe to take the bucket back: the source still has every row.
-		case reply(resp.GetReplies()[i]).Standing == shard.ReplyDropped:
+		case reply(resp.GetReplies()[i]).ReceiverState == shard.ReplyDropped:
 			sd.failed[m.bucket] = errRefused(m.bucket, sd.to)
 			refused = append(refused, stepItem{bucket: m.bucket, transfer: m.row.Transfer})
 		default:

@@ -103,9 +103,9 @@ func (sd *send) note(resp *v1.TransferResponse, err error, moves []*move) error 
 		// Only the newest reply counts. It says what the destination's log contains, which finish
 		// compares with what was sent.
 		m.taken = reply(r)
-		if m.taken.Standing != shard.ReplyReceiving {
+		if m.taken.ReceiverState != shard.ReplyReceiving {
 			sd.abort([]*move{m}, &shard.Error{Code: shard.TransferIsOver, Bucket: m.bucket, Destination: sd.to,
-				Reason: fmt.Sprintf("transfer %d: the destination says %v", m.row.Transfer, m.taken.Standing)})
+				Reason: fmt.Sprintf("transfer %d: the destination says %v", m.row.Transfer, m.taken.ReceiverState)})
 		}
 	}
 	sd.drop()

@@ -123,8 +123,8 @@ func (l *load) work(c *recorded.Client, rnd *rand.Rand) {
 			l.finished.Add(int64(len(work.Complete)))
 		}
 		_, _ = c.Fail(ctx, work.Fail, time.Duration(rnd.IntN(300))*time.Millisecond, false)
-		if _, err := c.Fail(ctx, work.Bury, 0, true); err == nil {
-			l.finished.Add(int64(len(work.Bury)))
+		if _, err := c.Fail(ctx, work.Dead, 0, true); err == nil {
+			l.finished.Add(int64(len(work.Dead)))
 		}
 		_, _ = c.Release(ctx, work.Release)
 		if _, err := c.Extend(ctx, work.Extend, loadLease); err == nil {

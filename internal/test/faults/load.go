@@ -204,7 +204,7 @@ func (l *load) work(ctx context.Context, c *client) {
 		}
 		c.complete(ctx, work.Complete...)
 		c.fail(ctx, work.Fail, false)
-		c.fail(ctx, work.Bury, true)
+		c.fail(ctx, work.Dead, true)
 		_, _ = c.node().Release(ctx, work.Release) // errors are in the history
 		l.calls.RUnlock()
 		// A little slower than the producers, so that there is a backlog.

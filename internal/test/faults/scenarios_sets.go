@@ -298,7 +298,7 @@ func doublings(r *run) {
 	for round := 0; round < 2 || r.more(); round++ {
 		r.amid(func() {
 			r.operate("start to double", "", func(ctx context.Context, s v1.ClusterServiceClient) error {
-				_, err := s.StartDoubling(ctx, &v1.StartDoublingRequest{})
+				_, err := s.StartBucketSplit(ctx, &v1.StartBucketSplitRequest{})
 				return err
 			})
 		}, "s1")
@@ -330,7 +330,7 @@ func doublings(r *run) {
 		}
 		r.amid(func() {
 			r.operate("finish to double", "is not being doubled", func(ctx context.Context, s v1.ClusterServiceClient) error {
-				_, err := s.FinishDoubling(ctx, &v1.FinishDoublingRequest{})
+				_, err := s.FinishBucketSplit(ctx, &v1.FinishBucketSplitRequest{})
 				return err
 			})
 		}, "s1")

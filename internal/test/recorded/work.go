@@ -10,7 +10,7 @@ import (
 type Work struct {
 	Complete []*switchyardv1.LeasedTask
 	Fail     []*switchyardv1.LeasedTask // to be retried
-	Bury     []*switchyardv1.LeasedTask // failed for good
+	Dead     []*switchyardv1.LeasedTask // failed for good
 	Release  []*switchyardv1.LeasedTask
 	Extend   []*switchyardv1.LeasedTask // and complete later
 }
@@ -25,7 +25,7 @@ func Plan(rnd *rand.Rand, tasks []*switchyardv1.LeasedTask) (w Work) {
 		case p < 5:
 			w.Fail = append(w.Fail, task)
 		case p < 6:
-			w.Bury = append(w.Bury, task)
+			w.Dead = append(w.Dead, task)
 		case p < 9:
 			w.Release = append(w.Release, task)
 		case p < 11:

@@ -20,9 +20,9 @@ type Runner struct {
 	Queue *Queue
 	ID    routing.Partition
 	UID   uint64
-	// Steady is how far the clock that does not jump is ahead of the virtual time, and Jump how far the wall clock is
-	// ahead of that one. Steady may change only before Load.
-	Steady, Jump time.Duration
+	// Monotonic is how far the clock that does not jump is ahead of the virtual time, and Jump how far the wall clock is
+	// ahead of that one. Monotonic may change only before Load.
+	Monotonic, Jump time.Duration
 	// Failed says that the partition has failed, and Ended that all its work is over, too. It stays as it is until
 	// somebody loads it again.
 	Failed, Ended bool
@@ -56,7 +56,7 @@ func Answered(r partition.AnyRequest) bool { return callOf(r).answered }
 var ErrCrashed = errors.New("the partition's process is gone")
 
 // Now is what the clock shows that does not jump, and Wall the other one.
-func (r *Runner) Now() int64  { return r.Queue.Now() + int64(r.Steady) }
+func (r *Runner) Now() int64  { return r.Queue.Now() + int64(r.Monotonic) }
 func (r *Runner) Wall() int64 { return r.Now() + int64(r.Jump) }
 
 // Load takes the partition, from whoever has it, and starts it from what the store has.

@@ -40,10 +40,10 @@ type queue struct {
 	mu   sync.Mutex
 	send func(*proposal) raft.ApplyFuture
 	// ring holds count slots, starting at head. Raft has the first sent of them. Some of these may
-	// be empty (nil), because their proposals were answered before an earlier one; holes counts
+	// be empty (nil), because their proposals were answered before an earlier one; gaps counts
 	// them. The first slot is never empty, see punch.
-	ring                     []*proposal
-	head, count, sent, holes int
+	ring                    []*proposal
+	head, count, sent, gaps int
 	// taken counts the proposals that the fsm has taken out of the ring and not answered yet.
 	taken    int
 	bytes    int64
@@ -114,14 +114,14 @@ func (q *queue) grow() {
 }
 
 // live counts the proposals in flight.
-func (q *queue) live() int { return q.count - q.holes + q.taken }
+func (q *queue) live() int { return q.count - q.gaps + q.taken }
 
 // pump hands waiting proposals to Raft while the window has room.
 func (q *queue) pump() {
 	if q.paused {
 		return
 	}
-	for q.sent < q.count && q.sent-q.holes+q.taken < window {
+	for q.sent < q.count && q.sent-q.gaps+q.taken < window {
 		p := *q.at(q.sent)
 		p.future = q.send(p)
 		q.sent++
@@ -155,7 +155,7 @@ func (q *queue) match(logs []*raft.Log, out []*proposal) []*proposal {
 // punch empties slot i, one of those that Raft has.
 func (q *queue) punch(i int) {
 	*q.at(i) = nil
-	q.holes++
+	q.gaps++
 	// Leading empty slots are given back at once. So the first slot always has a proposal, and
 	// match finds the next one there instead of searching past slots that were answered out of
 	// order.
@@ -163,7 +163,7 @@ func (q *queue) punch(i int) {
 		q.head = (q.head + 1) & (len(q.ring) - 1)
 		q.count--
 		q.sent--
-		q.holes--
+		q.gaps--
 	}
 }
 
@@ -206,7 +206,7 @@ func (q *queue) wakeLocked() (w wakeups) {
 	if q.idle != nil && q.live() == 0 {
 		w[0], q.idle = q.idle, nil
 	}
-	if q.settled != nil && q.sent-q.holes+q.taken == 0 {
+	if q.settled != nil && q.sent-q.gaps+q.taken == 0 {
 		w[1], q.settled = q.settled, nil
 	}
 	return w
@@ -246,7 +246,7 @@ func (q *queue) pause() <-chan struct{} {
 	defer q.mu.Unlock()
 	q.paused = true
 	settled := make(chan struct{})
-	if q.sent-q.holes+q.taken == 0 {
+	if q.sent-q.gaps+q.taken == 0 {
 		close(settled)
 	} else {
 		q.settled = settled
@@ -278,7 +278,7 @@ func (q *queue) demote(refuse func() error) []sentProposal {
 	// Only Raft knows what became of the proposals that it has: some may be committed, by this
 	// master or the next one. They stay in the ring, because the fsm may still apply and answer
 	// them.
-	sent := make([]sentProposal, 0, q.sent-q.holes)
+	sent := make([]sentProposal, 0, q.sent-q.gaps)
 	for i := range q.sent {
 		if p := *q.at(i); p != nil {
 			sent = append(sent, sentProposal{p, p.future})
@@ -304,7 +304,7 @@ func (q *queue) cutLocked(from int) []*proposal {
 	for i := from; i < q.count; i++ {
 		slot := q.at(i)
 		if *slot == nil {
-			q.holes--
+			q.gaps--
 			continue
 		}
 		cut = append(cut, *slot)

@@ -1,0 +1,37 @@
+package frontend
+
+// method numbers the calls; it indexes what is kept per call.
+type method int
+
+const (
+	mAddTasks method = iota
+	mPollTasks
+	mCompleteTasks
+	mFailTasks
+	mExtendLeases
+	mReleaseTasks
+	mPollCalls
+	mAnswerCalls
+	mGetTask
+	mCancelTask
+	mCreateQueue
+	mUpdateQueue
+	mDeleteQueue
+	mListQueues
+	mDescribeQueue
+	mPauseQueue
+	mResumeQueue
+	mPurgeQueue
+	mListDeadTasks
+	mRedriveDeadTasks
+	mEndWorkerPolls
+	mCall
+	methodCount
+)
+
+var methodNames = [methodCount]string{
+	"AddTasks", "PollTasks", "CompleteTasks", "FailTasks", "ExtendLeases", "ReleaseTasks",
+	"PollCalls", "AnswerCalls", "GetTask", "CancelTask",
+	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
+	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
+}
