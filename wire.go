@@ -19,10 +19,10 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// The calls on a task's way are encoded and decoded by hand: each caller of Add
-// encodes its own task, a shared request only strings the pieces together, and
-// nothing is allocated per task. The bytes are those of the generated code,
-// which tests compare.
+// The calls on the hot path are encoded and decoded by hand: each caller of Add
+// encodes its own task, a batched request only concatenates the pieces, and
+// nothing is allocated per task. Tests check the bytes against the generated code.
+// docs/benchmarks.md compares the costs.
 
 // wireRequest is a request that encodes itself.
 type wireRequest interface {

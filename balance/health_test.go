@@ -50,12 +50,12 @@ func TestEjectionTimes(t *testing.T) {
 		for range 20_000 {
 			d := DefaultEjectionTime()(n, random()).Seconds()
 			if d > 300 || d < 5 {
-				t.Fatalf("ejectionTime %d: %v s", n, d)
+				t.Fatalf("ejection %d: %v s", n, d)
 			}
 			sum += d
 		}
 		if mean := sum / 20_000; math.Abs(mean/want-1) > 0.02 {
-			t.Errorf("ejectionTime %d: mean %.1f s, want %.1f", n, mean, want)
+			t.Errorf("ejection %d: mean %.1f s, want %.1f", n, mean, want)
 		}
 	}
 }
@@ -187,7 +187,7 @@ func TestAccrual_lifeOfAnEndpoint(t *testing.T) {
 	}
 	clock.Add(4 * time.Second)
 	b.Tick()
-	check("before the ejectionTime is over", Busy, 1, 0, 0)
+	check("before the ejection is over", Busy, 1, 0, 0)
 	clock.Add(2 * time.Second)
 	b.Tick()
 	check("after it", Open, 1, 0, 0)
@@ -342,7 +342,7 @@ func TestTick_saysWhenItIsDue(t *testing.T) {
 	}
 	clock.Add(time.Second)
 	if got := b.Tick(); got != 4*time.Second {
-		t.Errorf("ejectionTime of 5 s, 1 s ago: %v", got)
+		t.Errorf("ejection of 5 s, 1 s ago: %v", got)
 	}
 }
 

@@ -37,7 +37,7 @@ import (
 // handOverTime bounds how long a stopping master tries to make another member the master.
 const handOverTime = 3 * time.Second
 
-// leaveTime bounds the goodbye.
+// leaveTime bounds the leave notice.
 const leaveTime = time.Second
 
 // member is the core of a node of a cluster: the parts that its roles ask for, and the port
@@ -241,7 +241,7 @@ func (n *member) openStorage(ctx context.Context, functions *storage.Registry, l
 func (n *member) join(ctx context.Context, reg prometheus.Registerer) (err error) {
 	c := n.config
 	self := membership.Node{
-		Name: c.Node.Name, ClusterID: c.Cluster.ID, BucketCount: uint32(c.BucketCount), Doubling: n.doubling(), Roles: c.roles(),
+		Name: c.Node.Name, ClusterID: c.Cluster.ID, BucketCount: uint32(c.BucketCount), SplitFrom: n.splitFrom(), Roles: c.roles(),
 		PublicAddress: c.Advertise, InternalAddress: n.address(), Zone: c.Node.Zone,
 	}
 	if self.Spread, err = c.Matching.Spread.announced(); err != nil {
@@ -335,7 +335,7 @@ func (n *member) rebalance(reg prometheus.Registerer) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopRebalancing = cancel
 	n.rebalancing.Go(func() { _ = node.Run(ctx) }) // its error is that of ctx
-	n.rebalancing.Go(func() { n.tellDoubling(ctx) })
+	n.rebalancing.Go(func() { n.announceSplit(ctx) })
 	return nil
 }
 

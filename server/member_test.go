@@ -292,7 +292,7 @@ func (c *testCluster) end(name string) {
 	}
 }
 
-func TestCluster_aMemberThatMissedTwoDoublingsComesBack(t *testing.T) {
+func TestCluster_aMemberThatMissedTwoSplitsComesBack(t *testing.T) {
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)
@@ -303,7 +303,7 @@ func TestCluster_aMemberThatMissedTwoDoublingsComesBack(t *testing.T) {
 	defer cancel()
 	operators := func() v1.ClusterServiceClient { return v1.NewClusterServiceClient(connect(t, c.nodes["n1"].Server)) }
 	begin := func() {
-		await.True(t, "the doubling has begun", func() bool {
+		await.True(t, "the split has begun", func() bool {
 			_, err := operators().StartBucketSplit(ctx, &v1.StartBucketSplitRequest{})
 			return err == nil
 		})
@@ -321,7 +321,7 @@ func TestCluster_aMemberThatMissedTwoDoublingsComesBack(t *testing.T) {
 	}
 	finish := func(force bool) {
 		var err error
-		await.True(t, "the doubling is finished", func() bool {
+		await.True(t, "the split is finished", func() bool {
 			_, err = operators().FinishBucketSplit(ctx, &v1.FinishBucketSplitRequest{Force: force})
 			return err == nil
 		})

@@ -162,7 +162,7 @@ func TestNode_vanishedClientTakesNoTaskWithIt(t *testing.T) {
 	}
 }
 
-func TestNode_refusesAFolderThatItCannotUse(t *testing.T) {
+func TestNode_refusesADirectoryThatItCannotUse(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)

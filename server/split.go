@@ -14,9 +14,9 @@ const (
 	tellAgain = time.Second
 )
 
-// doubling is the bucket_count that this node's store is doubling, 0 when it is not, or when this
-// member is so far behind that it only knows of an earlier doubling.
-func (n *member) doubling() uint32 {
+// splitFrom is the bucket_count that this node's store is doubling, 0 when it is not, or when this
+// member is so far behind that it only knows of an earlier split.
+func (n *member) splitFrom() uint32 {
 	if n.storage == nil {
 		return 0
 	}
@@ -27,14 +27,14 @@ func (n *member) doubling() uint32 {
 	return p.BucketCount
 }
 
-// tellDoubling tells the other nodes when this one's store begins and ends to double its
+// announceSplit tells the other nodes when this one's store begins and ends to double its
 // bucket_count, until ctx ends: nodes of both counts can be in the cluster meanwhile.
-func (n *member) tellDoubling(ctx context.Context) {
+func (n *member) announceSplit(ctx context.Context) {
 	for {
 		changed, again := n.storage.Changed(), (<-chan time.Time)(nil)
-		if now := n.doubling(); now != n.members.Self().Doubling {
+		if now := n.splitFrom(); now != n.members.Self().SplitFrom {
 			try, cancel := context.WithTimeout(ctx, tellTime)
-			err := n.members.Update(try, func(self *membership.Node) { self.Doubling = now })
+			err := n.members.Update(try, func(self *membership.Node) { self.SplitFrom = now })
 			cancel()
 			if err != nil && ctx.Err() == nil {
 				n.logger.Warn("cannot notify the other nodes that bucket_count is being doubled", "err", err)

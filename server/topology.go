@@ -12,7 +12,7 @@ import (
 
 // topology tells a router which replica sets there are: those of the nodes with storage that
 // the membership has seen. A node that vanished stays in it, as it may come back and its
-// replica set counts on it; one that said goodbye and comes back elsewhere is found anew.
+// replica set counts on it; one that sent a leave notice and comes back elsewhere is found anew.
 type topology struct {
 	members  *membership.Membership
 	sub      *membership.Subscription

@@ -207,7 +207,7 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 		}
 	}
 	count()
-	c.operate("the doubling begins", func(ctx context.Context, o v1.ClusterServiceClient) error {
+	c.operate("the split begins", func(ctx context.Context, o v1.ClusterServiceClient) error {
 		_, err := o.StartBucketSplit(ctx, &v1.StartBucketSplitRequest{})
 		return err
 	})
@@ -217,7 +217,7 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 	config.BucketCount *= 2
 	c.start(config)
 	count()
-	c.operate("the doubling ends", func(ctx context.Context, o v1.ClusterServiceClient) error {
+	c.operate("the split ends", func(ctx context.Context, o v1.ClusterServiceClient) error {
 		_, err := o.FinishBucketSplit(ctx, &v1.FinishBucketSplitRequest{})
 		return err
 	})

@@ -87,7 +87,7 @@ func (a *app) confirmRecovery(yes bool, r raftengine.Recovery) error {
 	if yes {
 		return nil
 	}
-	reach := fmt.Sprintf("%s has all data of member %s up to entry %d. Data that only other members have will be lost.\n", r.Folder, r.Member, r.LastEntry)
+	reach := fmt.Sprintf("%s has all data of member %s up to entry %d. Data that only other members have will be lost.\n", r.Directory, r.Member, r.LastEntry)
 	if !isTerminal(a.stdin) {
 		return &exitError{code: exitRefused, err: errors.New(reach + "this removes all other members and needs confirmation: add --yes")}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
-// Phases of a doubling as a whole.
+// Phases of a split as a whole.
 const (
 	phaseSteady    = "steady"
 	phaseHeld      = "held"
@@ -18,7 +18,7 @@ const (
 	phaseSplit     = "split"
 )
 
-// countBeforeSplit returns the bucket_count before the doubling, by what the masters say.
+// countBeforeSplit returns the bucket_count before the split, by what the masters say.
 func countBeforeSplit(all []router.SplitStatus) (uint32, error) {
 	count := uint32(0)
 	for _, st := range all {

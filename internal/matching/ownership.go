@@ -30,7 +30,7 @@ import (
 //   - it has been idle for Options.IdleTime (unloadIdle)
 //   - it is deleted, with its queue or because the queue has shrunk (DropPartition)
 //   - it panics (panics.go)
-//   - the node shuts down (Engine.Close)
+//   - the node shuts down (Engine.Stop)
 //
 // partition/failure.go decides what happens to the requests in flight.
 

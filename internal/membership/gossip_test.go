@@ -133,8 +133,8 @@ func TestBucketCount_that_is_doubled(t *testing.T) {
 	}
 	c := waits("c", b, 32)
 	sees(t, b, "a", "b")
-	require.Error(t, a.Update(t.Context(), func(n *Node) { n.Doubling = 4 }), "it is neither of the two")
-	require.NoError(t, a.Update(t.Context(), func(n *Node) { n.Doubling = 16 }))
+	require.Error(t, a.Update(t.Context(), func(n *Node) { n.SplitFrom = 4 }), "it is neither of the two")
+	require.NoError(t, a.Update(t.Context(), func(n *Node) { n.SplitFrom = 16 }))
 	// b hears of it, and brings others in who do not know it.
 	sees(t, b, "a", "b", "c")
 	sees(t, c, "a", "b", "c")

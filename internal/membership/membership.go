@@ -32,10 +32,10 @@ type Membership struct {
 	subs     map[*Subscription]struct{}
 	timer    *time.Timer // for the view's edge; nil for none
 	closed   bool
-	// doubling has each bucket_count that a node's store was seen doubling. It stays, because
+	// splitCounts has each bucket_count that a node's store was seen doubling. It stays, because
 	// nodes hear of the end at different times; the store itself refuses who is late.
-	doubling map[uint32]struct{}
-	isIn     bool // joined is closed
+	splitCounts map[uint32]struct{}
+	isIn        bool // joined is closed
 }
 
 // Static is a cluster with a fixed list of nodes, which may name self again. Entries stay
@@ -67,7 +67,7 @@ func Static(self Node, others []Node) (*Membership, error) {
 func newMembership(self Node, log *slog.Logger) *Membership {
 	m := &Membership{
 		log: log, joined: make(chan struct{}), self: self,
-		alive: map[string]Node{}, doubling: map[uint32]struct{}{}, metadata: metadata{}, subs: map[*Subscription]struct{}{},
+		alive: map[string]Node{}, splitCounts: map[uint32]struct{}{}, metadata: metadata{}, subs: map[*Subscription]struct{}{},
 	}
 	m.view.Store(&View{})
 	m.noteSplit(self)
@@ -228,8 +228,8 @@ func (m *Membership) refuses(n Node) error {
 // noteSplit notes that a node's store doubles its bucket_count; under mu, except where m is
 // not shared yet.
 func (m *Membership) noteSplit(n Node) {
-	if n.Doubling != 0 && n.ClusterID == m.self.ClusterID && len(m.doubling) < maxSplits {
-		m.doubling[n.Doubling] = struct{}{}
+	if n.SplitFrom != 0 && n.ClusterID == m.self.ClusterID && len(m.splitCounts) < maxSplits {
+		m.splitCounts[n.SplitFrom] = struct{}{}
 	}
 }
 
@@ -239,7 +239,7 @@ const maxSplits = 32
 // doubles says whether one bucket_count is being doubled to the other; under mu.
 func (m *Membership) doubles(a, b uint32) bool {
 	a, b = min(a, b), max(a, b)
-	_, ok := m.doubling[a]
+	_, ok := m.splitCounts[a]
 	return ok && uint64(b) == 2*uint64(a)
 }
 

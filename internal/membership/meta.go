@@ -20,7 +20,7 @@ func (n Node) appendMeta(b []byte) []byte {
 	for _, s := range [...]string{n.ClusterID, n.PublicAddress, n.InternalAddress, n.ReplicaSet, n.Member, n.Zone} {
 		b = appendString(b, s)
 	}
-	b = binary.AppendUvarint(b, uint64(n.Doubling))
+	b = binary.AppendUvarint(b, uint64(n.SplitFrom))
 	if !n.Spread.Known {
 		return b
 	}
@@ -42,12 +42,12 @@ func nodeOf(name string, meta []byte) (Node, error) {
 	for _, s := range [...]*string{&n.ClusterID, &n.PublicAddress, &n.InternalAddress, &n.ReplicaSet, &n.Member, &n.Zone} {
 		*s = string(r.bytes())
 	}
-	doubling := r.uvarint()
-	n.Doubling = uint32(doubling)
+	splitFrom := r.uvarint()
+	n.SplitFrom = uint32(splitFrom)
 	if len(r.b) > 0 {
 		n.Spread = Spread{true, uint16(r.uvarint()), uint16(r.uvarint()), int64(r.uvarint()), int64(r.uvarint())}
 	}
-	if r.bad || count != uint64(n.BucketCount) || doubling != uint64(n.Doubling) || n.check() != nil {
+	if r.bad || count != uint64(n.BucketCount) || splitFrom != uint64(n.SplitFrom) || n.check() != nil {
 		return Node{}, errMeta
 	}
 	return n, nil

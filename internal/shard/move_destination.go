@@ -71,7 +71,7 @@ func (r Row) stepReceive(ev Event) (Row, Effect, error) {
 			Reason: fmt.Sprintf("%s wants to send it, and it is %v here", ev.Peer, r.State)}
 	}
 	// A higher id: the transfer that is RECEIVING, SENT or GARBAGE here has ended, and what it
-	// left is of no use to anybody.
+	// left is useless.
 	effect := EffectNone
 	if r.State != Absent {
 		effect = EffectWipe

@@ -3438,7 +3438,7 @@ type DescribeBucketSplitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "steady", "held", "splitting", or "split" when every bucket is split.
 	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
-	// Current bucket_count: the old one until the doubling is finished.
+	// Current bucket_count: the old one until the split is finished.
 	BucketCount uint32 `protobuf:"varint,2,opt,name=bucket_count,json=bucketCount,proto3" json:"bucket_count,omitempty"`
 	// Number of buckets, without the new ones, and number of those that are split.
 	Buckets uint32 `protobuf:"varint,3,opt,name=buckets,proto3" json:"buckets,omitempty"`

@@ -96,7 +96,7 @@ type ClusterServiceClient interface {
 	StartBucketSplit(ctx context.Context, in *StartBucketSplitRequest, opts ...grpc.CallOption) (*StartBucketSplitResponse, error)
 	// DescribeBucketSplit returns the progress, and what FinishBucketSplit is waiting for.
 	DescribeBucketSplit(ctx context.Context, in *DescribeBucketSplitRequest, opts ...grpc.CallOption) (*DescribeBucketSplitResponse, error)
-	// FinishBucketSplit completes the doubling when every bucket is split and every node has the new
+	// FinishBucketSplit completes the split when every bucket is split and every node has the new
 	// bucket_count. Otherwise it fails with SPLIT_IS_IN_PROGRESS, which says what is missing.
 	FinishBucketSplit(ctx context.Context, in *FinishBucketSplitRequest, opts ...grpc.CallOption) (*FinishBucketSplitResponse, error)
 	// CallFunction calls a function on a bucket.
@@ -416,7 +416,7 @@ type ClusterServiceServer interface {
 	StartBucketSplit(context.Context, *StartBucketSplitRequest) (*StartBucketSplitResponse, error)
 	// DescribeBucketSplit returns the progress, and what FinishBucketSplit is waiting for.
 	DescribeBucketSplit(context.Context, *DescribeBucketSplitRequest) (*DescribeBucketSplitResponse, error)
-	// FinishBucketSplit completes the doubling when every bucket is split and every node has the new
+	// FinishBucketSplit completes the split when every bucket is split and every node has the new
 	// bucket_count. Otherwise it fails with SPLIT_IS_IN_PROGRESS, which says what is missing.
 	FinishBucketSplit(context.Context, *FinishBucketSplitRequest) (*FinishBucketSplitResponse, error)
 	// CallFunction calls a function on a bucket.

@@ -142,7 +142,7 @@ func (BucketChange) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{1}
 }
 
-// SplitStep is a step of the doubling before the buckets are split.
+// SplitStep is a step of the split before the buckets are split.
 type SplitStep int32
 
 const (
@@ -822,7 +822,7 @@ type DiscoverResponse struct {
 	// Stands for what the replica set keeps about itself (weight, lock, the replica sets
 	// that it knows, whether to rebalance) and how many buckets are pinned, while this member is
 	// master: another number when any of that has changed.
-	Facts uint64 `protobuf:"fixed64,9,opt,name=facts,proto3" json:"facts,omitempty"`
+	MetadataSum uint64 `protobuf:"fixed64,9,opt,name=metadata_sum,json=metadataSum,proto3" json:"metadata_sum,omitempty"`
 	// The master's disk, or those of too many members, are so full that only what makes room
 	// should be written.
 	NoRoom bool `protobuf:"varint,10,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
@@ -918,9 +918,9 @@ func (x *DiscoverResponse) GetBucketCount() uint32 {
 	return 0
 }
 
-func (x *DiscoverResponse) GetFacts() uint64 {
+func (x *DiscoverResponse) GetMetadataSum() uint64 {
 	if x != nil {
-		return x.Facts
+		return x.MetadataSum
 	}
 	return 0
 }
@@ -4454,7 +4454,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\rR\x04last\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\rR\x05state\x12\x12\n" +
-	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xc6\x02\n" +
+	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xd3\x02\n" +
 	"\x10DiscoverResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -4465,8 +4465,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"replicaSet\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\a \x01(\tR\tclusterId\x12!\n" +
-	"\fbucket_count\x18\b \x01(\rR\vbucketCount\x12\x14\n" +
-	"\x05facts\x18\t \x01(\x06R\x05facts\x12\x17\n" +
+	"\fbucket_count\x18\b \x01(\rR\vbucketCount\x12!\n" +
+	"\fmetadata_sum\x18\t \x01(\x06R\vmetadataSum\x12\x17\n" +
 	"\ano_room\x18\n" +
 	" \x01(\bR\x06noRoom\x12\x14\n" +
 	"\x05group\x18\v \x01(\tR\x05group\"\x14\n" +

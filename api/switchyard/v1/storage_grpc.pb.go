@@ -100,7 +100,7 @@ type StorageServiceClient interface {
 	// DiscardRows tells a member that its rows are not those of the majority: it leaves service at
 	// once, and the others fill it again.
 	DiscardRows(ctx context.Context, in *DiscardRowsRequest, opts ...grpc.CallOption) (*DiscardRowsResponse, error)
-	// BootstrapStorage makes a new replica set: its members, its facts and its first buckets.
+	// BootstrapStorage makes a new replica set: its members, its metadata and its first buckets.
 	// It is done once, and later refused with NON_EMPTY; what was cut short goes on.
 	BootstrapStorage(ctx context.Context, in *BootstrapStorageRequest, opts ...grpc.CallOption) (*BootstrapStorageResponse, error)
 	// SetWeight sets the replica set's share of the buckets.
@@ -122,9 +122,9 @@ type StorageServiceClient interface {
 	SetRebalancer(ctx context.Context, in *SetRebalancerRequest, opts ...grpc.CallOption) (*SetRebalancerResponse, error)
 	// StartSplit takes one step towards the doubling of bucket_count in this replica set.
 	StartSplit(ctx context.Context, in *StartSplitRequest, opts ...grpc.CallOption) (*StartSplitResponse, error)
-	// SplitStatus tells how far the doubling is, as this member knows it.
+	// SplitStatus tells how far the split is, as this member knows it.
 	SplitStatus(ctx context.Context, in *SplitStatusRequest, opts ...grpc.CallOption) (*SplitStatusResponse, error)
-	// FinishSplit ends the doubling: callers with the old bucket_count are refused from then
+	// FinishSplit ends the split: callers with the old bucket_count are refused from then
 	// on. SPLIT_IS_IN_PROGRESS while a bucket is not split.
 	FinishSplit(ctx context.Context, in *FinishSplitRequest, opts ...grpc.CallOption) (*FinishSplitResponse, error)
 }
@@ -501,7 +501,7 @@ type StorageServiceServer interface {
 	// DiscardRows tells a member that its rows are not those of the majority: it leaves service at
 	// once, and the others fill it again.
 	DiscardRows(context.Context, *DiscardRowsRequest) (*DiscardRowsResponse, error)
-	// BootstrapStorage makes a new replica set: its members, its facts and its first buckets.
+	// BootstrapStorage makes a new replica set: its members, its metadata and its first buckets.
 	// It is done once, and later refused with NON_EMPTY; what was cut short goes on.
 	BootstrapStorage(context.Context, *BootstrapStorageRequest) (*BootstrapStorageResponse, error)
 	// SetWeight sets the replica set's share of the buckets.
@@ -523,9 +523,9 @@ type StorageServiceServer interface {
 	SetRebalancer(context.Context, *SetRebalancerRequest) (*SetRebalancerResponse, error)
 	// StartSplit takes one step towards the doubling of bucket_count in this replica set.
 	StartSplit(context.Context, *StartSplitRequest) (*StartSplitResponse, error)
-	// SplitStatus tells how far the doubling is, as this member knows it.
+	// SplitStatus tells how far the split is, as this member knows it.
 	SplitStatus(context.Context, *SplitStatusRequest) (*SplitStatusResponse, error)
-	// FinishSplit ends the doubling: callers with the old bucket_count are refused from then
+	// FinishSplit ends the split: callers with the old bucket_count are refused from then
 	// on. SPLIT_IS_IN_PROGRESS while a bucket is not split.
 	FinishSplit(context.Context, *FinishSplitRequest) (*FinishSplitResponse, error)
 	mustEmbedUnimplementedStorageServiceServer()

@@ -220,7 +220,7 @@ func TestFairness_a_key_that_waits_in_line_keeps_its_order_after_a_restart(t *te
 	}
 	require.Len(t, last, 2)
 	r.pass(time.Hour)
-	require.Zero(t, r.Queue.Store.Count(rows.SpacePasses, r.UID), "what is of no use is swept")
+	require.Zero(t, r.Queue.Store.Count(rows.SpacePasses, r.UID), "what is useless is swept")
 }
 
 func TestFairness_with_more_keys_than_are_remembered(t *testing.T) {

@@ -312,12 +312,12 @@ func TestForward_what_came_up_does_not_go_down_and_what_came_down_not_up(t *test
 	s = newTree(t, 0, 1, 21)
 	s.offer(1, 21) // stale
 	s.forgetMessages()
-	pulled := &partition.Poll{Max: 1, NoWait: true}
-	pulled.Origin = partition.FromParent
-	s.At(1).Call(pulled, nil)
+	fromParent := &partition.Poll{Max: 1, NoWait: true}
+	fromParent.Origin = partition.FromParent
+	s.At(1).Call(fromParent, nil)
 	require.Nil(t, s.At(1).Forwarded())
 	s.deliverAll()
-	require.True(t, partitiontest.Answered(pulled), "it goes on down along an offer, and ends")
+	require.True(t, partitiontest.Answered(fromParent), "it goes on down along an offer, and ends")
 }
 
 func TestForward_an_add_never_overtakes_an_old_backlog(t *testing.T) {

@@ -147,7 +147,7 @@ func (c *Partition) assignPass(b *Batch, priority uint8, key []byte, weight floa
 	return e.last
 }
 
-// prunePasses forgets entries that are of no use. If more than keep are left, it moves those that are least ahead of
+// prunePasses forgets entries that are obsolete. If more than keep are left, it moves those that are least ahead of
 // the virtual time to the sketch.
 func (c *Partition) prunePasses(b *Batch, keep int) {
 	p := &c.passes

@@ -60,7 +60,7 @@ func Load(v View, m Meta) (Loaded, error) {
 	if err != nil {
 		return l, err
 	}
-	// Some of these rows are of no use any more. The partition sorts them out, since that depends on the virtual time.
+	// Some of these rows are obsolete. The partition sorts them out, since that depends on the virtual time.
 	if l.Passes, err = readPasses(v, uid); err != nil {
 		return l, err
 	}

@@ -265,7 +265,7 @@ func (r *Router) hear(s *replicaSet, m *member, resp *v1.DiscoverResponse) {
 	if s.master.Load() != m {
 		return
 	}
-	s.metadataIs(resp.GetFacts())
+	s.metadataIs(resp.GetMetadataSum())
 	s.noRoom.Store(resp.GetNoRoom())
 	if resp.GetFull() || len(resp.GetRanges()) > 0 {
 		r.addWaiter(s, resp)

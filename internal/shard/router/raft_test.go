@@ -78,7 +78,7 @@ func (n *raftNode) start() {
 	}()
 }
 
-// kill ends the member without a goodbye.
+// kill ends the member without warning.
 func (n *raftNode) kill() {
 	if n.store == nil {
 		return

@@ -21,7 +21,7 @@ const splitPoll = 100 * time.Millisecond
 // those that had begun have ended, every replica set begins to split its buckets in the background,
 // and serves routers with either count. StartSplit returns when all of them have begun. If one
 // cannot, everything is undone, unless others have already begun, which cannot be undone: then
-// StartSplit has to be called again. count is the bucket_count before the doubling. If all have
+// StartSplit has to be called again. count is the bucket_count before the split. If all have
 // begun before, it does nothing.
 func (r *Router) StartSplit(ctx context.Context, count uint32) error {
 	if _, ok := ctx.Deadline(); !ok {
@@ -132,7 +132,7 @@ func (r *Router) onAll(ctx context.Context, fn func(context.Context, *replicaSet
 	return nil
 }
 
-// SplitStatus is the progress of the doubling on one member of a replica set.
+// SplitStatus is the progress of the split on one member of a replica set.
 type SplitStatus struct {
 	ReplicaSet, Member string
 	// Master is set for the master, which does the splitting.
@@ -142,7 +142,7 @@ type SplitStatus struct {
 	Err    error
 }
 
-// SplitStatus asks every member for the progress of the doubling: the members that this router
+// SplitStatus asks every member for the progress of the split: the members that this router
 // knows, and those that the replica sets themselves report. A member that was down when this node
 // started is known only to its replica set.
 func (r *Router) SplitStatus(ctx context.Context) []SplitStatus {
@@ -210,11 +210,11 @@ func (s *replicaSet) splitStatus(ctx context.Context) []SplitStatus {
 // oldCallersTime is how long FinishSplit waits for connections with the old bucket_count to end.
 const oldCallersTime = 10 * time.Second
 
-// FinishSplit ends the doubling: bucket_count is the double, and buckets can move again. First it
+// FinishSplit ends the split: bucket_count is the double, and buckets can move again. First it
 // checks that every bucket is split and that everyone knows the new bucket_count: every member
 // answers and is configured with it, and no router with the old one is connected. despite skips the
 // second check, and the one for misplaced rows; members and routers with the old count are then
-// refused. count is the bucket_count before the doubling. It may be repeated.
+// refused. count is the bucket_count before the split. It may be repeated.
 func (r *Router) FinishSplit(ctx context.Context, count uint32, despite bool) error {
 	if err := r.checkAllKnown(ctx); err != nil {
 		return err
@@ -249,7 +249,7 @@ func (r *Router) FinishSplit(ctx context.Context, count uint32, despite bool) er
 	})
 }
 
-// Ready returns why a member prevents the end of the doubling, or nil.
+// Ready returns why a member prevents the end of the split, or nil.
 func (st SplitStatus) Ready(count uint32, despite bool) error {
 	bad := func(format string, args ...any) error {
 		return &shard.Error{Code: shard.SplitIsInProgress, ReplicaSet: st.ReplicaSet, Reason: fmt.Sprintf("member "+st.Member+" "+format, args...)}

@@ -282,7 +282,7 @@ func TestSplit_bothCountsThroughout(t *testing.T) {
 			if err := old.FinishSplit(ctx, oldCount, false); !errors.Is(err, shard.SplitIsInProgress) {
 				t.Errorf("finish before the start: %v", err)
 			}
-			await.True(t, "the doubling has begun", func() bool {
+			await.True(t, "the split has begun", func() bool {
 				err := old.StartSplit(ctx, oldCount)
 				if err != nil {
 					t.Log("start:", err)
@@ -349,7 +349,7 @@ func TestSplit_bothCountsThroughout(t *testing.T) {
 				t.Error("finished although there was a router of the old count a moment ago")
 			}
 			old.Close()
-			await.True(t, "the doubling is finished", func() bool {
+			await.True(t, "the split is finished", func() bool {
 				err := fresh.FinishSplit(ctx, oldCount, false)
 				if err != nil && !errors.Is(err, shard.SplitIsInProgress) { // it waits for the old router to be gone
 					t.Log("finish:", err)
@@ -359,7 +359,7 @@ func TestSplit_bothCountsThroughout(t *testing.T) {
 			late := c.router(t, oldCount)
 			try, done := context.WithTimeout(ctx, time.Second)
 			if _, err := late.Call(try, 1, router.CallMR, storage.KVGet, storage.KVGetArgs([]byte("k"))); err == nil {
-				t.Error("a router of the old count is served after the doubling")
+				t.Error("a router of the old count is served after the split")
 			}
 			done()
 			await.True(t, "both halves of a bucket have moved", func() bool {

@@ -347,7 +347,7 @@ func TestCompare_nothingButOtherRowsIsADifference(t *testing.T) {
 			return err == nil && m.Storage.BeginSplit(ctx, 16) == nil
 		})
 	}
-	some("a doubling")
+	some("a split")
 	stop()
 	group.Wait()
 }

@@ -67,7 +67,7 @@ func (s *Storage) Ref(ctx context.Context, id string, deadline time.Time) error 
 	if latest := time.Now().Add(maxRefTime); deadline.After(latest) {
 		deadline = latest
 	}
-	// A reference that ends while it is being waited for is of no use.
+	// A reference that ends while it is being waited for is useless.
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	r.mu.Lock()

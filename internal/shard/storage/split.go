@@ -37,7 +37,7 @@ const (
 	splitVersion   = 1
 )
 
-// splitPhase is how far the doubling is in this replica set. Numbers are on disk.
+// splitPhase is how far the split is in this replica set. Numbers are on disk.
 type splitPhase uint8
 
 const (
@@ -52,7 +52,7 @@ const (
 // splitState is the part that every call needs. It is replaced, never changed, except for done.
 type splitState struct {
 	phase splitPhase
-	// count is bucket_count; while splitting, the one before the doubling. view is how often it had
+	// count is bucket_count; while splitting, the one before the split. view is how often it had
 	// been doubled by then.
 	count uint32
 	view  uint8
@@ -255,7 +255,7 @@ func (s *Storage) noBucket(b shard.BucketID, count uint32) error {
 
 // aimRefused is viewRefused, unless this member may be behind and the caller may be right:
 // bucket_count may have been doubled without this member having applied it yet. The opposite is
-// certain, because a doubling is never undone.
+// certain, because a split is never undone.
 func (s *Storage) aimRefused(ours, theirs uint32) error {
 	st := s.splits.state.Load()
 	sure := st != nil && st != s.splits.base.Load() && theirs < ours
@@ -277,9 +277,9 @@ func (s *Storage) viewRefused(ours, theirs uint32) error {
 	return e
 }
 
-// Functions of the doubling, on bucket 0.
+// Functions of the split, on bucket 0.
 const (
-	fnSplitPhase = "_split.phase" // args: splitOrder (1 byte), bucket_count before the doubling (varint)
+	fnSplitPhase = "_split.phase" // args: splitOrder (1 byte), bucket_count before the split (varint)
 	fnSplitStep  = "_split.step"  // args: see split_step.go
 )
 
@@ -312,7 +312,7 @@ func (s *Storage) applySplitPhase(tx *Tx, args []byte) error {
 	s.publishSplit()
 	now := s.splits.logged()
 	if now == nil {
-		// This is the first doubling, so no row says what bucket_count is. The command does. The
+		// This is the first split, so no row says what bucket_count is. The command does. The
 		// configuration of this member must not matter, since others may be configured differently.
 		now = &splitState{count: count}
 	}
@@ -343,7 +343,7 @@ func (s *Storage) applySplitPhase(tx *Tx, args []byte) error {
 		}
 		next.phase, next.done = splitting, make([]atomic.Bool, count+1)
 	case order == splitFinish && now.phase == splitting:
-		// After the end of the doubling, nobody looks for rows of an upper half in the lower
+		// After the end of the split, nobody looks for rows of an upper half in the lower
 		// bucket any more.
 		if b := s.unsplit(now, 1); b != 0 {
 			return &shard.Error{Code: shard.SplitIsInProgress, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: "the bucket is not split yet"}
@@ -450,7 +450,7 @@ func (s *Storage) publishSplit() {
 	s.splits.finished = s.splits.finished[:0]
 }
 
-// held returns an error if an event must wait for the end of the doubling.
+// held returns an error if an event must wait for the end of the split.
 func (s *Storage) held(kind shard.EventKind, b shard.BucketID, changes bool) error {
 	st := s.splits.state.Load()
 	switch {

@@ -150,7 +150,7 @@ func dump(rows map[string]string) string {
 
 // TestSplit_everyCommandInEveryState explores every state that a bucket with a few keys can come
 // to while it is split, by every command of callers of both counts and every step, each of them
-// after a restart. In each state all callers see what they would if there were no doubling.
+// after a restart. In each state all callers see what they would if there were no split.
 func TestSplit_everyCommandInEveryState(t *testing.T) {
 	if *deepSplit {
 		modelKeys['d'] = 6
@@ -203,7 +203,7 @@ func TestSplit_everyCommandInEveryState(t *testing.T) {
 		}
 		add(maps.Clone(now.want), "a step", &now)
 		if s.unsplit(s.splits.state.Load(), 1) > 1 || s.unsplit(s.splits.state.Load(), 1) == 0 {
-			// Bucket 1 is split; with bucket 2 the doubling can be finished.
+			// Bucket 1 is split; with bucket 2 the split can be finished.
 			finish(t, s, ctx)
 			checkModel(t, s, both[1:], now.want, "finished from\n"+dump(now.rows))
 			finished++
@@ -227,7 +227,7 @@ func checkKeys(t *testing.T, s *Storage, want map[byte]string, how string) {
 	}
 }
 
-// finish splits what is left and finishes the doubling.
+// finish splits what is left and finishes the split.
 func finish(t *testing.T, s *Storage, ctx context.Context) {
 	t.Helper()
 	if s.unsplit(s.splits.state.Load(), 1) != 0 {
@@ -259,7 +259,7 @@ func finish(t *testing.T, s *Storage, ctx context.Context) {
 	}
 }
 
-// TestSplit_phasesAndWhatTheyRefuse goes the way of a doubling and tries what must not be.
+// TestSplit_phasesAndWhatTheyRefuse goes the way of a split and tries what must not be.
 func TestSplit_phasesAndWhatTheyRefuse(t *testing.T) {
 	s, e := openScript(t, 4)
 	ctx := testContext(t)

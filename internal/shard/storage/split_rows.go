@@ -164,7 +164,7 @@ func (s *Storage) aimTx(tx *Tx, st *splitState, cmd *engine.Command) error {
 	case cmd.View == st.view+1 && st.phase == splitting:
 		count *= 2
 	default:
-		// The command was on its way when the doubling ended. Its router has the old bucket_count
+		// The command was on its way when the split ended. Its router has the old bucket_count
 		// and must be restarted.
 		return s.viewRefused(st.count, st.count/2)
 	}

@@ -27,7 +27,7 @@ const (
 	// longestSplitPause.
 	splitCrowd        = 4
 	longestSplitPause = 20 * time.Millisecond
-	// sampleRows is how many rows of each bucket are examined before the doubling begins.
+	// sampleRows is how many rows of each bucket are examined before the split begins.
 	sampleRows = 256
 )
 
@@ -203,7 +203,7 @@ func (s *Storage) ReleaseMoves(ctx context.Context, count uint32) error {
 	return s.orderSplit(ctx, splitRelease, count)
 }
 
-// ofCount returns nil if count is bucket_count, or the one before a doubling that is in progress.
+// ofCount returns nil if count is bucket_count, or the one before a split that is in progress.
 func (s *Storage) ofCount(count uint32) error {
 	ours := s.opts.BucketCount
 	if st := s.splits.state.Load(); st != nil {
@@ -250,7 +250,7 @@ func (s *Storage) sample(ctx context.Context, count uint32) error {
 					bad = err
 				} else if hash%count+1 != uint32(b) {
 					bad = &shard.Error{Code: shard.InvalidArguments, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf(
-						"row %x has hash %#x, which belongs to bucket %d, so it would not be found after the doubling; write it again with the hash of its sharding key", key, hash, shard.BucketOf(hash, count))}
+						"row %x has hash %#x, which belongs to bucket %d, so it would not be found after the split; write it again with the hash of its sharding key", key, hash, shard.BucketOf(hash, count))}
 				}
 				n++
 				return bad == nil && n < sampleRows
@@ -263,13 +263,13 @@ func (s *Storage) sample(ctx context.Context, count uint32) error {
 	return nil
 }
 
-// FinishSplit ends the doubling: from then on bucket_count is the double, and callers with the old
+// FinishSplit ends the split: from then on bucket_count is the double, and callers with the old
 // one are refused. SPLIT_IS_IN_PROGRESS: a bucket is not split yet. BUCKET_IS_CORRUPTED: there are
 // rows whose hashes do not belong to their buckets, and despite is not set. count is the
-// bucket_count before the doubling. It may be repeated.
+// bucket_count before the split. It may be repeated.
 func (s *Storage) FinishSplit(ctx context.Context, count uint32, despite bool) error {
 	st := s.splits.state.Load()
-	// If the doubling has been finished before, bucket_count is the double already, and
+	// If the split has been finished before, bucket_count is the double already, and
 	// this succeeds.
 	if st == nil || st.phase == splitting && st.count != count {
 		return s.ofCount(2 * count)
@@ -287,7 +287,7 @@ func (s *Storage) FinishSplit(ctx context.Context, count uint32, despite bool) e
 type SplitProgress struct {
 	// Phase is "steady", "held" (no move begins) or "splitting".
 	Phase string
-	// BucketCount is the one in force: before the doubling while that continues. Told is the
+	// BucketCount is the one in force: before the split while that continues. Told is the
 	// configured one.
 	BucketCount, Told uint32
 	// Buckets is how many buckets are here, without the upper halves. Done of them are split.
@@ -304,7 +304,7 @@ type SplitProgress struct {
 // Splitting reports whether callers of both counts are served.
 func (p SplitProgress) Splitting() bool { return p.Phase == splitting.String() }
 
-// SplitProgress returns the progress of the doubling, as this member knows it.
+// SplitProgress returns the progress of the split, as this member knows it.
 func (s *Storage) SplitProgress() SplitProgress {
 	p := SplitProgress{Phase: splitSteady.String(), BucketCount: s.opts.BucketCount, Told: s.opts.BucketCount}
 	st := s.splits.state.Load()

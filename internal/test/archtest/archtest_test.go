@@ -145,7 +145,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestCheck_refusesAnEmptyFolder(t *testing.T) {
+func TestCheck_refusesAnEmptyDirectory(t *testing.T) {
 	if _, err := Check(t.TempDir(), houseRules); err == nil {
 		t.Error("an empty directory passed")
 	}

@@ -293,10 +293,10 @@ func (n *node) putBack(from string) error {
 	for _, e := range entries {
 		err = errors.Join(err, os.RemoveAll(e))
 	}
-	return errors.Join(err, copyFolder(from, n.data))
+	return errors.Join(err, copyDirectory(from, n.data))
 }
 
-func copyFolder(from, to string) error {
+func copyDirectory(from, to string) error {
 	if err := os.MkdirAll(to, 0o700); err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func forgets(r *run) {
 			r.fault("%v", err)
 		}
 		saved := old.data + ".copy"
-		if err := errors.Join(os.RemoveAll(saved), copyFolder(old.data, saved)); err != nil {
+		if err := errors.Join(os.RemoveAll(saved), copyDirectory(old.data, saved)); err != nil {
 			r.fault("the test's own: %v", err)
 			return
 		}
@@ -175,7 +175,7 @@ func (r *run) copied(victim, other, behind, machine *node) error {
 		return err
 	}
 	saved := victim.data + ".copy"
-	if err := errors.Join(os.RemoveAll(saved), copyFolder(victim.data, saved), r.configureAs(machine, victim.name, saved)); err != nil {
+	if err := errors.Join(os.RemoveAll(saved), copyDirectory(victim.data, saved), r.configureAs(machine, victim.name, saved)); err != nil {
 		return err
 	}
 	r.start(victim)

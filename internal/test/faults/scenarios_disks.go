@@ -229,7 +229,7 @@ func rollbacks(r *run) {
 			r.fault("%v", err)
 		}
 		saved := victim.data + ".copy"
-		if err := errors.Join(os.RemoveAll(saved), copyFolder(victim.data, saved)); err != nil {
+		if err := errors.Join(os.RemoveAll(saved), copyDirectory(victim.data, saved)); err != nil {
 			return err
 		}
 		r.start(victim)

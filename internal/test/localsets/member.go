@@ -112,7 +112,7 @@ func (m *Member) listen(ctx context.Context) (net.Listener, error) {
 	}
 }
 
-// Kill ends the member without a goodbye. It may be started again.
+// Kill ends the member without warning. It may be started again.
 func (m *Member) Kill() {
 	if m.grpc != nil {
 		m.grpc.Stop()

@@ -18,7 +18,7 @@ import (
 // Defaults and limits.
 const (
 	// DefaultDeadExitCode is EX_DATAERR of sysexits.h: the input is wrong, so
-	// trying again is of no use.
+	// the task must not be retried.
 	DefaultDeadExitCode = 65
 	// DefaultKillDelay is the time between the request to end and the kill.
 	DefaultKillDelay = 5 * time.Second

@@ -88,7 +88,7 @@ func (e *Engine) checkDisk() {
 		if s.full {
 			problem = "the disk is full"
 		}
-		e.opts.Logger.Error(problem, "folder", e.dir, "writing", s.what, "for", s.lasts.Round(time.Millisecond))
+		e.opts.Logger.Error(problem, "directory", e.dir, "writing", s.what, "for", s.lasts.Round(time.Millisecond))
 		// No other member could take over from a single voter, so it waits for its disk.
 		if e.lead.master.Load() == nil || e.alone() {
 			return

@@ -163,7 +163,7 @@ func openOnce(ctx context.Context, opts Options, ail *ailment) (_ *Engine, again
 		} else if isDamage(err) {
 			err = fmt.Errorf("%w; %s", err, e.opts.advice(e.meta.Load()))
 		} else if full := (*FullDiskError)(nil); e.room != nil && errors.Is(err, syscall.ENOSPC) && !errors.As(err, &full) {
-			// Which file met the end of the disk is of no use to the operator.
+			// The operator does not need to know which file ran out of space.
 			e.opts.Logger.Debug("the start found no space", "error", err)
 			err = e.room.fullDisk(0)
 		}
@@ -188,12 +188,12 @@ func (e *Engine) open(ctx context.Context) error {
 	}
 	e.dir = dir
 	if err := makeDir(e.fs, dir); err != nil {
-		return badFolder(dir, "it cannot be made: %v", err)
+		return badDirectory(dir, "it cannot be made: %v", err)
 	}
 	var err error
 	// Nothing below may run beside another process on the same directory: most steps delete what a
 	// crash has left.
-	if e.unlock, err = lockFolder(e.fs, dir); err != nil {
+	if e.unlock, err = lockDirectory(e.fs, dir); err != nil {
 		return err
 	}
 	if err := checkHeldBack(e.fs, dir); err != nil {

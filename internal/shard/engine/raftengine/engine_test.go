@@ -231,7 +231,7 @@ func TestOpen_refuses(t *testing.T) {
 		}
 		return err.Error()
 	}
-	t.Run("a folder in use", func(t *testing.T) {
+	t.Run("a directory in use", func(t *testing.T) {
 		if got := open(t, dir, Options{}); !strings.Contains(got, "another process uses it") {
 			t.Error(got)
 		}
@@ -329,14 +329,14 @@ func TestOpen_refuses(t *testing.T) {
 			t.Error(got)
 		}
 	})
-	t.Run("a folder that cannot be made", func(t *testing.T) {
+	t.Run("a directory that cannot be made", func(t *testing.T) {
 		if got := open(t, filepath.Join(meta, "sub"), Options{}); !strings.Contains(got, "cannot be made") {
 			t.Error(got)
 		}
 	})
 	for name, o := range map[string]Options{
 		"no machine":             {Memory: true},
-		"no folder":              {Machine: &book{}},
+		"no directory":           {Machine: &book{}},
 		"too many buckets":       {Memory: true, Machine: &book{}, BucketCount: MaxBucketCount + 1},
 		"an unknown durability":  {Memory: true, Machine: &book{}, Durability: 7},
 		"a sync interval of 1ns": {Memory: true, Machine: &book{}, SyncInterval: 1},

@@ -210,7 +210,7 @@ func crash(t testing.TB, e *Engine) Options {
 	}
 	old := o.Dir
 	if mem, ok := o.fs.(*vfs.MemFS); ok {
-		// The folder keeps its name in the memory file system; the log is on the disk.
+		// The directory keeps its name in the memory file system; the log is on the disk.
 		o.fs = mem.CrashClone(vfs.CrashCloneCfg{})
 		kept := filepath.Join(t.TempDir(), "log")
 		copyTree(t, filepath.Join(old, logDir), kept)
@@ -281,7 +281,7 @@ func wantCode(t testing.TB, err error, code shard.Code) {
 	}
 }
 
-// readPosition opens a folder of rows by itself and returns where it stands.
+// readPosition opens a directory of rows by itself and returns where it stands.
 func readPosition(t testing.TB, dir string) position {
 	t.Helper()
 	db, err := pebble.Open(dir, &pebble.Options{ReadOnly: true, Logger: quiet{}, FormatMajorVersion: pebble.FormatNewest})

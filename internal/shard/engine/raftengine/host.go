@@ -57,7 +57,7 @@ func (e *Engine) Adopt(clusterID, group string) error {
 		return e.failure()
 	}
 	if known != group {
-		return badFolder(e.dir, "it has the data of group %q, not of %q", known, group)
+		return badDirectory(e.dir, "it has the data of group %q, not of %q", known, group)
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (e *Engine) SetClusterID(id string) error {
 		return e.failure()
 	}
 	if known != id {
-		return badFolder(e.dir, "it belongs to cluster %s, not to %s", known, id)
+		return badDirectory(e.dir, "it belongs to cluster %s, not to %s", known, id)
 	}
 	return nil
 }

@@ -16,13 +16,13 @@ import (
 //
 // What is covered: Nothing has to happen, and what was sent may arrive at any time, so a member may
 // stand still for as long as it likes and go on with what it knew, also as a master. An identity
-// goes on to exist when its successor appears, so a folder that is put back as it was when it was
+// goes on to exist when its successor appears, so a directory that is put back as it was when it was
 // replaced is covered, and so are two nodes of one name. What a master knows when it changes the
 // members may be as old as can be. A restart loses only what a member may also never use.
 //
-// A folder that is put back from an older copy while its identity has a vote is another matter, since no protocol
+// A directory that is put back from an older copy while its identity has a vote is another matter, since no protocol
 // can tell it from a healthy one: TestMembers_oldCopies shows what still holds then, and TestMembers_holes what does
-// not. Snapshots and damage to a folder are not there, nor does a replica get part of what it lacks unless
+// not. Snapshots and damage to a directory are not there, nor does a replica get part of what it lacks unless
 // the bounds say so.
 
 // modelRules are what decides; a test breaks one of them to see it caught.
@@ -31,9 +31,9 @@ type modelRules struct {
 	nextChange func(self raft.ServerID, servers []observed) (memberChange, bool)
 	// mayChange: the latest change of the members is committed, and so is an entry of this term.
 	mayChange func(latest, own bool) bool
-	// restarted is what a folder holds when its process starts again.
+	// restarted is what a directory holds when its process starts again.
 	restarted func(member) member
-	// keepsIdentity: an emptied folder gets its identity back.
+	// keepsIdentity: an emptied directory gets its identity back.
 	keepsIdentity bool
 	// swaps: a successor takes the place and the vote of the former identity in one change.
 	swaps bool
@@ -46,8 +46,8 @@ type modelRules struct {
 	mayReplace func(from, committed uint64) bool
 	// lacks: a candidate lacks entries that a voter, which has logged so many, knows to be committed.
 	lacks func(candidate, known raftrpc.Written, logged uint8) bool
-	// oldCopies: a folder may be put back as it was at the start. A master may then lack what was committed, but it
-	// must not be gone from all folders.
+	// oldCopies: a directory may be put back as it was at the start. A master may then lack what was committed, but it
+	// must not be gone from all directories.
 	oldCopies bool
 }
 
@@ -68,7 +68,7 @@ type modelBounds struct {
 	names, spares int // those with a vote at the start, and those without a group
 	terms, length uint8
 	writes        uint8
-	wipes         uint8 // folders that are emptied
+	wipes         uint8 // directories that are emptied
 	orders        uint8 // members that are added or removed by a person
 	restarts      uint8
 	partial       bool // a replica may get any part of what it lacks
@@ -340,7 +340,7 @@ func (x *modelExplorer) keeps(g *group, later, earlier uint8) {
 	}
 }
 
-// isSomewhere checks that what was committed is still in some folder.
+// isSomewhere checks that what was committed is still in some directory.
 func (x *modelExplorer) isSomewhere(g *group) {
 	for _, log := range g.committed {
 		found := false

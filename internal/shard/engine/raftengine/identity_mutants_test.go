@@ -107,7 +107,7 @@ func changing(change func(memberChange, raft.ServerID, []observed) (memberChange
 }
 
 // TestMembers_oldCopies: with a member that was started from an old copy, a master may lack what was committed. But it
-// is still in somebody's folder, because whoever knows of it stops.
+// is still in somebody's directory, because whoever knows of it stops.
 func TestMembers_oldCopies(t *testing.T) {
 	r := trueModelRules()
 	r.oldCopies = true

@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
-// This file is Raft as hashicorp/raft does it, without time, disks and wires: what a data folder
+// This file is Raft as hashicorp/raft does it, without time, disks and wires: what a data directory
 // holds, and when a vote, an entry or a change of the members is taken. identity_model_test.go
 // lets all of it happen in every order.
 
@@ -163,7 +163,7 @@ func (l *logs) String(id logID) string {
 	return b.String()
 }
 
-// member is the data folder of one identity, and what its process remembers besides.
+// member is the data directory of one identity, and what its process remembers besides.
 type member struct {
 	log  logID
 	term uint8

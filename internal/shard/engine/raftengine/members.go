@@ -280,7 +280,7 @@ func (e *Engine) identify(ctx context.Context, at *mastership, m engine.Member) 
 }
 
 func foreignData(member string) error {
-	return &shard.Error{Code: shard.NonEmpty, Reason: fmt.Sprintf("member %s has the data of another group; see \"switchyard recover\", or start it with an empty data folder if nobody needs that any more", member)}
+	return &shard.Error{Code: shard.NonEmpty, Reason: fmt.Sprintf("member %s has the data of another group; see \"switchyard recover\", or start it with an empty data directory if nobody needs that any more", member)}
 }
 
 // askPause is the pause between two questions to a member that does not answer.
@@ -576,7 +576,7 @@ func (e *Engine) rename(at position) error {
 	}
 	old := e.meta.Load().MemberID
 	if len(members.Servers) != 1 {
-		return badFolder(e.dir, "it belongs to member %s of its group, not to %s", raftrpc.NameOf(old), e.opts.Transport.ID())
+		return badDirectory(e.dir, "it belongs to member %s of its group, not to %s", raftrpc.NameOf(old), e.opts.Transport.ID())
 	}
 	switch found := string(members.Servers[0].ID); {
 	case raftrpc.NameOf(found) == e.opts.Transport.ID():
@@ -593,7 +593,7 @@ func (e *Engine) rename(at position) error {
 		}
 		e.opts.Logger.Info("the node that ran by itself becomes a member of a group", "member", e.opts.Transport.ID())
 	default:
-		return badFolder(e.dir, "it belongs to member %s of its group, not to %s", raftrpc.NameOf(old), e.opts.Transport.ID())
+		return badDirectory(e.dir, "it belongs to member %s of its group, not to %s", raftrpc.NameOf(old), e.opts.Transport.ID())
 	}
 	if err := e.updateMeta(func(m *meta) { m.MemberID, m.Group = id, uuid.NewString() }); err != nil {
 		return &shard.Error{Code: shard.StoreFailed, Err: err}

@@ -95,8 +95,8 @@ func (m *meta) sum() uint32 {
 	return crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli))
 }
 
-func badFolder(dir, format string, args ...any) error {
-	return &shard.Error{Code: shard.InvalidConfig, Err: fmt.Errorf("data folder %s: %w", dir, fmt.Errorf(format, args...))}
+func badDirectory(dir, format string, args ...any) error {
+	return &shard.Error{Code: shard.InvalidConfig, Err: fmt.Errorf("data directory %s: %w", dir, fmt.Errorf(format, args...))}
 }
 
 // openMeta reads meta.json, or creates it in a new directory, and checks it against the options. It
@@ -113,32 +113,32 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 		m, err = twin, nil
 	}
 	if errors.Is(err, errDamaged) {
-		return nil, badFolder(dir, "%s: %w", metaName, err)
+		return nil, badDirectory(dir, "%s: %w", metaName, err)
 	}
 	if err != nil {
-		return nil, badFolder(dir, "%s cannot be used: %w", metaName, err)
+		return nil, badDirectory(dir, "%s cannot be used: %w", metaName, err)
 	}
 	// The version comes first, because a newer one may give the other fields another meaning.
 	if m.Format > formatVersion {
-		return nil, badFolder(dir, "it has format version %d and this version of Switchyard knows %d; use the version that wrote it, or a newer one", m.Format, formatVersion)
+		return nil, badDirectory(dir, "it has format version %d and this version of Switchyard knows %d; use the version that wrote it, or a newer one", m.Format, formatVersion)
 	}
 	// The name becomes part of a path, and what is found there may be deleted.
 	if strings.ContainsAny(m.Rows, `/\`) || m.Rows != "" && !strings.HasPrefix(m.Rows, rowsDir) {
-		return nil, badFolder(dir, "%s names %q as the folder of the rows", metaName, m.Rows)
+		return nil, badDirectory(dir, "%s names %q as the directory of the rows", metaName, m.Rows)
 	}
 	if o.ClusterID != "" && m.ClusterID != "" && o.ClusterID != m.ClusterID {
-		return nil, badFolder(dir, "it belongs to cluster %s, not to %s", m.ClusterID, o.ClusterID)
+		return nil, badDirectory(dir, "it belongs to cluster %s, not to %s", m.ClusterID, o.ClusterID)
 	}
 	// A member that was away may have missed doublings of the number. If the machine supports them,
 	// it checks the number itself once the member has caught up.
 	if _, doubles := o.Machine.(engine.Doubler); o.BucketCount != m.BucketCount && !(doubles && engine.Doubled(o.BucketCount, m.BucketCount)) {
-		return nil, badFolder(dir, "it was made with bucket_count %d and cannot be used with %d", m.BucketCount, o.BucketCount)
+		return nil, badDirectory(dir, "it was made with bucket_count %d and cannot be used with %d", m.BucketCount, o.BucketCount)
 	}
 	if m == twin || twinErr != nil || *m != *twin || !m.CopyFirst {
 		// A crash came between the two, or one of them is damaged. The copy must not name rows that this
 		// start removes.
 		if err := m.write(fsys, dir); err != nil {
-			return nil, badFolder(dir, "%s cannot be written: %w", metaName, err)
+			return nil, badDirectory(dir, "%s cannot be written: %w", metaName, err)
 		}
 	}
 	return m, nil
@@ -171,7 +171,7 @@ func newMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 	// the last copy.
 	for _, sub := range []string{logDir, rowsDir, snapshotDir} {
 		if names, err := fsys.List(fsys.PathJoin(dir, sub)); err == nil && len(names) > 0 {
-			return nil, badFolder(dir, "%s is missing although %s is not empty; %s", metaName, sub, o.advice(nil))
+			return nil, badDirectory(dir, "%s is missing although %s is not empty; %s", metaName, sub, o.advice(nil))
 		}
 	}
 	m := &meta{Format: formatVersion, ClusterID: o.ClusterID, BucketCount: o.BucketCount}
@@ -274,8 +274,8 @@ func syncDir(fsys vfs.FS, dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// lockFolder keeps other processes, and other engines in this one, away from the directory.
-func lockFolder(fsys vfs.FS, dir string) (func() error, error) {
+// lockDirectory keeps other processes, and other engines in this one, away from the directory.
+func lockDirectory(fsys vfs.FS, dir string) (func() error, error) {
 	path := fsys.PathJoin(dir, lockName)
 	lock, err := fsys.Lock(path)
 	if err != nil {
@@ -284,9 +284,9 @@ func lockFolder(fsys vfs.FS, dir string) (func() error, error) {
 			abs = dir
 		}
 		if errors.Is(err, fs.ErrPermission) && !errors.Is(err, os.ErrExist) {
-			return nil, badFolder(abs, "no permission to write: %v", err)
+			return nil, badDirectory(abs, "no permission to write: %v", err)
 		}
-		return nil, badFolder(abs, "another process uses it (%v); stop that one first, or use another folder", err)
+		return nil, badDirectory(abs, "another process uses it (%v); stop that one first, or use another directory", err)
 	}
 	return lock.Close, nil
 }

@@ -191,10 +191,10 @@ func (e *Engine) markForQuarantine(err error, spared bool) bool {
 // meta.json, nil if it cannot be read.
 func (o *Options) advice(m *meta) string {
 	if o.Transport != nil && (m == nil || m.Several) {
-		return "when the other members of its replica set have their data, move this folder away and start with an empty one, which they fill; " +
+		return "when the other members of its replica set have their data, move this directory away and start with an empty one, which they fill; " +
 			"when they have lost it too, make this member the only one with: switchyard recover"
 	}
-	return "copy the folder, then restore a backup; without one go on with what can be read: switchyard recover --repair"
+	return "copy the directory, then restore a backup; without one go on with what can be read: switchyard recover --repair"
 }
 
 // hasOthers tells whether the group has other members. When neither meta.json nor its copy can be read,
@@ -267,7 +267,7 @@ func (e *Engine) quarantine() error {
 	if err := errors.Join(syncDir(e.fs, e.dir), e.fs.Remove(mark), syncDir(e.fs, e.dir)); err != nil {
 		return err
 	}
-	e.opts.Logger.Warn("the damaged data is in quarantine, and this member starts as a new one", "folder", kept)
+	e.opts.Logger.Warn("the damaged data is in quarantine, and this member starts as a new one", "directory", kept)
 	return nil
 }
 
@@ -330,8 +330,8 @@ func (e *Engine) dropQuarantined() {
 		return
 	}
 	if err := e.fs.RemoveAll(kept); err != nil {
-		e.opts.Logger.Warn("the quarantined data could not be removed; it is no longer needed", "folder", kept, "error", err)
+		e.opts.Logger.Warn("the quarantined data could not be removed; it is no longer needed", "directory", kept, "error", err)
 		return
 	}
-	e.opts.Logger.Info("this member is rebuilt, and the quarantined data was removed", "folder", kept)
+	e.opts.Logger.Info("this member is rebuilt, and the quarantined data was removed", "directory", kept)
 }

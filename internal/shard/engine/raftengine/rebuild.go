@@ -76,6 +76,6 @@ func (e *Engine) checkReach(dir string, at position) error {
 		return err
 	}
 	return damage(fmt.Errorf("the rows in %s stand at log entry %d and the log begins at entry %d, so commands between them are missing; "+
-		"move the folder %s away to have it rebuilt from the newest snapshot",
+		"move the directory %s away to have it rebuilt from the newest snapshot",
 		e.fs.PathJoin(dir, e.meta.Load().rowsName()), at.index, first, e.meta.Load().rowsName()))
 }

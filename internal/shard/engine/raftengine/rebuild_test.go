@@ -13,7 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
-// fillWithSnapshot makes a folder whose log does not reach back to its first command.
+// fillWithSnapshot makes a directory whose log does not reach back to its first command.
 func fillWithSnapshot(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	e := mustOpen(t, Options{Dir: dir, SnapshotBytes: 1 << 40, segmentBytes: 16 << 10})
@@ -103,7 +103,7 @@ func TestRows_thatAreMissingWithoutASnapshotAreRefused(t *testing.T) {
 	}
 }
 
-func TestRows_ofANewFolderNeedNoSnapshot(t *testing.T) {
+func TestRows_ofANewDirectoryNeedNoSnapshot(t *testing.T) {
 	e := mustOpen(t, Options{Dir: "d", fs: vfs.NewMem(), Memory: true})
 	mustCall(t, e, "add", "x")
 	mustClose(t, e)

@@ -48,8 +48,8 @@ type RecoverOptions struct {
 
 // Recovery is what Recover found. It can be encoded as JSON.
 type Recovery struct {
-	Folder string `json:"directory"`
-	Member string `json:"member"`
+	Directory string `json:"directory"`
+	Member    string `json:"member"`
 	// RowsAt is the last log entry that the rows include, and LastEntry the last one that is kept,
 	// in the rows or in the log.
 	RowsAt    uint64 `json:"rows_at"`
@@ -83,9 +83,9 @@ func Recover(dir string, o RecoverOptions) (Recovery, error) {
 	// Before the lock, which would create a file in a directory that may have nothing to do with
 	// Switchyard.
 	if !r.hasData(from) && !r.hasData(r.home) && !r.exists(r.home, quarantineDir) && !r.exists(r.home, quarantineDir+".part") {
-		return Recovery{}, inFolder(home, "%w", ErrNoData)
+		return Recovery{}, inDirectory(home, "%w", ErrNoData)
 	}
-	unlock, err := lockFolder(r.fs, r.home)
+	unlock, err := lockDirectory(r.fs, r.home)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -93,8 +93,8 @@ func Recover(dir string, o RecoverOptions) (Recovery, error) {
 	return r.Recovery, errors.Join(err, unlock())
 }
 
-func inFolder(dir, format string, args ...any) error {
-	return fmt.Errorf("data folder %s: %w", dir, fmt.Errorf(format, args...))
+func inDirectory(dir, format string, args ...any) error {
+	return fmt.Errorf("data directory %s: %w", dir, fmt.Errorf(format, args...))
 }
 
 // recovery is one run of Recover.
@@ -136,7 +136,7 @@ func (r *recovery) run(from string) error {
 		// The other members were lost while they were rebuilding this one. What they had sent by
 		// then may be less than the damaged data still has, so the operator has to choose.
 		if q, err := r.survey(other); err == nil && q.LastEntry > found.LastEntry {
-			return inFolder(r.home, "it holds the log up to entry %d only, and the quarantined data in %s up to entry %d: recover that folder, or move it away to do without it", found.LastEntry, other, q.LastEntry)
+			return inDirectory(r.home, "it holds the log up to entry %d only, and the quarantined data in %s up to entry %d: recover that directory, or move it away to do without it", found.LastEntry, other, q.LastEntry)
 		}
 	}
 	if err != nil {
@@ -145,7 +145,7 @@ func (r *recovery) run(from string) error {
 	found.SetAside = r.SetAside
 	r.Recovery = found.Recovery
 	if found.Damage != "" && !r.opts.Repair {
-		return inFolder(from, "%s; --repair goes on with what can be read", found.Damage)
+		return inDirectory(from, "%s; --repair goes on with what can be read", found.Damage)
 	}
 	if r.opts.Confirm != nil {
 		if err := r.opts.Confirm(r.Recovery); err != nil {
@@ -233,7 +233,7 @@ func (r *recovery) putInPlace() error {
 		if err := errors.Join(syncDir(r.fs, r.home), r.fs.Remove(kept)); err != nil {
 			return err
 		}
-		r.Folder = r.home
+		r.Directory = r.home
 	}
 	if !r.exists(r.home, quarantineMark) {
 		return nil
@@ -410,7 +410,7 @@ func (r *recovery) newMember(old string, seen logged) (identity string, address 
 			}
 		}
 	}
-	return "", "", inFolder(r.home, "its log ends before %s became a member of the group: this is no whole copy", name)
+	return "", "", inDirectory(r.home, "its log ends before %s became a member of the group: this is no whole copy", name)
 }
 
 // nextTerm returns a term that is later than any this member knows, and stores it. The vote itself

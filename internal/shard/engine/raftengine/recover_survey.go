@@ -25,12 +25,12 @@ type surveyed struct {
 // survey examines a data directory without changing it.
 func (r *recovery) survey(dir string) (s surveyed, err error) {
 	if !r.hasData(dir) {
-		return s, inFolder(dir, "%w", ErrNoData)
+		return s, inDirectory(dir, "%w", ErrNoData)
 	}
 	if s.meta, err = r.readMeta(dir); err != nil {
 		return s, err
 	}
-	s.Folder, s.Member = dir, raftrpc.NameOf(s.meta.MemberID)
+	s.Directory, s.Member = dir, raftrpc.NameOf(s.meta.MemberID)
 	rows := r.fs.PathJoin(dir, s.meta.rowsName())
 	if !r.exists(dir, s.meta.rowsName()) {
 		rows = r.newestSnapshot(dir)
@@ -46,7 +46,7 @@ func (r *recovery) survey(dir string) (s surveyed, err error) {
 			s.fromSnapshot, s.Damage = true, err.Error()
 			if rows = r.newestSnapshot(dir); rows != "" {
 				if at, err = r.rowsAt(rows); err != nil {
-					return s, inFolder(dir, "neither the rows nor the newest snapshot can be read: %w", err)
+					return s, inDirectory(dir, "neither the rows nor the newest snapshot can be read: %w", err)
 				}
 			}
 		}
@@ -72,12 +72,12 @@ func (r *recovery) survey(dir string) (s surveyed, err error) {
 	s.RowsAt, s.LastEntry = at.index, max(at.index, report.LastIndex)
 	switch {
 	case s.LastEntry == 0:
-		return s, inFolder(dir, "%w: neither rows nor a log", ErrNoData)
+		return s, inDirectory(dir, "%w: neither rows nor a log", ErrNoData)
 	// Repair does not help against a gap in the middle, because later commands build on the missing
 	// ones.
 	case report.FirstIndex > at.index+1:
-		return s, inFolder(dir, "the rows stand at log entry %d and the log begins at entry %d, so commands between them are missing; "+
-			"move the folder %s away to have it rebuilt from the newest snapshot, if there is one", at.index, report.FirstIndex, s.meta.rowsName())
+		return s, inDirectory(dir, "the rows stand at log entry %d and the log begins at entry %d, so commands between them are missing; "+
+			"move the directory %s away to have it rebuilt from the newest snapshot, if there is one", at.index, report.FirstIndex, s.meta.rowsName())
 	case !report.OK:
 		s.logDamaged = true
 		s.Damage = strings.TrimPrefix(s.Damage+"; "+report.Damage, "; ")
@@ -102,7 +102,7 @@ func (r *recovery) readMeta(dir string) (meta, error) {
 		// searched for.
 		if m, err = readMeta(r.fs, r.fs.PathJoin(dir, metaCopyName)); err != nil {
 			if r.opts.Member == "" || r.opts.BucketCount == 0 {
-				return meta{}, inFolder(dir, "neither %s nor %s can be read (%w); name the configuration of the node with --config", metaName, metaCopyName, err)
+				return meta{}, inDirectory(dir, "neither %s nor %s can be read (%w); name the configuration of the node with --config", metaName, metaCopyName, err)
 			}
 			m = &meta{Format: formatVersion, ClusterID: r.opts.ClusterID, BucketCount: r.opts.BucketCount, MemberID: r.opts.Member}
 		}
@@ -111,7 +111,7 @@ func (r *recovery) readMeta(dir string) (meta, error) {
 		}
 	}
 	if m.Format > formatVersion {
-		return meta{}, inFolder(dir, "it has format version %d and this version of Switchyard knows %d", m.Format, formatVersion)
+		return meta{}, inDirectory(dir, "it has format version %d and this version of Switchyard knows %d", m.Format, formatVersion)
 	}
 	return *m, nil
 }

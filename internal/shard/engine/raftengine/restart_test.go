@@ -149,7 +149,7 @@ func TestSnapshot_isTakenByBytesAndCutsTheLog(t *testing.T) {
 	o = crash(t, e)
 	dirs, err := os.ReadDir(filepath.Join(o.Dir, snapshotDir))
 	if err != nil || len(dirs) == 0 || len(dirs) > 2 {
-		t.Errorf("%d snapshots in the folder, %v", len(dirs), err)
+		t.Errorf("%d snapshots in the directory, %v", len(dirs), err)
 	}
 	o.SnapshotBytes = 1 << 40 // no other one is begun at the start
 	e = mustOpen(t, o)
@@ -336,6 +336,6 @@ func TestSnapshot_removalMayBeCutShort(t *testing.T) {
 		t.Fatalf("the snapshots cannot be opened: %v", err)
 	}
 	if names, err := fsys.List("snapshots"); err != nil || len(names) != 1 {
-		t.Errorf("the folder has %q, %v", names, err)
+		t.Errorf("the directory has %q, %v", names, err)
 	}
 }

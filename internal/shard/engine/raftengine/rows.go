@@ -37,14 +37,14 @@ func (e *Engine) openRows(dir string) (*rows, error) {
 	return r, nil
 }
 
-// checkFolder fails the engine if the directory of the rows was deleted or moved away. Reads would
+// checkDirectory fails the engine if the directory of the rows was deleted or moved away. Reads would
 // go on working for a long time, because the tables are open; only the next attempt to write one
 // would fail.
-func (e *Engine) checkFolder(r *rows) error {
+func (e *Engine) checkDirectory(r *rows) error {
 	if _, err := e.fs.Stat(r.dir); !errors.Is(err, fs.ErrNotExist) || r.retired.Load() || e.closing.Load() {
 		return nil
 	}
-	err := fmt.Errorf("the folder %s is gone, though the server runs: who deleted or moved it? The next start makes the rows anew from the newest snapshot and the log", r.dir)
+	err := fmt.Errorf("the directory %s is gone, though the server runs: who deleted or moved it? The next start makes the rows anew from the newest snapshot and the log", r.dir)
 	e.fail(err)
 	return err
 }
@@ -115,7 +115,7 @@ func (e *Engine) replaceRows(with *rows) {
 		_ = old.views.wait(context.Background())
 		err := errors.Join(old.db.Close(), e.fs.RemoveAll(old.dir))
 		if err != nil {
-			e.opts.Logger.Warn("rows that are not needed any more could not be removed; the next start will", "folder", old.dir, "error", err)
+			e.opts.Logger.Warn("rows that are not needed any more could not be removed; the next start will", "directory", old.dir, "error", err)
 		}
 	}()
 }

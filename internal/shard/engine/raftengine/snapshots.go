@@ -90,7 +90,7 @@ func openSnapshots(fsys vfs.FS, dir string) (*snapshotStore, error) {
 		// it.
 		m, err := s.read(name)
 		if err != nil {
-			return nil, fmt.Errorf("snapshot %s cannot be read: %w; move its folder away to start without it", fsys.PathJoin(dir, name), err)
+			return nil, fmt.Errorf("snapshot %s cannot be read: %w; move its directory away to start without it", fsys.PathJoin(dir, name), err)
 		}
 		// There are two if a crash came between the rename of the new one and the removal of the
 		// old one.

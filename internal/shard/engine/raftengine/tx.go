@@ -112,7 +112,7 @@ func (t *tx) Freeze() (engine.Reader, func() error, error) {
 	r := &reader{src: snap}
 	return r, func() error {
 		defer rows.views.leave()
-		return errors.Join(t.f.e.endRead(r, snap), t.f.e.checkFolder(rows))
+		return errors.Join(t.f.e.endRead(r, snap), t.f.e.checkDirectory(rows))
 	}, nil
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOS_listsAFolderInWhichFilesComeAndGo(t *testing.T) {
+func TestOS_listsADirectoryInWhichFilesComeAndGo(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "stays"), []byte("abc"), 0o600))
 	stop, done := make(chan struct{}), make(chan error, 1)

@@ -56,7 +56,7 @@ func (s *Server) watch(ctx context.Context, seen Storage, once bool, stop <-chan
 	counted, _ := seen.(*storage.Counted)
 	for due := true; ; {
 		if counted != nil {
-			// The client's bucket_count may have ended with a doubling. The stream ends then, so
+			// The client's bucket_count may have ended with a split. The stream ends then, so
 			// that the router learns of it.
 			if err := counted.Check(); err != nil {
 				return err
@@ -116,9 +116,9 @@ func (w *watcher) look() (*v1.DiscoverResponse, bool) {
 		w.told = nil
 		return resp, news
 	}
-	resp.Facts, resp.NoRoom = s.storage.MetadataSum(), s.storage.NoRoom()
-	news = news || resp.GetFacts() != w.metadata || resp.GetNoRoom() != w.noRoom
-	w.metadata, w.noRoom = resp.GetFacts(), resp.GetNoRoom()
+	resp.MetadataSum, resp.NoRoom = s.storage.MetadataSum(), s.storage.NoRoom()
+	news = news || resp.GetMetadataSum() != w.metadata || resp.GetNoRoom() != w.noRoom
+	w.metadata, w.noRoom = resp.GetMetadataSum(), resp.GetNoRoom()
 	if w.told == nil {
 		w.told = make([]place, n+1)
 		resp.Full = true

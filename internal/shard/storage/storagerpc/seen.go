@@ -92,7 +92,7 @@ func (s *Server) Callers(count uint32) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := s.callers[count]
-	// A router that is reconnecting must not be missed, or the doubling would be finished
+	// A router that is reconnecting must not be missed, or the split would be finished
 	// without it.
 	if time.Since(s.left[count]) < lingers || time.Since(s.started) < lingers {
 		n = max(n, 1)

@@ -45,7 +45,7 @@ func TestSplit_clientsOfBothCounts(t *testing.T) {
 		return string(v)
 	}
 	if _, err := fresh.Call(ctx, read, upper, storage.KVGet, storage.KVGetArgs(key)); !errors.Is(err, shard.InvalidConfig) || !strings.Contains(err.Error(), "not being doubled") {
-		t.Errorf("before the doubling: %v", err)
+		t.Errorf("before the split: %v", err)
 	}
 	if _, err := old.Call(ctx, write, lower, storage.KVPut, storage.KVPutArgs(hash, key, []byte("1"))); err != nil {
 		t.Fatal(err)
@@ -92,13 +92,13 @@ func TestSplit_clientsOfBothCounts(t *testing.T) {
 		}
 	}
 	if got := get(fresh, upper); got != "2" {
-		t.Errorf("after the doubling %q", got)
+		t.Errorf("after the split %q", got)
 	}
 	// Its stream was open all the time.
 	if _, err := old.Call(ctx, read, lower, storage.KVGet, storage.KVGetArgs(key)); !errors.Is(err, shard.InvalidConfig) || !strings.Contains(err.Error(), "it was doubled") {
-		t.Errorf("the old view after the doubling: %v", err)
+		t.Errorf("the old view after the split: %v", err)
 	}
 	if _, err := old.Call(ctx, write, lower, storage.KVPut, storage.KVPutArgs(hash, key, []byte("3"))); !errors.Is(err, shard.InvalidConfig) {
-		t.Errorf("the old view after the doubling: %v", err)
+		t.Errorf("the old view after the split: %v", err)
 	}
 }

@@ -110,7 +110,7 @@ func (d *crashDisk) step(what, path string) {
 	if rel, err := filepath.Rel(d.dir, path); err == nil {
 		path = rel
 	}
-	// It begins with the folder of a snapshot that is coming.
+	// It begins with the directory of a snapshot that is coming.
 	d.armed = d.armed || strings.Contains(path, "tmp-")
 	if !d.armed {
 		return

@@ -189,7 +189,7 @@ func TestDamage_ofAllMembersIsNoReasonToBeginAnew(t *testing.T) {
 			t.Errorf("the status of %s is %v, %q", m.id, s.State, s.Warning)
 		}
 		if now := files(t, m.dir); !slices.Equal(now, before[m]) {
-			t.Errorf("the folder of %s has %q, and had %q", m.id, now, before[m])
+			t.Errorf("the directory of %s has %q, and had %q", m.id, now, before[m])
 		}
 	}
 	for _, members := range [][]engine.Member{all, all[:1]} {

@@ -27,7 +27,7 @@ import (
 func TestDamage_isMendedByTheOthers(t *testing.T) {
 	t.Parallel()
 	for name, parts := range map[string][]string{
-		"the log": {"log/"}, "the rows": {"MANIFEST"}, "what the folder says of itself": {"meta.json", "meta.copy.json"},
+		"the log": {"log/"}, "the rows": {"MANIFEST"}, "what the directory says of itself": {"meta.json", "meta.copy.json"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -112,7 +112,7 @@ func TestDamage_ofAMemberAloneIsForAPerson(t *testing.T) {
 		t.Fatal("damaged data that nobody else has was opened")
 	}
 	if !slices.Equal(files(t, m.dir), before) {
-		t.Errorf("the folder has %q, and had %q", files(t, m.dir), before)
+		t.Errorf("the directory has %q, and had %q", files(t, m.dir), before)
 	}
 }
 

@@ -52,7 +52,7 @@ func (list) Apply(tx engine.Tx, cmd *engine.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// member is one member: a folder and an address that outlive its engine.
+// member is one member: a directory and an address that outlive its engine.
 type member struct {
 	t       *testing.T
 	id, dir string
@@ -128,7 +128,7 @@ func idleMember(t *testing.T, id string) *member {
 	return m
 }
 
-// start starts the member's engine on what is in its folder.
+// start starts the member's engine on what is in its directory.
 func (m *member) start() {
 	m.t.Helper()
 	at := m.address
@@ -178,7 +178,7 @@ func (m *member) transport() *raftrpc.Transport {
 	return tr
 }
 
-// kill ends the member without a goodbye and without a flush.
+// kill ends the member without warning and without a flush.
 func (m *member) kill() {
 	m.t.Helper()
 	if m.engine == nil {

@@ -25,7 +25,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-// processEnv makes the test binary a member: its folder, id and address.
+// processEnv makes the test binary a member: its directory, id and address.
 const processEnv = "SWITCHYARD_TEST_MEMBER"
 
 // A member in a process of its own answers one line with one line, in JSON.

@@ -218,8 +218,8 @@ func recoverQuarantined(t *testing.T, cutShort bool) {
 	}
 }
 
-// TestRecover_whenTheFolderDoesNotKnowWhatItIs: meta.json and its copy are damaged.
-func TestRecover_whenTheFolderDoesNotKnowWhatItIs(t *testing.T) {
+// TestRecover_whenTheDirectoryDoesNotKnowWhatItIs: meta.json and its copy are damaged.
+func TestRecover_whenTheDirectoryDoesNotKnowWhatItIs(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3)
 	want := rows("a", 50)
@@ -311,7 +311,7 @@ func TestRecover_keepsFormerMembersOut(t *testing.T) {
 	}
 }
 
-// replaying is a list that looks, with every command, at what the folder says about its group.
+// replaying is a list that looks, with every command, at what the directory says about its group.
 type replaying struct {
 	list
 	t    *testing.T
@@ -347,19 +347,19 @@ func TestRecover_neverCountsOnTheLostMembersAgain(t *testing.T) {
 	g.wantEverywhere(append(want, "z"))
 }
 
-// TestRecover_refuses what is none of a stopped member's folders.
+// TestRecover_refuses what is none of a stopped member's directories.
 func TestRecover_refuses(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 1)
 	g.add("a")
 	if _, err := raftengine.Recover(g.members[0].dir, raftengine.RecoverOptions{}); err == nil || !strings.Contains(err.Error(), "another process uses it") {
-		t.Errorf("the folder of a member that runs: %v", err)
+		t.Errorf("the directory of a member that runs: %v", err)
 	}
 	empty := t.TempDir()
 	if _, err := raftengine.Recover(empty, raftengine.RecoverOptions{}); !errors.Is(err, raftengine.ErrNoData) {
-		t.Errorf("an empty folder: %v", err)
+		t.Errorf("an empty directory: %v", err)
 	}
 	if left := files(t, empty); len(left) > 0 {
-		t.Errorf("the empty folder has %q", left)
+		t.Errorf("the empty directory has %q", left)
 	}
 }
