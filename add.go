@@ -295,7 +295,7 @@ func (call *addCall) recycle() {
 
 // errAbandoned says that the caller's context ended while its call was on its
 // way: the call still belongs to the request.
-var errAbandoned = errors.New("switchyard: the caller no longer waits")
+var errAbandoned = errors.New("switchyard: the caller is no longer waiting")
 
 // adder adds the tasks of one queue in shared requests.
 type adder struct {

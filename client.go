@@ -210,7 +210,7 @@ func (c *Client) repeats(err error, try int) bool {
 	if reason.Of(err) == reason.NoMajority {
 		now := time.Now().UnixNano()
 		if last := c.lossLogged.Load(); now-last > int64(lossLogEvery) && c.lossLogged.CompareAndSwap(last, now) {
-			c.opts.logger.Warn("the servers cannot store anything; calls are repeated until their contexts end", "err", err)
+			c.opts.logger.Warn("the servers cannot store anything; retrying calls until their contexts end", "err", err)
 		}
 	}
 	return true

@@ -149,14 +149,14 @@ func errorSchema() object {
 			"status":  object{"type": "integer", "format": "int32", "description": "The HTTP status."},
 			"code":    text("The name of the gRPC code: NOT_FOUND."),
 			"reason":  text("Machine readable: QUEUE_NOT_FOUND."),
-			"message": text("For a person."),
+			"message": text("A human-readable message."),
 			"metadata": object{
 				"type": "object", "additionalProperties": object{"type": "string"},
-				"description": "The particulars: the field, the limit.",
+				"description": "Details, such as the field or the limit.",
 			},
 			"results": object{
 				"type": "array", "items": object{"$ref": "#/components/schemas/v1AddTasksResponseResult"},
-				"description": "Of a request that adds a single task, which was rejected.",
+				"description": "Set if the request added a single task and the task was rejected.",
 			},
 		},
 	}

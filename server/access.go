@@ -60,7 +60,7 @@ func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 	}
 	scheme, key, _ := strings.Cut(values[0], " ")
 	if !strings.EqualFold(scheme, "bearer") {
-		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the header authorization must be: Bearer KEY")
+		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the authorization header must be: Bearer KEY")
 	}
 	id := d.ByKey(strings.TrimSpace(key))
 	if id == nil {

@@ -25,7 +25,7 @@ const (
 	namesakePatience = 10
 )
 
-var errNotJoined = errors.New("the node has not looked for the others yet")
+var errNotJoined = errors.New("the node has not contacted the others yet")
 
 // watchNamesake lets this node's member take part in its replica set, except while another living node
 // has its name, until this node has joined the cluster.
@@ -40,7 +40,7 @@ func (n *member) watchNamesake(ctx context.Context) {
 			n.raft.KeepOut(fmt.Errorf("there is another node %q, at %s", other.Name, other.InternalAddress))
 			if n.isCopy(ctx, other) {
 				if err := n.storage.HoldBack(copied(n.config, other)); err != nil {
-					n.logger.Error("a node that runs on a copy of another one's data goes on", "err", err)
+					n.logger.Error("a node is still running on a copy of another node's data", "err", err)
 				}
 				return
 			}
@@ -73,8 +73,8 @@ func (n *member) isCopy(ctx context.Context, other membership.Namesake) bool {
 
 func copied(c Config, other membership.Namesake) error {
 	return fmt.Errorf("replica set %s: another node %q, at %s, runs on the same data as this one: the data directory of one of the two, here %s, is a copy. "+
-		"Both would use one vote, and confirm tasks that only the other one keeps, so this node takes no part and keeps its data. "+
-		"Start it with an empty data directory, which the other members fill, and with a name of its own if the other node is to go on. "+
-		"Only if the rest of the replica set is lost, and this data is the best that there is, stop all its nodes and run: switchyard recover %s",
+		"Both would share one vote and acknowledge tasks that only the other stores, so this node stays out of service and keeps its data. "+
+		"Start it with an empty data directory, which the other members will rebuild, and with a unique name if the other node is to keep running. "+
+		"Only if the rest of the replica set is lost and this is the best remaining copy, stop all its nodes and run: switchyard recover %s",
 		c.Cluster.ReplicaSet, c.Node.Name, other.InternalAddress, c.DataDir, c.DataDir)
 }

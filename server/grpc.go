@@ -166,7 +166,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if err := c.CodecV2.Unmarshal(data, in.message); err != nil {
 		if text := err.Error(); strings.Contains(text, "UTF-8") {
 			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
-				"a text in the request is not valid UTF-8; only payloads and lease tokens may contain arbitrary bytes")
+				"a string in the request is not valid UTF-8; only payloads and lease tokens may contain arbitrary bytes")
 		} else {
 			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot decode the request: %s", text)
 		}

@@ -287,7 +287,7 @@ var position = regexp.MustCompile(`^(proto:\s*)?(syntax error\s*)?(\(line \d+:\d
 
 func plainError(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		return errors.New("the document ends too early")
+		return errors.New("unexpected end of the document")
 	}
 	return errors.New(position.ReplaceAllString(err.Error(), ""))
 }

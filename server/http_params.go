@@ -180,7 +180,7 @@ func maskByBody(update *v1.UpdateQueueRequest, data []byte) error {
 	mask := update.GetUpdateMask().GetPaths()
 	if len(mask) == 0 {
 		if len(named) == 0 {
-			return reason.New(codes.InvalidArgument, reason.InvalidUpdateMask, nil, "the request names no setting that should change; put it into config")
+			return reason.New(codes.InvalidArgument, reason.InvalidUpdateMask, nil, "the request changes no settings; put them in config")
 		}
 		update.UpdateMask = &fieldmaskpb.FieldMask{Paths: named}
 		return nil

@@ -220,7 +220,7 @@ func (s *Server) Run(ctx context.Context) error {
 			switch err := s.look(); reason.Of(err) {
 			case "", reason.NotReady, reason.ShuttingDown:
 			default:
-				failure = fmt.Errorf("server: the node stops, because only a restart can help: %w", err)
+				failure = fmt.Errorf("server: stopping the node, which needs a restart to recover: %w", err)
 			}
 		}
 	}

@@ -104,7 +104,7 @@ func verifyNode(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) > 0 && slices.Contains(s.PeerCertificates[0].ExtKeyUsage, x509.ExtKeyUsageServerAuth) {
 		return nil
 	}
-	return errors.New("the certificate is not that of a node: it lacks the extended key usage serverAuth")
+	return errors.New("not a node certificate: it lacks the extended key usage serverAuth")
 }
 
 // freshCreds dial with the certificates that the files have at that moment. gRPC's own keep
@@ -135,5 +135,5 @@ func (f freshCreds) Clone() credentials.TransportCredentials { return f }
 
 // OverrideServerName implements credentials.TransportCredentials.
 func (f freshCreds) OverrideServerName(string) error {
-	return fmt.Errorf("server: the name of a node is that of its address")
+	return fmt.Errorf("server: a node's TLS name is taken from its address")
 }

@@ -203,7 +203,7 @@ func unfilled(info router.Info, set string) situation {
 			return situation{text: f.Remains.String()}
 		}
 	}
-	return situation{"none of its nodes that answer has data", "start the nodes that have it, or restore a backup"}
+	return situation{"none of its reachable nodes has data", "start the nodes that have it, or restore a backup"}
 }
 
 // waitsFor says what keeps a node from knowing the buckets of the store. Only when every node that is known

@@ -148,7 +148,7 @@ func (a *app) writeCert(dir, certName, keyName string, made certs.PEM) error {
 	certPath, keyPath := filepath.Join(dir, certName), filepath.Join(dir, keyName)
 	for _, path := range []string{certPath, keyPath} {
 		if _, err := os.Lstat(path); err == nil {
-			return &exitError{code: exitRefused, err: fmt.Errorf("%s exists already; remove it to make a new one", path)}
+			return &exitError{code: exitRefused, err: fmt.Errorf("%s already exists; remove it to create a new one", path)}
 		}
 	}
 	for path, data := range map[string][]byte{certPath: made.Cert, keyPath: made.Key} {

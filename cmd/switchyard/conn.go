@@ -52,7 +52,7 @@ func (a *app) tlsConfig() (*tls.Config, error) {
 		}
 	}
 	if (a.cert == "") != (a.key == "") {
-		return nil, errors.New("--client-cert and --client-key belong together; set both")
+		return nil, errors.New("--client-cert and --client-key must be used together")
 	}
 	if a.cert != "" {
 		pair, err := tls.LoadX509KeyPair(a.cert, a.key)

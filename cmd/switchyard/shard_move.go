@@ -155,7 +155,7 @@ func sendLine(resp *v1.MoveBucketsResponse, failed int, took time.Duration) stri
 		text += ", " + perSecond(float64(resp.GetMoved())/took.Seconds())
 	}
 	if moves := resp.GetMoves(); len(moves) > 0 {
-		text += fmt.Sprintf(", %s under way: bucket %d %s", count(len(moves)), moves[0].GetBucket(), moves[0].GetPhase())
+		text += fmt.Sprintf(", %s in progress: bucket %d %s", count(len(moves)), moves[0].GetBucket(), moves[0].GetPhase())
 		if moves[0].GetBytes() > 0 {
 			text += " " + bytesText(moves[0].GetBytes())
 		}

@@ -39,9 +39,9 @@ func (w *queueWatch) explain(d *v1.DescribeQueueResponse) {
 	switch {
 	case d.GetCounts().GetReady() == 0 || w.handler.running.Load() > 0:
 	case d.GetQueue().GetPaused():
-		why = fmt.Sprintf("queue %s is paused; to go on: switchyard queue resume %s", w.queue, w.queue)
+		why = fmt.Sprintf("queue %s is paused; to resume it: switchyard queue resume %s", w.queue, w.queue)
 	case d.GetStats().GetRateLimited():
-		why = fmt.Sprintf("the tasks of queue %s wait for its rate limit", w.queue)
+		why = fmt.Sprintf("the tasks of queue %s are held back by its rate limit", w.queue)
 	}
 	if why != "" && why != w.told {
 		fmt.Fprintln(w.out, why)

@@ -38,7 +38,7 @@ func insertBand(tx store.Tx, row []byte) ([]byte, error) {
 		return nil, err
 	}
 	if band.Name == "" || strings.Contains(band.Genre, "\x00") {
-		return nil, errors.New("a band has a name, and no genre has a zero byte")
+		return nil, errors.New("a band needs a name, and a genre must not contain a zero byte")
 	}
 	name := []byte(band.Name)
 	old, ok, err := tx.Get(spaceBands, name)

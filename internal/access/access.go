@@ -127,7 +127,7 @@ func (g *Grant) Check() error {
 	case g.Rights&^clusterWide != 0 && g.Namespace == "":
 		return fmt.Errorf("the grant has no namespace; use \"*\" for all")
 	case len(g.Queues) > MaxPatterns:
-		return fmt.Errorf("the grant has %d queues; it can have %d", len(g.Queues), MaxPatterns)
+		return fmt.Errorf("the grant has %d queues; the limit is %d", len(g.Queues), MaxPatterns)
 	}
 	for _, q := range g.Queues {
 		if q == "" || strings.Contains(strings.TrimSuffix(q, "*"), "*") {

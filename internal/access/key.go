@@ -55,7 +55,7 @@ func ParseKey(text string) (id string, err error) {
 		return "", fmt.Errorf("%w: its length is wrong", errNoKey)
 	}
 	if body := text[:len(text)-checkLen]; check(body) != text[len(body):] {
-		return "", fmt.Errorf("%w: a character is wrong", errNoKey)
+		return "", fmt.Errorf("%w: it contains a wrong character", errNoKey)
 	}
 	return id, nil
 }

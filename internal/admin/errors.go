@@ -107,7 +107,7 @@ func misconfigured(set, format string, args ...any) error {
 func noSet(name string, known []string) error {
 	text := fmt.Sprintf("replica set %q does not exist; no replica set is known", name)
 	if len(known) > 0 {
-		text = fmt.Sprintf("replica set %q does not exist; known are %s", name, strings.Join(known, ", "))
+		text = fmt.Sprintf("replica set %q does not exist; known replica sets: %s", name, strings.Join(known, ", "))
 	}
 	return &plain{&shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: name}, text}
 }

@@ -51,7 +51,7 @@ type Service struct {
 // New makes the service of a node.
 func New(o Options) (*Service, error) {
 	if o.Router == nil {
-		return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "the service of the cluster needs a router"}
+		return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "the cluster service needs a router"}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -68,7 +68,7 @@ func (l *limits) checkName(r, field, name string) error {
 		return invalid(r, field, "%s %q starts with an underscore; these names are reserved", field, name)
 	}
 	if name == "." || name == ".." {
-		return invalid(r, field, "%s is %q, which URLs take for a directory", field, name)
+		return invalid(r, field, "%s is %q, which has a special meaning in URL paths", field, name)
 	}
 	for i := 0; i < len(name); i++ {
 		if charClass[name[i]]&charName == 0 {

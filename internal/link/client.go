@@ -291,7 +291,7 @@ func answerAfterGivingUp(ctx context.Context, answer error) error {
 
 // NewStream implements grpc.ClientConnInterface.
 func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
-	return nil, gstatus.Error(codes.Unimplemented, "link: no streams here")
+	return nil, gstatus.Error(codes.Unimplemented, "link: streams are not supported")
 }
 
 // authorize tells the server who makes the next requests, if it does not know. Frames arrive in

@@ -50,7 +50,7 @@ const (
 	maxUnsent = 256 << 20
 )
 
-var errSlowPeer = errors.New("link: the other side does not read what it is sent")
+var errSlowPeer = errors.New("link: the peer is not reading")
 
 // frame is a received frame. Its body belongs to a pool; see free.
 type frame struct {

@@ -189,7 +189,7 @@ func (c *serverConn) serve() {
 		return
 	}
 	if _, err := io.ReadFull(c.in, preface); err != nil || string(preface) != Preface {
-		c.end(errors.Join(errors.New("link: not the preface"), err))
+		c.end(errors.Join(errors.New("link: invalid preface"), err))
 		return
 	}
 	if _, err := c.Write(preface); err != nil {
@@ -336,7 +336,7 @@ func (c *serverConn) call(ctx context.Context, f frame, m method, message []byte
 	defer func() {
 		if p := recover(); p != nil {
 			c.s.opts.Logger.Error("call panicked", "method", m.name, "panic", p, "stack", string(debug.Stack()))
-			resp, err = nil, status.Error(codes.Internal, "the server met a fault")
+			resp, err = nil, status.Error(codes.Internal, "internal server error")
 		}
 	}()
 	return m.handler(m.impl, ctx, func(v any) error {

@@ -51,7 +51,7 @@ func (o *runner) askAllowance(q allowance.Ask) {
 func (e *Engine) reread(ctx context.Context, o *runner) {
 	q, err := e.GetRow(ctx, o.id.Namespace, o.id.Queue)
 	if err != nil {
-		e.log.Debug("cannot read the settings of a queue again", "queue", o.id.Queue, "err", err)
+		e.log.Debug("cannot reload queue settings", "queue", o.id.Queue, "err", err)
 		return
 	}
 	o.configure(q)

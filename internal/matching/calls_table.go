@@ -152,7 +152,7 @@ func (t *callTable) giveUp(id routing.Partition, c *waitingCall, err error) {
 }
 
 // errCallAgain sends a call on its way again.
-var errCallAgain = errors.New("matching: call was not begun")
+var errCallAgain = errors.New("matching: call was not started")
 
 // putBack makes calls wait again that were taken and not begun: here at a root, else
 // on their way up again.

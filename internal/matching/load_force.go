@@ -159,7 +159,7 @@ func (e *Engine) refreshRows() {
 				return
 			}
 			if err != nil {
-				e.log.Debug("cannot read the settings of a queue again", "queue", n.Queue, "err", err)
+				e.log.Debug("cannot reload queue settings", "queue", n.Queue, "err", err)
 				continue
 			}
 			for _, o := range owners {

@@ -38,7 +38,7 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 	queue := []string{"namespace", "queue"}
 	m := &metrics{
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_tasks_total",
-			Help: "Events of tasks: added, dispatched, sync_matched, completed, failed, dead, expired, lease_expired."}, append(queue, "event")),
+			Help: "Task events: added, dispatched, sync_matched, completed, failed, dead, expired, lease_expired."}, append(queue, "event")),
 		polls: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "switchyard_matching_waiting_polls",
 			Help: "Polls that are waiting for a task."}, queue),
 		batchOps: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_rows",

@@ -84,7 +84,7 @@ func (s *queueSeries) makeRoom() bool {
 			return true
 		}
 	}
-	panic("matching: idle queues were counted and are not there")
+	panic("matching: the count of idle queues is inconsistent")
 }
 
 func (s *queueSeries) drop(q queueName) {

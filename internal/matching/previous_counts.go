@@ -60,7 +60,7 @@ func (e *Engine) dropLeft(ctx context.Context, home routing.Partition, now int64
 		return nil
 	})
 	if err != nil && ctx.Err() == nil {
-		e.log.Warn("cannot forget the previous partition counts of a queue", "queue", home.String(), "err", err)
+		e.log.Warn("cannot clear the previous partition counts of a queue", "queue", home.String(), "err", err)
 	}
 }
 

@@ -56,6 +56,6 @@ func (e *Engine) forgetSticky(ctx context.Context, home routing.Partition) {
 		e.log.Info("unused sticky queue deleted", "partition", id.String(), "err", err)
 	}
 	if err != nil && ctx.Err() == nil {
-		e.log.Warn("cannot look for unused sticky queues; trying again later", "queue", home.String(), "err", err)
+		e.log.Warn("cannot check for unused sticky queues; will retry", "queue", home.String(), "err", err)
 	}
 }

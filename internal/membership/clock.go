@@ -187,7 +187,7 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration) {
 		case g.m.Self().Start != 0 && time.Since(begun) > align+time.Second:
 			// It has begun. From now on no clock that is set, here or elsewhere, can put that off.
 			if err := g.m.announce(func(n *Node) { n.Start = 0 }); err != nil {
-				g.m.log.Warn("cluster: other nodes may still consider this node as starting", "err", err)
+				g.m.log.Warn("cluster: other nodes may still see this node as starting", "err", err)
 			}
 		}
 		g.standing.Store(&s)

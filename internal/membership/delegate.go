@@ -26,7 +26,7 @@ var (
 func (g *gossip) NodeMeta(limit int) []byte {
 	meta := g.m.Self().appendMeta(nil)
 	if len(meta) > limit {
-		panic(fmt.Sprintf("membership: the node's meta takes %d bytes of %d", len(meta), limit)) // Node.check bounds it
+		panic(fmt.Sprintf("membership: node metadata is %d bytes; the limit is %d", len(meta), limit)) // Node.check bounds it
 	}
 	return meta
 }

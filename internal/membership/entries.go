@@ -34,9 +34,9 @@ func (f Entry) newer(old Entry) bool {
 func (f Entry) check() error {
 	switch {
 	case f.Key == "" || len(f.Key) > MaxEntryKey:
-		return fmt.Errorf("membership: the key of an entry has 1 to %d bytes, %.20q has %d", MaxEntryKey, f.Key, len(f.Key))
+		return fmt.Errorf("membership: an entry key must be 1 to %d bytes, but %.20q is %d", MaxEntryKey, f.Key, len(f.Key))
 	case len(f.Value) > MaxEntryValue:
-		return fmt.Errorf("membership: the value of entry %q has %d bytes, %d are allowed", f.Key, len(f.Value), MaxEntryValue)
+		return fmt.Errorf("membership: the value of entry %q is %d bytes; the limit is %d", f.Key, len(f.Value), MaxEntryValue)
 	case f.Node == "" || len(f.Node) > MaxName:
 		return fmt.Errorf("membership: entry %q names no node", f.Key)
 	}
@@ -56,7 +56,7 @@ func (t metadata) merge(f Entry) (bool, error) {
 		return false, nil
 	}
 	if !ok && len(t) >= MaxEntries {
-		return false, fmt.Errorf("membership: there are %d entries, which is the limit; %q is left out", len(t), f.Key)
+		return false, fmt.Errorf("membership: reached the limit of %d entries; dropping %q", len(t), f.Key)
 	}
 	t[f.Key] = f
 	return true, nil
@@ -93,17 +93,17 @@ func readEntries(b []byte, cluster string) ([]Entry, error) {
 		return nil, nil
 	}
 	if b[0] != entriesVersion {
-		return nil, fmt.Errorf("membership: entries of version %d, this node knows %d", b[0], entriesVersion)
+		return nil, fmt.Errorf("membership: entries have version %d, but this node supports %d", b[0], entriesVersion)
 	}
 	r := reader{b: b[1:]}
 	if from := string(r.bytes()); from != cluster {
-		return nil, fmt.Errorf("membership: entries of cluster %.64q, this is %q", from, cluster)
+		return nil, fmt.Errorf("membership: entries belong to cluster %.64q, not %q", from, cluster)
 	}
 	var list []Entry
 	for len(r.b) > 0 {
 		f := Entry{Key: string(r.bytes()), Value: bytes.Clone(r.bytes()), Version: r.uvarint(), Node: string(r.bytes())}
 		if r.bad {
-			return nil, fmt.Errorf("membership: entries end in the middle")
+			return nil, fmt.Errorf("membership: entries are truncated")
 		}
 		list = append(list, f)
 	}

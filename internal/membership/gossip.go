@@ -113,7 +113,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 		return nil, err
 	}
 	if o.Self.ClusterID == "" {
-		return nil, errors.New("membership: a node of a cluster needs a cluster id")
+		return nil, errors.New("membership: a cluster node needs a cluster id")
 	}
 	if len(o.Seeds) > maxSeeds {
 		return nil, fmt.Errorf("membership: %d seeds, at most %d are allowed", len(o.Seeds), maxSeeds)
@@ -162,7 +162,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	select {
 	case err = <-first:
 	case <-ctx.Done():
-		err = fmt.Errorf("membership: asking the seeds: %w", ctx.Err())
+		err = fmt.Errorf("membership: contacting the seeds: %w", ctx.Err())
 	}
 	if err != nil {
 		return nil, errors.Join(err, m.Close())
@@ -250,11 +250,11 @@ const resolveTime = 30 * time.Second
 func resolve(ctx context.Context, address string, logger *slog.Logger) (ip string, port int, err error) {
 	host, p, err := net.SplitHostPort(address)
 	if err != nil {
-		return "", 0, fmt.Errorf("membership: %q is no address of the form host:port: %w", address, err)
+		return "", 0, fmt.Errorf("membership: %q is not a host:port address: %w", address, err)
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil {
-		return "", 0, fmt.Errorf("membership: address %q has a port that is no number from 0 to 65535", address)
+		return "", 0, fmt.Errorf("membership: the port in address %q must be a number from 0 to 65535", address)
 	}
 	if host == "" {
 		host = "0.0.0.0"
@@ -272,7 +272,7 @@ func resolve(ctx context.Context, address string, logger *slog.Logger) (ip strin
 			return all[i].Unmap().String(), int(n), nil
 		}
 		if !told {
-			logger.Warn("gossip waits for a host name to get an address", "host", host, "err", err)
+			logger.Warn("gossip is waiting for a host name to resolve", "host", host, "err", err)
 		}
 		select {
 		case <-time.After(500 * time.Millisecond):
@@ -333,7 +333,7 @@ func isClosed(c <-chan struct{}) bool {
 
 // tell spreads what this node tells of itself.
 func (g *gossip) tell(ctx context.Context) error {
-	return within(ctx, "telling the others", g.list.UpdateNode)
+	return within(ctx, "notifying the other nodes", g.list.UpdateNode)
 }
 
 func (g *gossip) leave(ctx context.Context) error {
@@ -354,7 +354,7 @@ func (g *gossip) leave(ctx context.Context) error {
 	g.work.Wait()
 	err := g.m.Update(ctx, func(n *Node) { n.Stop = longAgo })
 	if err != nil {
-		g.m.log.Warn("cluster: other nodes may look for this node for a while", "err", err)
+		g.m.log.Warn("cluster: other nodes may keep probing this node for a while", "err", err)
 	}
 	return within(ctx, "sending the leave notice", g.list.Leave)
 }

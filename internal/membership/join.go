@@ -109,7 +109,7 @@ func (g *gossip) join(address string) error {
 		g.refusal = nil
 		delete(g.seen, address)
 		maps.DeleteFunc(g.vanished, func(_ string, v vanished) bool { return v.address == address })
-		return fmt.Errorf("membership: %s, where a node of this cluster was, has one of another cluster", address)
+		return fmt.Errorf("membership: %s is now used by a node of another cluster", address)
 	}
 	return refused
 }

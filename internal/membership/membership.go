@@ -53,7 +53,7 @@ func Static(self Node, others []Node) (*Membership, error) {
 			return nil, err
 		}
 		if old, ok := m.alive[n.Name]; ok && old != n {
-			return nil, fmt.Errorf("membership: two nodes of the list are called %q", n.Name)
+			return nil, fmt.Errorf("membership: duplicate node name %q", n.Name)
 		}
 		m.alive[n.Name] = n
 	}

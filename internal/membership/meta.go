@@ -9,7 +9,7 @@ import (
 // fields at the end, which older nodes leave out.
 const metaVersion = 1
 
-var errMeta = errors.New("membership: what the node tells of itself can't be read")
+var errMeta = errors.New("membership: cannot decode node metadata")
 
 // appendMeta appends all of a node but its name.
 func (n Node) appendMeta(b []byte) []byte {

@@ -144,7 +144,7 @@ func (n Node) check() error {
 		{"replica set", n.ReplicaSet, MaxName}, {"member id", n.Member, MaxName}, {"zone", n.Zone, MaxName},
 	} {
 		if len(f.value) > f.most {
-			return fmt.Errorf("membership: the %s %.20q... has %d bytes, %d are allowed", f.what, f.value, len(f.value), f.most)
+			return fmt.Errorf("membership: the %s %.20q... is %d bytes; the limit is %d", f.what, f.value, len(f.value), f.most)
 		}
 		if !utf8.ValidString(f.value) {
 			return fmt.Errorf("membership: the %s %q is not valid UTF-8", f.what, f.value)
@@ -152,9 +152,9 @@ func (n Node) check() error {
 	}
 	switch {
 	case n.Roles>>roles != 0:
-		return fmt.Errorf("membership: node %s has roles that are not known: %v", n.Name, n.Roles)
+		return fmt.Errorf("membership: node %s has unknown roles: %v", n.Name, n.Roles)
 	case n.SplitFrom != 0 && n.BucketCount != n.SplitFrom && uint64(n.BucketCount) != 2*uint64(n.SplitFrom):
-		return fmt.Errorf("membership: node %s has a bucket_count of %d, and its store doubles %d", n.Name, n.BucketCount, n.SplitFrom)
+		return fmt.Errorf("membership: node %s has bucket_count %d, but its store is splitting from %d", n.Name, n.BucketCount, n.SplitFrom)
 	case n.Start < 0 || n.Stop < 0:
 		return fmt.Errorf("membership: node %s starts at %d and stops at %d; neither may be negative", n.Name, n.Start, n.Stop)
 	}

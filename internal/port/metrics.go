@@ -11,7 +11,7 @@ type metrics struct {
 func newMetrics() metrics {
 	m := metrics{
 		open: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "switchyard_connections", Help: "Open connections of clients.",
+			Name: "switchyard_connections", Help: "Open client connections.",
 		}),
 		evicted: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "switchyard_connections_evicted_total", Help: "Idle connections that were closed to make room for new ones.",

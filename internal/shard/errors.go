@@ -131,7 +131,7 @@ var codeTable = map[Code]codeInfo{
 	NoRouteToBucket:       {"NO_ROUTE_TO_BUCKET", reason.NotReady, "no known replica set has the bucket"},
 	NonEmpty:              {"NON_EMPTY", reason.Internal, "the store already exists"},
 	UnreachableMaster:     {"UNREACHABLE_MASTER", reason.NotReady, "the master does not answer"},
-	OutOfSync:             {"OUT_OF_SYNC", reason.Internal, "the replica does not follow its master"},
+	OutOfSync:             {"OUT_OF_SYNC", reason.Internal, "the replica is not following its master"},
 	HighReplicationLag:    {"HIGH_REPLICATION_LAG", reason.Internal, "the replica is far behind its master"},
 	UnreachableReplica:    {"UNREACHABLE_REPLICA", reason.Internal, "a replica does not answer"},
 	LowRedundancy:         {"LOW_REDUNDANCY", reason.Internal, "some members are missing"},
@@ -150,10 +150,10 @@ var codeTable = map[Code]codeInfo{
 	BucketReceiveData:     {"BUCKET_RECV_DATA_ERROR", reason.Internal, "the rows received for the bucket cannot be used"},
 	ReplicaSetInBackoff:   {"REPLICASET_IN_BACKOFF", reason.NotReady, "the replica set failed a moment ago"},
 	StorageIsDisabled:     {"STORAGE_IS_DISABLED", reason.NotReady, "the storage currently accepts no calls"},
-	BucketIsCorrupted:     {"BUCKET_IS_CORRUPTED", reason.StorageFailed, "the information about the bucket is contradictory"},
+	BucketIsCorrupted:     {"BUCKET_IS_CORRUPTED", reason.StorageFailed, "the bucket's state is inconsistent"},
 	RouterIsDisabled:      {"ROUTER_IS_DISABLED", reason.NotReady, "the router currently accepts no calls"},
 	BucketGC:              {"BUCKET_GC_ERROR", reason.Internal, "the rows of the bucket could not be deleted"},
-	BucketInvalidUpdate:   {"BUCKET_INVALID_UPDATE", reason.Internal, "the bucket cannot change its state that way"},
+	BucketInvalidUpdate:   {"BUCKET_INVALID_UPDATE", reason.Internal, "invalid bucket state transition"},
 	MasterNotSynced:       {"MASTER_NOT_SYNCED", reason.NotReady, "the new master has not caught up yet"},
 
 	Overloaded:        {"OVERLOADED", reason.Overloaded, "too many calls are in flight; retry later"},
@@ -224,7 +224,7 @@ func (e *Error) Error() string {
 	if i, ok := codeTable[e.Code]; ok {
 		b.WriteString(i.text)
 	} else {
-		b.WriteString("error of the store")
+		b.WriteString("store error")
 	}
 	if e.Reason != "" {
 		b.WriteString(": ")

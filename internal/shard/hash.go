@@ -43,7 +43,7 @@ func viewBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(
 // Errors of MPCRC32 and STRCRC32. The returned error wraps one of them and says which part of the key is at fault.
 var (
 	// ErrNoKey says that there is no key: no argument at all, or a nil alone.
-	ErrNoKey = errors.New("a sharding key is needed, not nil")
+	ErrNoKey = errors.New("a sharding key must not be nil")
 	// ErrKeyType says that a value of this type has no hash (see MPCRC32 and STRCRC32 for the types that have).
 	ErrKeyType = errors.New("this type cannot be a sharding key")
 	// ErrKeyDepth says that lists are nested deeper than MaxKeyDepth.

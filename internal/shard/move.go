@@ -339,7 +339,7 @@ func (r Row) stepSource(ev Event) (Row, Effect, error) {
 func (r Row) stepSend(ev Event) (Row, Effect, error) {
 	switch {
 	case ev.Peer == "":
-		return r, EffectNone, &Error{Code: InvalidArguments, Bucket: ev.Bucket, Reason: "a destination is needed"}
+		return r, EffectNone, &Error{Code: InvalidArguments, Bucket: ev.Bucket, Reason: "a destination is required"}
 	case r.State == Pinned:
 		return r, EffectNone, &Error{Code: BucketIsPinned, Bucket: ev.Bucket}
 	case r.Moving():
@@ -426,20 +426,20 @@ func (r Row) stepForce(ev Event) (Row, Effect, error) {
 
 func (r Row) moving(ev Event) error {
 	return &Error{Code: TransferIsInProgress, Bucket: ev.Bucket, Destination: r.Peer,
-		Reason: fmt.Sprintf("transfer %d is going on", r.Transfer)}
+		Reason: fmt.Sprintf("transfer %d is in progress", r.Transfer)}
 }
 
 func (r Row) over(ev Event) error {
 	return &Error{Code: TransferIsOver, Bucket: ev.Bucket,
-		Reason: fmt.Sprintf("%v of transfer %d, but the bucket is %v here and its transfer %d", ev.Kind, ev.Transfer, r.State, r.Transfer)}
+		Reason: fmt.Sprintf("%v of transfer %d, but the bucket is %v here, at transfer %d", ev.Kind, ev.Transfer, r.State, r.Transfer)}
 }
 
 func (r Row) corrupted(ev Event) error {
 	return &Error{Code: BucketIsCorrupted, Bucket: ev.Bucket,
-		Reason: fmt.Sprintf("%v of transfer %d, but the bucket is %v here and its transfer %d, which cannot be",
+		Reason: fmt.Sprintf("%v of transfer %d is impossible: the bucket is %v here, at transfer %d",
 			ev.Kind, ev.Transfer, r.State, r.Transfer)}
 }
 
 func (r Row) unknown(ev Event) error {
-	return &Error{Code: InvalidArguments, Bucket: ev.Bucket, Reason: fmt.Sprintf("there is no %v", ev.Kind)}
+	return &Error{Code: InvalidArguments, Bucket: ev.Bucket, Reason: fmt.Sprintf("unknown %v", ev.Kind)}
 }

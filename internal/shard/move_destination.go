@@ -15,7 +15,7 @@ func (r Row) stepDestination(ev Event) (Row, Effect, error) {
 			return r, EffectNone, nil
 		case ev.Seq > r.Taken.Chunks:
 			return r, EffectNone, &Error{Code: BucketReceiveData, Bucket: ev.Bucket,
-				Reason: fmt.Sprintf("chunk %d of transfer %d came, and %d is the next", ev.Seq, ev.Transfer, r.Taken.Chunks)}
+				Reason: fmt.Sprintf("received chunk %d of transfer %d; expected chunk %d", ev.Seq, ev.Transfer, r.Taken.Chunks)}
 		}
 		r.Taken.Chunks++
 		return r, EffectTake, nil
@@ -61,14 +61,14 @@ func (r Row) stepActivate(ev Event) (Row, Effect, error) {
 func (r Row) stepReceive(ev Event) (Row, Effect, error) {
 	switch {
 	case ev.Peer == "" || ev.Transfer == 0:
-		return r, EffectNone, &Error{Code: InvalidArguments, Bucket: ev.Bucket, Reason: "a source and a transfer are needed"}
+		return r, EffectNone, &Error{Code: InvalidArguments, Bucket: ev.Bucket, Reason: "a source and a transfer are required"}
 	case r.State == Receiving && r.Transfer == ev.Transfer && r.Peer == ev.Peer:
 		return r, EffectNone, nil
 	case ev.Transfer <= r.Transfer:
 		return r, EffectNone, r.over(ev)
 	case r.Owns():
 		return r, EffectNone, &Error{Code: BucketAlreadyExists, Bucket: ev.Bucket,
-			Reason: fmt.Sprintf("%s wants to send it, and it is %v here", ev.Peer, r.State)}
+			Reason: fmt.Sprintf("%s is trying to send it, but it is %v here", ev.Peer, r.State)}
 	}
 	// A higher id: the transfer that is RECEIVING, SENT or GARBAGE here has ended, and what it
 	// left is useless.

@@ -132,11 +132,11 @@ func (r Row) Confirm(b BucketID, t uint64, given Progress, got Reply) (Event, er
 	}
 	if got.ReceiverState != ReplyReceiving {
 		return Event{}, &Error{Code: TransferIsOver, Bucket: b, Destination: r.Peer,
-			Reason: fmt.Sprintf("transfer %d: the destination says %v", t, got.ReceiverState)}
+			Reason: fmt.Sprintf("transfer %d: the destination reports %v", t, got.ReceiverState)}
 	}
 	if got.Taken != given {
 		return Event{}, &Error{Code: BucketReceiveData, Bucket: b, Destination: r.Peer,
-			Reason: fmt.Sprintf("transfer %d: given %d chunks, %d rows, sum %x; taken %d chunks, %d rows, sum %x", t,
+			Reason: fmt.Sprintf("transfer %d: sent %d chunks, %d rows, checksum %x; received %d chunks, %d rows, checksum %x", t,
 				given.Chunks, given.Rows, given.Sum, got.Taken.Chunks, got.Taken.Rows, got.Taken.Sum)}
 	}
 	return ev, nil
@@ -149,7 +149,7 @@ func (r Row) Confirm(b BucketID, t uint64, given Progress, got Reply) (Event, er
 func (r Row) OnReply(b BucketID, t uint64, got Reply) (Event, bool, error) {
 	cannotBe := func() error {
 		return &Error{Code: BucketIsCorrupted, Bucket: b, Destination: r.Peer,
-			Reason: fmt.Sprintf("transfer %d is %v here, and the destination says %v", t, r.State, got.ReceiverState)}
+			Reason: fmt.Sprintf("transfer %d is %v here, but the destination reports %v", t, r.State, got.ReceiverState)}
 	}
 	switch {
 	case r.Transfer != t:

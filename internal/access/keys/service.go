@@ -78,7 +78,7 @@ func New(o Options) (*Service, error) {
 	s.entries, s.saved, err = load(o.File)
 	if errors.Is(err, errDamaged) {
 		// The keys in the store count; until they are read, the node lets nobody in.
-		o.Logger.Warn("the file with the API keys known last is damaged, and is written anew when the store is reached", "file", o.File)
+		o.Logger.Warn("the API key cache file is damaged; it will be rewritten once the store is reachable", "file", o.File)
 	} else if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (s *Service) Follow(ctx context.Context) {
 		}
 		// A store that is not reached is reported elsewhere; here it matters only that old keys stay in use.
 		if err != nil && !failing && s.Directory() != nil {
-			s.opts.Logger.Warn("cannot read the API keys; those known before stay in use", "err", err)
+			s.opts.Logger.Warn("cannot read the API keys; using the cached ones", "err", err)
 		}
 		failing = err != nil
 		pause := readEvery
@@ -144,7 +144,7 @@ func (s *Service) Read(ctx context.Context) error {
 	}
 	if now := pack(found); s.saved == nil || !bytes.Equal(now, s.saved) {
 		if err := save(s.opts.File, now); err != nil {
-			s.opts.Logger.Warn("cannot remember the API keys; after a restart they are unknown until the store is reached", "err", err)
+			s.opts.Logger.Warn("cannot cache the API keys; after a restart they will be unavailable until the store is reachable", "err", err)
 		}
 		s.saved = now
 		s.entries = make([]access.Entry, len(found))

@@ -25,7 +25,7 @@ var (
 	// ErrDropped is the answer to an Add after a Drop.
 	ErrDropped = errors.New("matching: partition dropped")
 	// ErrTooManyPolls is the answer to a Poll when Limits.WaitingPolls polls are waiting.
-	ErrTooManyPolls = errors.New("matching: too many polls wait")
+	ErrTooManyPolls = errors.New("matching: too many waiting polls")
 )
 
 // Events that are not requests: they have no answer.

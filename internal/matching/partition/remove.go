@@ -105,7 +105,7 @@ func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) {
 		// again can help.
 		l := c.leases.bySeq[t.Seq]
 		if l == nil {
-			panic("matching: lease in the store that the owner doesn't know, in " + c.id.String())
+			panic("matching: stored lease is unknown to the owner of " + c.id.String())
 		}
 		c.endLease(b, l)
 	case rows.StoredDead:

@@ -57,7 +57,7 @@ type Queues struct {
 // New makes Queues. It needs no stopping.
 func New(o Options) (*Queues, error) {
 	if o.Peers == nil {
-		return nil, errors.New("matching: peers are needed")
+		return nil, errors.New("matching: peers are required")
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()

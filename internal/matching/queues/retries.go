@@ -44,7 +44,7 @@ func repeatedFail(r *v1.FailTasksResponse_Result) *v1.FailTasksResponse_Result {
 }
 
 var errRedriveUnknown = reason.New(codes.Unavailable, reason.OutcomeUnknown, nil,
-	"the task is no longer dead: either this request, which was sent twice, has redriven it, or another one did before")
+	"the task is no longer dead: it was redriven by an earlier attempt of this request, or by another request")
 
 var errEndUnknown = reason.New(codes.Unavailable, reason.OutcomeUnknown, nil,
-	"the lease has ended: either this request, which was sent twice, has ended it, or it expired before")
+	"the lease has ended: either an earlier attempt of this request ended it, or it had already expired")

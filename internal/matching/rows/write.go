@@ -24,7 +24,7 @@ func (w *Write) Decode(args []byte) error {
 	// see knownWrite in package matching. This check protects those that apply writes without a registry, such as
 	// simulations.
 	if v := r.Byte(); v != WriteVersion {
-		return fmt.Errorf("matching: write has version %d, this program knows %d", v, WriteVersion)
+		return fmt.Errorf("matching: write has version %d, but this program supports %d", v, WriteVersion)
 	}
 	w.Hash, w.UID, w.RangeID, w.Batch = r.U32(), r.U64(), r.U64(), r.U64()
 	n := int(r.U32())
@@ -100,7 +100,7 @@ func moveRow(to Writer, before []byte, space shard.Space, key, target []byte) er
 	}
 	// The task would be lost without a trace if this were ignored.
 	if !ok {
-		return Corrupt("row to move that is not there")
+		return Corrupt("missing row to move")
 	}
 	// The value that Get returned is valid only until the next call.
 	if err := to.Put(shard.Space(target[0]), target[1:], bytes.Clone(row)); err != nil {

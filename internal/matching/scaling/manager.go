@@ -279,7 +279,7 @@ func (m *Manager) Propose(now, wall int64) *Proposal {
 		// Clients take the counts with the higher version. It must grow even when the clock goes back.
 		next.version = max(wall, m.st.version+1)
 		if err := next.check(); err != nil {
-			panic(fmt.Sprintf("scaling: a proposal cannot be: %v", err))
+			panic(fmt.Sprintf("scaling: invalid proposal: %v", err))
 		}
 		p.Row = next.append(nil)
 	}
@@ -300,7 +300,7 @@ func (m *Manager) decide(s *state, now int64) int32 {
 // Commit makes a proposal effective: its row has been stored.
 func (m *Manager) Commit(now int64, p *Proposal) {
 	if p == nil || p != m.pending {
-		panic("scaling: a proposal is committed that is not the one under way")
+		panic("scaling: committed a proposal that is not pending")
 	}
 	m.pending = nil
 	// What partitions said meanwhile is not lost.
@@ -322,7 +322,7 @@ func (m *Manager) Commit(now int64, p *Proposal) {
 // Discard gives a proposal up: it could not be stored.
 func (m *Manager) Discard(p *Proposal) {
 	if p == nil || p != m.pending {
-		panic("scaling: a proposal is discarded that is not the one under way")
+		panic("scaling: discarded a proposal that is not pending")
 	}
 	m.pending = nil
 }

@@ -124,7 +124,7 @@ func (s *state) decode(b []byte) error {
 		return fmt.Errorf("%w: %d bytes", ErrCorrupt, len(b))
 	}
 	if b[0] != stateVersion {
-		return fmt.Errorf("scaling: the stored state has version %d, this program knows %d: upgrade it", b[0], stateVersion)
+		return fmt.Errorf("scaling: the stored state has version %d, but this program supports %d: upgrade it", b[0], stateVersion)
 	}
 	s.version = int64(binary.BigEndian.Uint64(b[1:]))
 	b = b[9:]

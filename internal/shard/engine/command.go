@@ -62,16 +62,16 @@ func (n *Names) of(b []byte) string {
 // ParseHead reads a head into cmd and leaves cmd.Args alone.
 func ParseHead(head []byte, names *Names, cmd *Command) error {
 	if len(head) < headFixed {
-		return fmt.Errorf("the head of a command is %d bytes long, at least %d are needed", len(head), headFixed)
+		return fmt.Errorf("command header is %d bytes; expected at least %d", len(head), headFixed)
 	}
 	if head[0] != headVersion {
-		return fmt.Errorf("a command has format version %d; this version of Switchyard knows %d", head[0], headVersion)
+		return fmt.Errorf("command has format version %d; this version of Switchyard supports %d", head[0], headVersion)
 	}
 	if head[1] > MaxView {
-		return fmt.Errorf("a command has a view %#x that this version of Switchyard does not know", head[1])
+		return fmt.Errorf("command has split epoch %#x, which this version of Switchyard does not support", head[1])
 	}
 	if n := int(head[14]); len(head) != headFixed+n || n == 0 {
-		return fmt.Errorf("the head of a command is %d bytes long with a name of %d", len(head), n)
+		return fmt.Errorf("command header of %d bytes does not match its name length of %d", len(head), n)
 	}
 	cmd.View = head[1]
 	cmd.Bucket = shard.BucketID(binary.BigEndian.Uint32(head[2:]))

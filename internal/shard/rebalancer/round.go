@@ -145,7 +145,7 @@ func (r *Rebalancer) plan(ctx context.Context, flows []Flow, sets []Set) (routes
 		}
 		movable, e := r.o.Store.Movable(ctx, s.Name)
 		if e != nil {
-			err = errors.Join(err, fmt.Errorf("replica set %s does not list its buckets: %w", s.Name, e))
+			err = errors.Join(err, fmt.Errorf("cannot list the buckets of replica set %s: %w", s.Name, e))
 			continue
 		}
 		average := int64(0)

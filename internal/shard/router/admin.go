@@ -57,7 +57,7 @@ func (r *Router) MasterConn(ctx context.Context, replicaSet string, fn func(cont
 }
 
 // reached is what is known about a call whose connection was lost.
-var reached = map[bool]string{true: "it is not known what was done", false: "nothing was done"}
+var reached = map[bool]string{true: "the outcome is unknown", false: "nothing was done"}
 
 // OnMember calls fn with a client for one member, whether it is the master or not.
 func (r *Router) OnMember(ctx context.Context, replicaSet, id string, fn func(context.Context, v1.StorageServiceClient) error) error {
@@ -67,7 +67,7 @@ func (r *Router) OnMember(ctx context.Context, replicaSet, id string, fn func(co
 	}
 	m := s.member(id)
 	if m == nil {
-		return &shard.Error{Code: shard.UnreachableReplica, ReplicaSet: replicaSet, Reason: "it has no member " + id + " as far as is known here"}
+		return &shard.Error{Code: shard.UnreachableReplica, ReplicaSet: replicaSet, Reason: "it has no member " + id + " that this node knows of"}
 	}
 	err := m.conn.admin(ctx, fn)
 	if gone, _ := unreachable(err); gone {
@@ -164,7 +164,7 @@ func (r *Router) SendBuckets(ctx context.Context, buckets []shard.BucketID, dest
 	for _, b := range buckets {
 		// These buckets were somewhere else at every attempt.
 		if failed[b] == nil {
-			failed[b] = &shard.Error{Code: shard.TransferIsInProgress, Bucket: b, Reason: "it is moved by somebody else all the time"}
+			failed[b] = &shard.Error{Code: shard.TransferIsInProgress, Bucket: b, Reason: "other moves keep relocating it"}
 		}
 	}
 	return failed, nil

@@ -139,7 +139,7 @@ func (i *inspector) members(f inspection) (answering int) {
 		if len(intact) == counted {
 			i.alert(level, shard.LowRedundancy, f.Name, "%d of %d members answer; %d are needed to write", counted, n, n/2+1)
 		} else {
-			i.alert(level, shard.LowRedundancy, f.Name, "%d of %d members have an intact copy of the data; the others are missing, damaged or being filled", len(intact), n)
+			i.alert(level, shard.LowRedundancy, f.Name, "%d of %d members have an intact copy of the data; the others are missing, damaged or being rebuilt", len(intact), n)
 		}
 	}
 	return answering
@@ -261,7 +261,7 @@ func (i *inspector) master(f inspection) {
 		}
 	}
 	if stuck > 0 {
-		i.alert(Yellow, shard.TransferIsInProgress, f.Name, "%d moves make no progress, such as %s", stuck, first)
+		i.alert(Yellow, shard.TransferIsInProgress, f.Name, "%d moves are stuck, such as %s", stuck, first)
 	}
 }
 

@@ -184,7 +184,7 @@ func (m *mapCall) refer(ctx context.Context) error {
 		}
 		// Either the bucket was changing hands while the replica sets were asked, or no replica
 		// set has it.
-		err := &shard.Error{Code: shard.NoRouteToBucket, Bucket: missing, Reason: "no replica set that was referred to has it"}
+		err := &shard.Error{Code: shard.NoRouteToBucket, Bucket: missing, Reason: "none of the referenced replica sets has it"}
 		if !pause.Sleep(ctx) {
 			return m.r.late(ctx, &try{err: err}, start)
 		}

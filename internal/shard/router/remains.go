@@ -146,9 +146,9 @@ func HasBuckets(info *v1.StorageInfoResponse) bool {
 
 // WhatHelpsDamaged is what to do when nobody who answers has data that can be used, and some members have
 // damaged data.
-const WhatHelpsDamaged = "no node that answers has better data; start the nodes that are missing, or restore a backup; " +
-	"without either, the store can go on from what can be read on one node: see switchyard recover --help"
+const WhatHelpsDamaged = "no reachable node has better data; start the missing nodes, or restore a backup; " +
+	"failing that, salvage the readable data on one node: see switchyard recover --help"
 
 // WhatHelps describes what to do about a group that has lost its majority.
 const WhatHelps = "start the missing nodes with their existing data directories; " +
-	"if those are lost permanently, recover from the remaining copy that reaches furthest, even if it is damaged: see switchyard recover --help"
+	"if those are lost permanently, recover from the most up-to-date remaining copy, even if it is damaged: see switchyard recover --help"

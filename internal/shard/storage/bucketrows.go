@@ -50,7 +50,7 @@ func appendRow(b []byte, r shard.Row) []byte {
 	return append(b, r.Peer...)
 }
 
-var errBadRow = errors.New("a bucket's row that cannot be read")
+var errBadRow = errors.New("unreadable bucket row")
 
 func decodeRow(b []byte) (r shard.Row, err error) {
 	if len(b) < 2 {
@@ -69,10 +69,10 @@ func decodeRow(b []byte) (r shard.Row, err error) {
 			return shard.Row{}, errBadRow
 		}
 	default:
-		return r, errors.New("its format version is not known")
+		return r, errors.New("unknown format version")
 	}
 	if !r.State.Valid() {
-		return shard.Row{}, errors.New("a state that cannot be")
+		return shard.Row{}, errors.New("invalid state")
 	}
 	return r, nil
 }

@@ -197,12 +197,12 @@ func (t *bucketTable) read(r engine.Reader) error {
 		switch {
 		case len(key) == 1 && key[0] == rangesRow:
 			if len(value) < 1 || value[0] != rangesVersion {
-				return fail(key, "its format version is not known")
+				return fail(key, "unknown format version")
 			}
 			for value = value[1:]; len(value) >= rangeSize; value = value[rangeSize:] {
 				first, last, state := decodeRange(value)
 				if first < 1 || last < first || last > maxBucketCount || !state.Valid() {
-					return fail(key, "a range that cannot be")
+					return fail(key, "invalid range")
 				}
 				// bucket_count may have been doubled since this member was configured, so its own
 				// count is no reason to refuse a bucket. Storage.openCount checks the count later.
@@ -223,7 +223,7 @@ func (t *bucketTable) read(r engine.Reader) error {
 			t.growLocked(uint32(b))
 			t.setLocked(b, row)
 		default:
-			return fail(key, "a key that is not known")
+			return fail(key, "unknown key")
 		}
 		return true
 	})
@@ -352,7 +352,7 @@ func (s *Storage) applySetState(tx *Tx, args []byte) error {
 		return &shard.Error{Code: shard.BucketInvalidUpdate, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("from %v to %v", was.State, state)}
 	}
 	if st := s.splits.state.Load(); st != nil && st.phase != splitSteady {
-		return &shard.Error{Code: shard.SplitIsInProgress, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: "no bucket changes its state while bucket_count is doubled"}
+		return &shard.Error{Code: shard.SplitIsInProgress, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: "buckets cannot change state while bucket_count is being doubled"}
 	}
 	// The number of the last transfer is kept: it must never fall, or late messages of an old
 	// transfer would be taken for those of a new one.

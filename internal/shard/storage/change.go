@@ -42,7 +42,7 @@ func (s *Storage) SetReadOnly(ctx context.Context, buckets []shard.BucketID, on 
 // ForceCreate makes buckets ACTIVE here, for repair. If another replica set still owns one of them,
 // it has two owners from then on. If not, the rows that are not here are lost for good.
 func (s *Storage) ForceCreate(ctx context.Context, buckets []shard.BucketID) error {
-	s.opts.Logger.Warn("buckets are created by force: whatever other replica sets have of them is not theirs any more, and what is not here is lost",
+	s.opts.Logger.Warn("force-creating buckets: copies on other replica sets are superseded, and rows that are not here are lost",
 		"replica_set", s.opts.ReplicaSet, "buckets", buckets)
 	// The new owner needs a higher transfer number than any replica set has seen. Otherwise
 	// messages of an old transfer could still take effect.
@@ -66,7 +66,7 @@ func (s *Storage) highestTransfer(ctx context.Context, buckets []shard.BucketID)
 		}
 		resp, err := s.deliverItems(ctx, v1.TransferKind_TRANSFER_KIND_ASK, set, items)
 		if err != nil {
-			s.opts.Logger.Warn("a replica set was not asked about buckets that are created by force", "replica_set", set, "err", err)
+			s.opts.Logger.Warn("could not query a replica set about force-created buckets", "replica_set", set, "err", err)
 			continue
 		}
 		for _, r := range resp.GetReplies() {
@@ -78,7 +78,7 @@ func (s *Storage) highestTransfer(ctx context.Context, buckets []shard.BucketID)
 
 // ForceDrop deletes buckets here, for repair. If no other replica set owns one, its rows are lost.
 func (s *Storage) ForceDrop(ctx context.Context, buckets []shard.BucketID) error {
-	s.opts.Logger.Warn("buckets are dropped by force: rows that no other replica set has are lost", "replica_set", s.opts.ReplicaSet, "buckets", buckets)
+	s.opts.Logger.Warn("force-dropping buckets: rows that no other replica set has are lost", "replica_set", s.opts.ReplicaSet, "buckets", buckets)
 	if err := s.change(ctx, shard.EventForceDrop, buckets, 0); err != nil {
 		return err
 	}

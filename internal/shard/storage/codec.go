@@ -93,7 +93,7 @@ func (d *decoder) hash() uint32 {
 
 func (d *decoder) end(what string) error {
 	if d.bad || len(d.b) > 0 {
-		return invalid(what, "the bytes are not what is expected")
+		return invalid(what, "malformed encoding")
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func (s *Storage) runCompareAgain(ctx context.Context) {
 // alert until a later comparison finds that the members have the same rows. It is for the master.
 func (s *Storage) CompareRows(ctx context.Context, from []byte, rate uint64) (*v1.CompareRowsResponse, error) {
 	if len(from) > 0 && slices.Compare(from, firstLooked) < 0 {
-		return nil, &shard.Error{Code: shard.InvalidArguments, ReplicaSet: s.opts.ReplicaSet, Reason: "there are no rows that begin there"}
+		return nil, &shard.Error{Code: shard.InvalidArguments, ReplicaSet: s.opts.ReplicaSet, Reason: "invalid start key"}
 	}
 	select {
 	// A member keeps only its latest look, so a second comparison would end the first one.
@@ -152,7 +152,7 @@ func (s *Storage) CompareRows(ctx context.Context, from []byte, rate uint64) (*v
 		return nil, err
 	}
 	if err := s.mend(ctx, found, wrong); err != nil {
-		s.opts.Logger.Warn("a member with wrong rows goes on for now", "replica_set", s.opts.ReplicaSet, "err", err)
+		s.opts.Logger.Warn("a member with wrong rows stays in service for now", "replica_set", s.opts.ReplicaSet, "err", err)
 	}
 	return resp, nil
 }
@@ -180,7 +180,7 @@ func (s *Storage) mend(ctx context.Context, found *evidence, wrong []*v1.RowDiff
 				return s.HandOver(ctx, m.ID)
 			}
 		}
-		return errors.New("every member that answers has wrong rows somewhere")
+		return errors.New("every reachable member has some wrong rows")
 	}
 	for _, d := range wrong {
 		if found.canSpare(d.GetMember()) {

@@ -106,7 +106,7 @@ func judge(e *evidence) (out []*v1.RowDifference) {
 				continue
 			}
 			named[id] = true
-			d := &v1.RowDifference{Bucket: bucket, Text: fmt.Sprintf("%s has %v, and there are %v on %v", id, found[id], found[right[0]], right)}
+			d := &v1.RowDifference{Bucket: bucket, Text: fmt.Sprintf("%s has %v, compared with %v on %v", id, found[id], found[right[0]], right)}
 			// Without a majority now, an earlier verdict still holds, as long as the member has
 			// the same copy.
 			if copied, before := e.convicted[id]; sure || before && copied == e.sums[id].GetCopy() {

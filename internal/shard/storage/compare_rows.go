@@ -252,8 +252,8 @@ func (s *Storage) DiscardRows(ctx context.Context, reason string) error {
 	st := s.eng.Status()
 	// With fewer members, no majority can prove that this one is wrong.
 	if len(st.Members) < minMajority {
-		return &shard.Error{Code: shard.InvalidArguments, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("of %d members there is no majority without this one", len(st.Members))}
+		return &shard.Error{Code: shard.InvalidArguments, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("the group of %d members has no majority without this one", len(st.Members))}
 	}
-	s.opts.Logger.Error("the rows of this member differ from those of the others; it discards them and is rebuilt from the others", "replica_set", s.opts.ReplicaSet, "member", st.Member, "why", reason)
+	s.opts.Logger.Error("this member's rows differ from the others'; discarding them to be rebuilt", "replica_set", s.opts.ReplicaSet, "member", st.Member, "why", reason)
 	return g.Discard(errors.New(reason))
 }

@@ -203,7 +203,7 @@ func kvScan(v *View, args []byte) ([]byte, error) {
 		return nil, err
 	}
 	if limit < 1 || limit > MaxKVScan {
-		return nil, invalid(KVScan, fmt.Sprintf("a limit of 1 to %d is needed, not %d", MaxKVScan, limit))
+		return nil, invalid(KVScan, fmt.Sprintf("the limit must be 1 to %d, not %d", MaxKVScan, limit))
 	}
 	b := appendFlag(nil, false)
 	n := uint64(0)

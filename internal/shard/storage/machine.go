@@ -54,7 +54,7 @@ func (m machine) Apply(etx engine.Tx, cmd *engine.Command) ([]byte, error) {
 // unknownCommand stops this member at a command that its version of Switchyard cannot carry out.
 // Other members may know the command. If this one skipped it, its rows would differ from theirs.
 func unknownCommand(cmd *engine.Command, why error) error {
-	return engine.Fatal(fmt.Errorf("the log has a call of function %q that this version of Switchyard does not know: %w; start the version that wrote it, or a newer one", cmd.Function, why))
+	return engine.Fatal(fmt.Errorf("the log calls function %q, which this version of Switchyard does not support: %w; start the version that wrote it, or a newer one", cmd.Function, why))
 }
 
 var (
@@ -116,7 +116,7 @@ func (s *Storage) callSystem(etx engine.Tx, cmd *engine.Command) (result []byte,
 	defer func() {
 		if p := recover(); p != nil {
 			result, err = nil, panicked(0, cmd.Function, p)
-			s.opts.Logger.Error("a function of the storage panicked: the command has no effect", "replica_set", s.opts.ReplicaSet, "err", err)
+			s.opts.Logger.Error("a storage function panicked; the command has no effect", "replica_set", s.opts.ReplicaSet, "err", err)
 			// A member whose memory no longer matches its rows would decide differently from the
 			// others, so it stops if it cannot read them.
 			if resetErr := (machine{s}).Reset(etx); resetErr != nil {

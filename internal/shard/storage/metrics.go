@@ -6,9 +6,9 @@ var (
 	descRead = prometheus.NewDesc("switchyard_store_compared_bytes_total",
 		"Bytes of rows that this member has read to compare them with those of the other members.", nil, nil)
 	descDiffer = prometheus.NewDesc("switchyard_store_rows_differ",
-		"Parts of the rows in which members of the replica set differ, as each of them knows; 0 is good.", nil, nil)
+		"Key ranges in which this member knows the replica set's members to differ; normally 0.", nil, nil)
 	descCompared = prometheus.NewDesc("switchyard_store_compared_timestamp_seconds",
-		"When this member, as the master, last ended a comparison of all rows; 0 for never.", nil, nil)
+		"When this member last completed a full row comparison as the master; 0 if never.", nil, nil)
 )
 
 // collector provides the storage's metrics.

@@ -103,7 +103,7 @@ func (sd *send) prove(ctx context.Context, moves []*move) error {
 		}
 		if m.proven = has.Rows == want.Rows && has.Sum == want.Sum; !m.proven {
 			why := &shard.Error{Code: shard.BucketReceiveData, Bucket: m.bucket, Destination: sd.to,
-				Reason: fmt.Sprintf("the bucket has %d rows with sum %x, and %d with %x were copied", has.Rows, has.Sum, want.Rows, want.Sum)}
+				Reason: fmt.Sprintf("the bucket has %d rows with checksum %x, but %d rows with checksum %x were copied", has.Rows, has.Sum, want.Rows, want.Sum)}
 			sd.s.refused(m.bucket, sd.to, why)
 			sd.abort([]*move{m}, why)
 		}
@@ -170,7 +170,7 @@ func (s *Storage) receiveCommit(ctx context.Context, req *v1.TransferRequest) ([
 			return nil, err
 		}
 		if has.Rows != row.Taken.Rows || has.Sum != row.Taken.Sum {
-			s.opts.Logger.Error("a bucket does not have the rows that came for it, and is refused", "replica_set", s.opts.ReplicaSet, "source", req.GetFrom(), "bucket", b,
+			s.opts.Logger.Error("rejecting a bucket whose stored rows do not match those received", "replica_set", s.opts.ReplicaSet, "source", req.GetFrom(), "bucket", b,
 				"rows", has.Rows, "rows_that_came", row.Taken.Rows)
 			// With its own counts instead of the confirmed ones, EventActivate refuses the bucket,
 			// and this decision is in the log for good. The source then takes the bucket back.
@@ -214,7 +214,7 @@ func (s *Storage) takeBack(ctx context.Context, destination string, items []step
 
 func errRefused(b shard.BucketID, destination string) error {
 	return &shard.Error{Code: shard.BucketReceiveData, Bucket: b, Destination: destination,
-		Reason: "the destination does not have what it confirmed, and has refused the bucket; it is where it was"}
+		Reason: "the destination lacks rows that it had confirmed and has refused the bucket, which stays on the source"}
 }
 
 // refusedTime is how long a refused move remains an alert.

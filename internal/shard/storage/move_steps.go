@@ -196,7 +196,7 @@ func (s *Storage) decodeOutcomes(items []stepItem, b []byte) ([]stepOutcome, err
 		}
 		row, err := decodeRow(in.text())
 		if err != nil || in.bad {
-			return nil, fmt.Errorf("storage: the outcome of a step cannot be read")
+			return nil, fmt.Errorf("storage: cannot decode the result of a move step")
 		}
 		out[i].row = row
 	}
@@ -212,7 +212,7 @@ func (s *Storage) propose(ctx context.Context, st step) ([]stepOutcome, error) {
 	// So it must not be logged.
 	if len(st.items) > maxList || len(st.peer) > maxNameLength {
 		return nil, &shard.Error{Code: shard.InvalidArguments, ReplicaSet: s.opts.ReplicaSet,
-			Reason: fmt.Sprintf("%d buckets at once with a peer's name of %d bytes; %d and %d are the most", len(st.items), len(st.peer), maxList, maxNameLength)}
+			Reason: fmt.Sprintf("a step has %d buckets and a peer name of %d bytes; the limits are %d and %d", len(st.items), len(st.peer), maxList, maxNameLength)}
 	}
 	result, err := s.system(ctx, fnStep, st.encode())
 	if err != nil {

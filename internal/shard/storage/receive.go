@@ -38,7 +38,7 @@ func (s *Storage) Receive(ctx context.Context, req *v1.TransferRequest) (*v1.Tra
 	case v1.TransferKind_TRANSFER_KIND_ASK:
 		return s.receiveAsk(ctx, req)
 	default:
-		err = &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("there is no message of kind %d", req.GetKind())}
+		err = &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("unknown message kind %d", req.GetKind())}
 	}
 	if err != nil {
 		return nil, err
@@ -73,15 +73,15 @@ func (s *Storage) checkMessage(req *v1.TransferRequest) error {
 	case req.GetTo() != s.opts.ReplicaSet:
 		return bad(shard.NoSuchReplicaSet, "the message is for replica set %q", req.GetTo())
 	case req.GetFrom() == "" || len(req.GetFrom()) > maxNameLength:
-		return bad(shard.InvalidArguments, "the message does not say where it is from")
+		return bad(shard.InvalidArguments, "the message has no sender")
 	case req.GetFrom() == s.opts.ReplicaSet:
 		return bad(shard.MoveToSelf, "the message is from this replica set")
 	case req.GetBucketCount() != s.opts.BucketCount:
-		return bad(shard.InvalidConfig, "the message is from a cluster with bucket_count %d, here it is %d", req.GetBucketCount(), s.opts.BucketCount)
+		return bad(shard.InvalidConfig, "the message is from a cluster with bucket_count %d, but this one has %d", req.GetBucketCount(), s.opts.BucketCount)
 	case req.GetClusterId() != "" && s.ClusterID() != "" && req.GetClusterId() != s.ClusterID():
-		return bad(shard.InvalidConfig, "the message is from cluster %s, this is %s", req.GetClusterId(), s.ClusterID())
+		return bad(shard.InvalidConfig, "the message is from cluster %s, but this is %s", req.GetClusterId(), s.ClusterID())
 	case len(req.GetItems()) > maxList:
-		return bad(shard.InvalidArguments, "the message is about %d buckets, %d are the most", len(req.GetItems()), maxList)
+		return bad(shard.InvalidArguments, "the message lists %d buckets; the limit is %d", len(req.GetItems()), maxList)
 	}
 	seen := make(map[uint32]bool, len(req.GetItems()))
 	for _, it := range req.GetItems() {
@@ -121,12 +121,12 @@ func (s *Storage) receivePrepare(ctx context.Context, req *v1.TransferRequest) (
 	// After a restart, the router may not have found the source's nodes yet, although this replica
 	// set remembers it.
 	if s.opts.Link != nil && !slices.Contains(s.opts.Link.ReplicaSets(), req.GetFrom()) && !slices.Contains(s.KnownReplicaSets(), req.GetFrom()) {
-		return nil, &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("replica set %q is not known here", req.GetFrom())}
+		return nil, &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("unknown replica set %q", req.GetFrom())}
 	}
 	// Messages that arrive at the same time may exceed the limit a little. It only has to bound the
 	// space that unfinished moves can take.
 	if n := s.BucketCounts()[shard.Receiving] + len(req.GetItems()); n > s.opts.MaxReceiving {
-		return nil, &shard.Error{Code: shard.TooManyReceiving, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("%d would be on their way, %d may be", n, s.opts.MaxReceiving)}
+		return nil, &shard.Error{Code: shard.TooManyReceiving, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("%d would be in transit; the limit is %d", n, s.opts.MaxReceiving)}
 	}
 	// A call over all buckets must find each of them exactly once, so a new bucket must not appear
 	// while this replica set is referenced. Once the bucket is RECEIVING here, the source holds
@@ -150,7 +150,7 @@ func (s *Storage) receiveChunks(ctx context.Context, req *v1.TransferRequest) ([
 		items[i] = stepItem{bucket: b, transfer: transfer}
 		// A chunk that cannot be decoded would stop every member if it was logged.
 		if !readable(it.GetRows()) {
-			errs[i] = &shard.Error{Code: shard.BucketReceiveData, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: "a chunk that cannot be read; is the source of a newer version?"}
+			errs[i] = &shard.Error{Code: shard.BucketReceiveData, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: "cannot decode a chunk; the source may be running a newer version"}
 			continue
 		}
 		args := chunkArgs(b, transfer, seq, it.GetRows())

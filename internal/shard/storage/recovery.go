@@ -203,7 +203,7 @@ func (s *Storage) warn(key recoveryKey, n int, err error) {
 	// A peer that is down fails every task, twice a second.
 	if now := time.Now(); now.Sub(s.recovery.warned) > 10*time.Second {
 		s.recovery.warned = now
-		s.opts.Logger.Warn("moves wait for another replica set", "replica_set", s.opts.ReplicaSet, "peer", key.peer, "what", key.task.String(), "buckets", n, "err", err)
+		s.opts.Logger.Warn("moves are waiting for another replica set", "replica_set", s.opts.ReplicaSet, "peer", key.peer, "what", key.task.String(), "buckets", n, "err", err)
 	}
 }
 
@@ -234,7 +234,7 @@ func (s *Storage) recoveryTask(ctx context.Context, key recoveryKey, items []ste
 
 func (s *Storage) deliverItems(ctx context.Context, kind v1.TransferKind, to string, items []stepItem) (*v1.TransferResponse, error) {
 	if s.opts.Link == nil {
-		return nil, &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: to, Reason: "this storage has no way to other replica sets"}
+		return nil, &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: to, Reason: "this storage has no transport to other replica sets"}
 	}
 	req := s.message(kind, to)
 	for _, it := range items {
@@ -328,7 +328,7 @@ func (s *Storage) recoverByAsking(ctx context.Context, source string, items []st
 		if over, err = s.overElsewhere(ctx, source, unknown); len(over) > 0 {
 			events[shard.EventDrop] = append(events[shard.EventDrop], over...)
 		}
-		s.opts.Logger.Error("buckets are RECEIVING and their source has not heard of it: look at it before anything is deleted", "replica_set", s.opts.ReplicaSet, "source", source, "buckets", len(unknown))
+		s.opts.Logger.Error("buckets are RECEIVING, but their source has no record of the move; investigate before deleting anything", "replica_set", s.opts.ReplicaSet, "source", source, "buckets", len(unknown))
 	}
 	// What was learned is logged even if some replica sets have not answered.
 	for kind, list := range events {

@@ -78,7 +78,7 @@ func (s *Storage) Ref(ctx context.Context, id string, deadline time.Time) error 
 	r.expire(time.Now())
 	// Extending a reference must always be possible: its call is already running.
 	if _, ok := r.held[id]; !ok && len(r.held)+r.waiting >= maxRefs {
-		return &shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.opts.ReplicaSet, Reason: "there are too many"}
+		return &shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.opts.ReplicaSet, Reason: "too many references"}
 	}
 	// From here on no new move begins, so the loop ends when the present ones have.
 	r.waiting++
@@ -123,5 +123,5 @@ func (s *Storage) findRef(id string, code shard.Code) error {
 	if _, ok := s.refs.held[id]; ok {
 		return nil
 	}
-	return &shard.Error{Code: code, ReplicaSet: s.opts.ReplicaSet, Reason: "there is no reference " + id + ", or it is over"}
+	return &shard.Error{Code: code, ReplicaSet: s.opts.ReplicaSet, Reason: "there is no reference " + id + ", or it has expired"}
 }

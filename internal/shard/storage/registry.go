@@ -79,9 +79,9 @@ func (r *Registry) check(name string, missing bool) {
 	_, read := r.reads[name]
 	switch {
 	case r.frozen:
-		panic(fmt.Sprintf("storage: function %q is registered after a storage was opened", name))
+		panic(fmt.Sprintf("storage: function %q was registered after a storage was opened", name))
 	case name == "" || len(name) > engine.MaxFunctionName || strings.HasPrefix(name, "_"):
-		panic(fmt.Sprintf("storage: %q cannot be the name of a function", name))
+		panic(fmt.Sprintf("storage: invalid function name %q", name))
 	case missing:
 		panic(fmt.Sprintf("storage: function %q is nil", name))
 	case write || read:

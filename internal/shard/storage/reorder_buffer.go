@@ -89,7 +89,7 @@ func (as *reorderBuffer) enter(ctx context.Context, b shard.BucketID, transfer, 
 
 // early is the error of a chunk whose predecessor is missing. It can be sent again.
 func early(b shard.BucketID, transfer, seq uint64) error {
-	return &shard.Error{Code: shard.Overloaded, Bucket: b, Reason: fmt.Sprintf("chunk %d of transfer %d came, and one before it did not", seq, transfer)}
+	return &shard.Error{Code: shard.Overloaded, Bucket: b, Reason: fmt.Sprintf("received chunk %d of transfer %d, but an earlier chunk is missing", seq, transfer)}
 }
 
 // failed records that a chunk was passed on but did not get into the log.

@@ -132,13 +132,13 @@ func (s *Storage) checkSend(buckets []shard.BucketID, destination string) error 
 	}
 	switch {
 	case s.opts.Link == nil:
-		return bad(shard.NoSuchReplicaSet, "this storage has no way to other replica sets")
+		return bad(shard.NoSuchReplicaSet, "this storage has no transport to other replica sets")
 	case len(buckets) == 0 || len(buckets) > maxList:
 		return bad(shard.InvalidArguments, "%d buckets cannot be sent at a time; the limit is 1 to %d", len(buckets), maxList)
 	case destination == s.opts.ReplicaSet:
 		return bad(shard.MoveToSelf, "")
 	case !slices.Contains(s.opts.Link.ReplicaSets(), destination):
-		return bad(shard.NoSuchReplicaSet, "this replica set is not known here")
+		return bad(shard.NoSuchReplicaSet, "unknown replica set")
 	case s.Locked():
 		return bad(shard.ReplicaSetIsLocked, "")
 	}
@@ -362,7 +362,7 @@ func (sd *send) commit(ctx context.Context) error {
 		// The bucket is gone from here for good, but a recovery task still has to reach the
 		// destination.
 		case err != nil:
-			sd.failed[m.bucket] = fmt.Errorf("the bucket has left %s, and %s does not say yet that it has it: %w", sd.s.opts.ReplicaSet, sd.to, err)
+			sd.failed[m.bucket] = fmt.Errorf("the bucket has left %s, but %s has not confirmed ownership yet: %w", sd.s.opts.ReplicaSet, sd.to, err)
 		case resp.GetReplies()[i].GetError() != nil:
 			sd.failed[m.bucket] = replyError(m.bucket, sd.to, resp.GetReplies()[i])
 		// The destination has lost rows since it confirmed them. Its refusal is in its log for
@@ -377,7 +377,7 @@ func (sd *send) commit(ctx context.Context) error {
 	}
 	sd.moves = nil
 	if err := sd.s.takeBack(ctx, sd.to, refused); err != nil {
-		sd.s.opts.Logger.Warn("buckets that were refused could not be taken back yet", "replica_set", sd.s.opts.ReplicaSet, "destination", sd.to, "buckets", len(refused), "err", err)
+		sd.s.opts.Logger.Warn("cannot take back rejected buckets yet", "replica_set", sd.s.opts.ReplicaSet, "destination", sd.to, "buckets", len(refused), "err", err)
 	}
 	sd.s.wake()
 	return nil

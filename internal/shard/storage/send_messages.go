@@ -40,7 +40,7 @@ func (s *Storage) deliver(ctx context.Context, req *v1.TransferRequest, patience
 		resp, err := s.opts.Link.Transfer(try, req)
 		cancelTry()
 		if err == nil && len(resp.GetReplies()) != len(req.GetItems()) {
-			return nil, &shard.Error{Code: shard.BucketReceiveData, Destination: req.GetTo(), Reason: "it does not answer what it was asked"}
+			return nil, &shard.Error{Code: shard.BucketReceiveData, Destination: req.GetTo(), Reason: "its response does not match the request"}
 		}
 		if err == nil || !passing(err) && !errors.Is(err, context.DeadlineExceeded) || time.Since(first)+retryPause >= patience {
 			return resp, err
@@ -105,7 +105,7 @@ func (sd *send) note(resp *v1.TransferResponse, err error, moves []*move) error 
 		m.taken = reply(r)
 		if m.taken.ReceiverState != shard.ReplyReceiving {
 			sd.abort([]*move{m}, &shard.Error{Code: shard.TransferIsOver, Bucket: m.bucket, Destination: sd.to,
-				Reason: fmt.Sprintf("transfer %d: the destination says %v", m.row.Transfer, m.taken.ReceiverState)})
+				Reason: fmt.Sprintf("transfer %d: the destination reports %v", m.row.Transfer, m.taken.ReceiverState)})
 		}
 	}
 	sd.drop()

@@ -87,11 +87,11 @@ func (st *splitState) encode() []byte {
 
 func decodeSplitState(b []byte) (*splitState, error) {
 	if len(b) != 7 || b[0] != splitVersion {
-		return nil, &shard.Error{Code: shard.BucketIsCorrupted, Reason: "the state of a doubling of bucket_count cannot be read, or is that of a newer version"}
+		return nil, &shard.Error{Code: shard.BucketIsCorrupted, Reason: "the split state is unreadable or was written by a newer version"}
 	}
 	st := &splitState{phase: splitPhase(b[1]), view: b[2], count: binary.BigEndian.Uint32(b[3:])}
 	if st.phase > splitting || st.count == 0 || st.view > engine.MaxView {
-		return nil, &shard.Error{Code: shard.BucketIsCorrupted, Reason: "a state of a doubling of bucket_count that cannot be"}
+		return nil, &shard.Error{Code: shard.BucketIsCorrupted, Reason: "invalid split state"}
 	}
 	if st.phase == splitting {
 		st.done = make([]atomic.Bool, st.count+1)
@@ -125,7 +125,7 @@ func decodeSplitCursor(b []byte) (c splitCursor, err error) {
 	c.seen, c.moved, c.bytes, c.misplaced = in.number(), in.number(), in.number(), in.number()
 	c.key = append([]byte(nil), in.b...)
 	if in.bad || version != splitVersion {
-		return c, &shard.Error{Code: shard.BucketIsCorrupted, Reason: "how far a bucket is split cannot be read, or is of a newer version"}
+		return c, &shard.Error{Code: shard.BucketIsCorrupted, Reason: "a bucket's split progress is unreadable or was written by a newer version"}
 	}
 	return c, nil
 }
@@ -200,7 +200,7 @@ func (x *splits) read(r engine.Reader) error {
 			c, bad = decodeSplitCursor(value)
 			cursors[shard.BucketID(binary.BigEndian.Uint32(key[1:]))] = &c
 		default:
-			bad = &shard.Error{Code: shard.BucketIsCorrupted, Reason: fmt.Sprintf("row %x of _split: a key that is not known", key)}
+			bad = &shard.Error{Code: shard.BucketIsCorrupted, Reason: fmt.Sprintf("row %x of _split: unknown key", key)}
 		}
 		return bad == nil
 	})
@@ -215,7 +215,7 @@ func (x *splits) read(r engine.Reader) error {
 	if st != nil && st.phase == splitting {
 		for b, c := range cursors {
 			if b < 1 || int(b) >= len(st.done) {
-				return &shard.Error{Code: shard.BucketIsCorrupted, Bucket: b, Reason: "a bucket that is split and cannot be"}
+				return &shard.Error{Code: shard.BucketIsCorrupted, Bucket: b, Reason: "split progress for a bucket that cannot be split"}
 			}
 			st.done[b].Store(c.done)
 		}
@@ -302,7 +302,7 @@ func (s *Storage) applySplitPhase(tx *Tx, args []byte) error {
 	}
 	count := uint32(number)
 	if number < 1 || number > maxBucketCount {
-		return invalid(fnSplitPhase, fmt.Sprintf("bucket_count %d cannot be", number))
+		return invalid(fnSplitPhase, fmt.Sprintf("invalid bucket_count %d", number))
 	}
 	// Readers decide by the phase where to look for rows, so the rows of earlier commands must
 	// become visible before a new phase does.
@@ -328,7 +328,7 @@ func (s *Storage) applySplitPhase(tx *Tx, args []byte) error {
 	}
 	switch {
 	case order == splitHold && 2*number > maxBucketCount:
-		return &shard.Error{Code: shard.InvalidConfig, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("bucket_count %d cannot be doubled: %d is the largest", count, maxBucketCount)}
+		return &shard.Error{Code: shard.InvalidConfig, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("bucket_count %d cannot be doubled: the maximum is %d", count, maxBucketCount)}
 	case order == splitHold && now.phase == splitSteady:
 		next.phase = splitHeld
 	case order == splitHold, order == splitBegin && now.phase == splitting, order == splitRelease && now.phase == splitSteady:
@@ -351,7 +351,7 @@ func (s *Storage) applySplitPhase(tx *Tx, args []byte) error {
 		next = &splitState{count: 2 * count, view: now.view + 1}
 	default:
 		return &shard.Error{Code: shard.SplitIsInProgress, ReplicaSet: s.opts.ReplicaSet,
-			Reason: fmt.Sprintf("the doubling of bucket_count %d is %v and order %d cannot follow", count, now.phase, order)}
+			Reason: fmt.Sprintf("the split of bucket_count %d is %v, which does not allow step %d", count, now.phase, order)}
 	}
 	if err := s.storeSplitPhase(tx, next, order); err != nil {
 		return err
@@ -466,7 +466,7 @@ func (s *Storage) held(kind shard.EventKind, b shard.BucketID, changes bool) err
 		return nil
 	}
 	return &shard.Error{Code: shard.SplitIsInProgress, Bucket: b, ReplicaSet: s.opts.ReplicaSet,
-		Reason: fmt.Sprintf("%v has to wait until the doubling of bucket_count is finished or called off", kind)}
+		Reason: fmt.Sprintf("%v must wait until the bucket split is finished or cancelled", kind)}
 }
 
 var splitPhaseNames = [...]string{"steady", "held", "splitting"}

@@ -198,7 +198,7 @@ func (t *Tx) placePut(space Space, hash uint32, key []byte) (shard.BucketID, err
 	// not find it.
 	if p.half != bothHalves && (hash%p.count+1 != uint32(p.lower) || up != (p.half == upperHalf)) {
 		return 0, &shard.Error{Code: shard.InvalidArguments, Bucket: t.bucket, Reason: fmt.Sprintf(
-			"a row with hash %#x is put, which is of bucket %d: the hash must be that of the sharding key", hash, shard.BucketOf(hash, 2*p.count))}
+			"cannot put a row with hash %#x, which belongs to bucket %d: use the hash of the sharding key", hash, shard.BucketOf(hash, 2*p.count))}
 	}
 	t.key = append(append(t.key[:0], byte(space)), key...)
 	// The cursor has not reached this key, so the row joins the others in the lower bucket. A later
@@ -305,7 +305,7 @@ func (t *Tx) pairDeleteRange(fromKey, toKey []byte) error {
 	if rows > maxRangeRows || size > maxRangeBytes {
 		// Looking further would hold up all commands behind this one. callWrite has the bucket
 		// split first, so the caller soon succeeds.
-		return &shard.Error{Code: shard.TransferIsInProgress, Bucket: t.bucket, Reason: "a range is to be deleted that is too large as long as the bucket is not split; that comes first now"}
+		return &shard.Error{Code: shard.TransferIsInProgress, Bucket: t.bucket, Reason: "the range is too large to delete until the bucket is split; this bucket will be split next"}
 	}
 	// The scan does not show what this command itself has written.
 	for k := range p.puts {

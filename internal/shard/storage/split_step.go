@@ -49,7 +49,7 @@ func (s *Storage) applySplitStep(tx *Tx, args []byte) ([]byte, error) {
 		return nil, errUnreadable
 	}
 	if step.first < 1 || step.buckets == 0 || step.rows == 0 || step.rows > maxStepRows || step.bytes == 0 || step.bytes > maxStepBytes {
-		return nil, invalid(fnSplitStep, "limits that cannot be")
+		return nil, invalid(fnSplitStep, "invalid limits")
 	}
 	// What the previous step has moved becomes visible here, so readers can now be told which
 	// buckets are split.

@@ -125,7 +125,7 @@ func (s *Storage) runSplitter(ctx context.Context) {
 			continue
 		}
 		if err := s.splitAll(ctx, st); err != nil && ctx.Err() == nil && !errors.Is(err, shard.NonMaster) {
-			s.opts.Logger.Warn("splitting buckets is held up", "replica_set", s.opts.ReplicaSet, "err", err)
+			s.opts.Logger.Warn("the bucket split is stalled", "replica_set", s.opts.ReplicaSet, "err", err)
 		}
 	}
 }

@@ -104,13 +104,13 @@ func (o *Options) setDefaults() error {
 	// every move writes them to the log, and a member stops at a command that it cannot decode.
 	switch {
 	case o.SplitRows < 0 || o.SplitRows > maxStepRows:
-		return bad("a command cannot look at %d rows to split them; 1 to %d", o.SplitRows, maxStepRows)
+		return bad("a split step cannot scan %d rows; use 1 to %d", o.SplitRows, maxStepRows)
 	case o.CopyRate < 0:
-		return bad("the rate of copying is %d bytes a second; it must be at least 1", o.CopyRate)
+		return bad("the copy rate is %d bytes per second; it must be at least 1", o.CopyRate)
 	case o.PauseTime < 0 || o.MaxReceiving < 0 || len(o.ReplicaSet) > maxNameLength:
-		return bad("pause time %v and receiving limit %d must not be negative, a name has at most %d bytes", o.PauseTime, o.MaxReceiving, maxNameLength)
+		return bad("pause time %v and receiving limit %d must not be negative, and the name must be at most %d bytes", o.PauseTime, o.MaxReceiving, maxNameLength)
 	case o.CompareEvery < 0 || o.CompareAgain < 0:
-		return bad("rows cannot be compared every %v and again after %v: neither may be negative", o.CompareEvery, o.CompareAgain)
+		return bad("the comparison interval %v and recheck delay %v must not be negative", o.CompareEvery, o.CompareAgain)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func TestTornTail_isCutOffAndNothingIsLost(t *testing.T) {
 		}
 		torn++
 		n.start()
-		if strings.Contains(n.output.String(), "unfinished write") {
+		if strings.Contains(n.output.String(), "incomplete write") {
 			warned++
 		}
 		n.kill()

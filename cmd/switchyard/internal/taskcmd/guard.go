@@ -48,7 +48,7 @@ func leftRuns(r io.Reader) (map[uint64]int, error) {
 		case err == nil && what == '-' && group == 0:
 			delete(runs, run)
 		default:
-			return nil, fmt.Errorf("%q does not tell of a command", line)
+			return nil, fmt.Errorf("%q does not describe a command", line)
 		}
 	}
 }

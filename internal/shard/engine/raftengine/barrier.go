@@ -205,7 +205,7 @@ func (e *Engine) confirm() error {
 		case <-e.stop:
 			return errClosed()
 		case <-patience.C:
-			return &shard.Error{Code: shard.NonMaster, Reason: "no majority of the members answers"}
+			return &shard.Error{Code: shard.NonMaster, Reason: "cannot reach a majority of the members"}
 		}
 	}
 }

@@ -92,7 +92,7 @@ func (e *Engine) shutdown(ctx context.Context) error {
 func (e *Engine) flushAtClose(ctx context.Context, db *pebble.DB) (ended bool, err error) {
 	flushed, err := db.AsyncFlush()
 	if err != nil {
-		return true, fmt.Errorf("flush of the rows: %w", err)
+		return true, fmt.Errorf("flushing rows: %w", err)
 	}
 	select {
 	case <-flushed:
@@ -101,9 +101,9 @@ func (e *Engine) flushAtClose(ctx context.Context, db *pebble.DB) (ended bool, e
 		if errors.Is(err, syscall.ENOSPC) {
 			return true, nil // the operator knows about a full disk, and stopping on one is not a failure
 		}
-		return true, fmt.Errorf("the rows in %s cannot be written any more; the next start makes them anew from the newest snapshot and the log: %w", e.fs.PathJoin(e.dir, e.meta.Load().rowsName()), err)
+		return true, fmt.Errorf("the rows in %s are no longer writable; they will be rebuilt from the latest snapshot and the log on restart: %w", e.fs.PathJoin(e.dir, e.meta.Load().rowsName()), err)
 	case <-ctx.Done():
-		return false, fmt.Errorf("the disk hangs: the rows were not written in time: %w", ctx.Err())
+		return false, fmt.Errorf("the disk is stalled: timed out flushing rows: %w", ctx.Err())
 	}
 }
 
@@ -144,7 +144,7 @@ func (e *Engine) leaveOffice(ctx context.Context) {
 	_ = done
 	if m := e.lead.master.Load(); m != nil {
 		if err := e.handOver(ctx, m, ""); err != nil {
-			e.opts.Logger.Warn("mastership was not handed over before the stop; the others will elect a master", "error", err)
+			e.opts.Logger.Warn("could not hand over mastership before stopping; the other members will elect a master", "error", err)
 		}
 	}
 }

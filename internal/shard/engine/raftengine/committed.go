@@ -154,7 +154,7 @@ type refusal struct {
 
 func (e *Engine) refuse(identity string) {
 	if last := e.refused.Swap(&refusal{identity, time.Now()}); last == nil || last.identity != identity {
-		e.opts.Logger.Warn("a member cannot be the master of this one, because it lacks log entries that were committed", "member", raftrpc.NameOf(identity))
+		e.opts.Logger.Warn("rejecting a master that lacks committed log entries", "member", raftrpc.NameOf(identity))
 	}
 }
 
@@ -215,8 +215,8 @@ type forgotten struct{ error }
 func (e *Engine) keepCommitted(master string, from, to uint64) error {
 	e.fail(heldBack{forgotten{fmt.Errorf("replica set %s: the master, %s, lacks log entries that were committed. This member has them, from entry %d or earlier up to entry %d at least, "+
 		"and they may hold acknowledged tasks that no other member has. Probably a member was started from an older copy of its data directory, or from a copy of another member's. "+
-		"This member keeps its data and takes no part any more. Keep the directory %s. To make its data that of the replica set, and LOSE what the others have acknowledged since, stop all its nodes and run: switchyard recover %s. "+
-		"To give its data up, move the directory away and start with an empty one, which the other members fill. "+
+		"This member has left service and keeps its data. Keep the directory %s. To restore the replica set from it, and LOSE what the others have acknowledged since, stop all its nodes and run: switchyard recover %s. "+
+		"To discard its data, move the directory away and start with an empty one; the other members will rebuild it. "+
 		"To save both, see \"Data that nobody may use\" in docs/operations.md",
 		e.opts.Transport.ReplicaSet(), master, from, to, e.dir, e.dir)}})
 	return e.failure()

@@ -44,7 +44,7 @@ func (e *Engine) takeSnapshots() {
 		}
 		if err := e.snapshot(); err != nil && e.failure() == nil && !e.closing.Load() {
 			e.metrics.snapshotFail.Add(1)
-			e.opts.Logger.Error("a snapshot could not be taken; the log stays as it is, and the next attempt follows after as much again was logged", "error", err)
+			e.opts.Logger.Error("snapshot failed; the log was not truncated; will retry after the next snapshot interval", "error", err)
 		}
 	}
 }

@@ -143,11 +143,11 @@ func (e *Engine) openLogOnly(ctx context.Context) error {
 		return err
 	}
 	if last == 0 && (at.index == 0 || at.index > m.Base) {
-		return damage(fmt.Errorf("the log in %s is empty although commands were logged before", e.fs.PathJoin(dir, logDir)))
+		return damage(fmt.Errorf("the log in %s is empty, but it previously held commands", e.fs.PathJoin(dir, logDir)))
 	}
 	if has, need := max(last, at.index), max(must.index, m.Base); has < need {
 		// These entries were confirmed to the others, and only the rows hold them.
-		return damage(fmt.Errorf("the log ends at entry %d, before entry %d that the damaged rows hold", has, need))
+		return damage(fmt.Errorf("the log ends at entry %d, but the damaged rows are at entry %d", has, need))
 	}
 	if err := e.askAtStart(ctx); err != nil {
 		return err
@@ -159,7 +159,7 @@ func (e *Engine) openLogOnly(ctx context.Context) error {
 	if err := e.runWithoutRows(at); err != nil {
 		return err
 	}
-	e.opts.Logger.Error("the rows of this member are damaged, and the others are no majority without it: it keeps its log and its vote, and serves nothing, until they can rebuild it", "reason", e.ail.reason)
+	e.opts.Logger.Error("this member's rows are damaged, and the others have no majority without it; it keeps its log and its vote but serves no requests until they can rebuild it", "reason", e.ail.reason)
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (e *Engine) openNothing(ctx context.Context) error {
 	if err := e.runWithoutRows(position{}); err != nil {
 		return err
 	}
-	e.opts.Logger.Error("the data of this member is damaged, and the others are no majority with data without it: it stays out, and its data stays where it is", "reason", e.ail.reason, "help", e.wayOut())
+	e.opts.Logger.Error("this member's data is damaged, and the intact members have no majority; it stays out of service and leaves its data in place", "reason", e.ail.reason, "help", e.wayOut())
 	return nil
 }
 
@@ -315,7 +315,7 @@ func (e *Engine) askToBeSpared() {
 			return
 		}
 		if e.failure() == nil && e.ask(context.Background(), askAgain) == errSpared {
-			e.failWith(damage(fmt.Errorf("the other members can rebuild this one now, whose data is damaged: %s", e.damageNow())), true)
+			e.failWith(damage(fmt.Errorf("the other members can now rebuild this member's damaged data: %s", e.damageNow())), true)
 			return
 		}
 	}
@@ -366,7 +366,7 @@ func (e *Engine) passOn() {
 				e.fail(err)
 				return
 			}
-			e.fail(errors.New("no member with sound rows takes over from this one, whose rows are damaged; the next start uses what can be read of them"))
+			e.fail(errors.New("this member's rows are damaged, and no intact member has taken over; it will use the readable rows on restart"))
 			return
 		}
 		select {
@@ -379,8 +379,8 @@ func (e *Engine) passOn() {
 
 // wayOut says what a person can do when the others will never be a majority with data again.
 func (e *Engine) wayOut() string {
-	return "start the members that are missing; if most members have no intact data any more, stop all and continue with the best copy, " +
-		"which on this node takes: switchyard recover " + e.dir + " --repair"
+	return "start the missing members; if most members no longer have intact data, stop them all and recover from the best copy; " +
+		"to use this node's copy, run: switchyard recover " + e.dir + " --repair"
 }
 
 // damageWarning says what is wrong with the data of this member and what it waits for, "" when nothing is.
@@ -388,13 +388,13 @@ func (e *Engine) damageWarning() string {
 	m, kept := e.meta.Load(), e.quarantined()
 	switch {
 	case e.ail.part == partNothing:
-		return fmt.Sprintf("the data of this member is damaged. It stays where it is, and the member stays out, until the others are a majority with data and rebuild it; %s (%s)", e.wayOut(), e.ail.reason)
+		return fmt.Sprintf("this member's data is damaged. The member stays out of service and leaves its data in place until a majority of intact members can rebuild it; %s (%s)", e.wayOut(), e.ail.reason)
 	case e.ail.part == partLog:
-		return fmt.Sprintf("the rows of this member are damaged. It keeps its log and its vote, and the others rebuild it when they are a majority without it (%s)", e.ail.reason)
+		return fmt.Sprintf("this member's rows are damaged. It keeps its log and its vote, and will be rebuilt once the others have a majority without it (%s)", e.ail.reason)
 	case m.Damage != "":
-		return fmt.Sprintf("the rows of this member are damaged, and no other member has better ones: it serves what can be read; if that does not end, restore a backup, or see: switchyard recover --help (%s)", m.Damage)
+		return fmt.Sprintf("this member's rows are damaged, and no other member has a better copy, so it serves what is readable; if this persists, restore a backup, or see: switchyard recover --help (%s)", m.Damage)
 	case kept != "" && !e.bootstrapped():
-		return fmt.Sprintf("the damaged data of this member is kept in %s until the others have filled it again; if they have lost their data too, stop this node and run: switchyard recover %s", kept, kept)
+		return fmt.Sprintf("this member's damaged data is kept in %s until the member is rebuilt; if the others have lost their data too, stop this node and run: switchyard recover %s", kept, kept)
 	}
 	return ""
 }

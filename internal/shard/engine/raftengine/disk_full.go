@@ -304,7 +304,7 @@ func (f compactionFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 	return &compactionFile{File: file, room: f.room}, nil
 }
 
-var errNoCompaction = fmt.Errorf("a compaction is put off: %w", syscall.ENOSPC)
+var errNoCompaction = fmt.Errorf("compaction postponed: %w", syscall.ENOSPC)
 
 type compactionFile struct {
 	vfs.File
@@ -409,7 +409,7 @@ func (e *Engine) decideRoom() {
 	e.room.handedOver = time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), handOverAtClose)
 	defer cancel()
-	e.opts.Logger.Warn("this member's disk is nearly full: another member becomes the master", "member", successor)
+	e.opts.Logger.Warn("this member's disk is nearly full; handing over mastership", "member", successor)
 	if err := e.HandOver(ctx, successor); err != nil {
 		e.opts.Logger.Warn("mastership could not be handed over", "error", err)
 	}
@@ -452,7 +452,7 @@ func (e *Engine) watchRoom() {
 		// The log prepares segments in advance, which is a luxury on a disk like this.
 		if now != roomAmple && e.wal != nil {
 			if err := e.wal.Shrink(); err != nil && e.failure() == nil {
-				e.opts.Logger.Warn("files that the log does not need could not be removed", "error", err)
+				e.opts.Logger.Warn("cannot remove unused log files", "error", err)
 			}
 		}
 		if now == roomNone {
@@ -519,11 +519,11 @@ func (e *Engine) tellRoom(now roomLevel) {
 	r.told, r.toldAt = now, time.Now()
 	switch {
 	case now == roomNone:
-		e.opts.Logger.Error("the disk is nearly full: this member takes no new tasks until there is room; what makes room goes on", "left_bytes", r.left.Load())
+		e.opts.Logger.Error("the disk is nearly full; rejecting new tasks, but still accepting operations that free space", "left_bytes", r.left.Load())
 	case was == roomNone:
-		e.opts.Logger.Info("there is room on the disk again: this member takes new tasks", "left_bytes", r.left.Load())
+		e.opts.Logger.Info("disk space has recovered; accepting new tasks again", "left_bytes", r.left.Load())
 	case now == roomScarce:
-		e.opts.Logger.Warn("the disk fills up: soon this member will take no new tasks", "left_bytes", r.left.Load())
+		e.opts.Logger.Warn("the disk is filling up; this member will soon reject new tasks", "left_bytes", r.left.Load())
 	}
 }
 
@@ -532,9 +532,9 @@ func (e *Engine) roomWarning() string {
 	left := e.room.left.Load() >> 20
 	switch e.room.now() {
 	case roomNone:
-		return fmt.Sprintf("the disk of %s is nearly full, with %d MiB left: this member takes no new tasks until there is more; complete or purge some, or make room on the disk%s", e.dir, left, e.spareable())
+		return fmt.Sprintf("the disk of %s is nearly full, with %d MiB left: this member is rejecting new tasks; complete or purge tasks, or free disk space%s", e.dir, left, e.spareable())
 	case roomScarce:
-		return fmt.Sprintf("the disk of %s fills up, with %d MiB left: soon this member will take no new tasks%s", e.dir, left, e.spareable())
+		return fmt.Sprintf("the disk of %s is filling up, with %d MiB left: this member will soon reject new tasks%s", e.dir, left, e.spareable())
 	}
 	return ""
 }

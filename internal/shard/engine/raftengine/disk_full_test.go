@@ -106,7 +106,7 @@ func TestStatus_aWriteThatWaitsForSpaceIsNoHangingDisk(t *testing.T) {
 	}
 	await.True(t, "the status says what is missing, and what is damaged", func() bool {
 		s := e.Status()
-		if strings.Contains(s.Warning, "hangs") {
+		if strings.Contains(s.Warning, "stalled") {
 			t.Fatalf("the status says %q", s.Warning)
 		}
 		return s.DiskStalled && strings.Contains(s.Warning, "the disk of "+o.Dir+" is full") && strings.Contains(s.Warning, "you may delete "+kept) && strings.Contains(s.Warning, "a table is torn")
@@ -188,14 +188,14 @@ func TestRoom_whatIsTooFreshToBeToldIsToldLater(t *testing.T) {
 				t.Errorf("at level %d the log says %q, not %q", now, log.String(), text)
 			}
 		}
-		says(roomScarce, "fills up")
+		says(roomScarce, "filling up")
 		time.Sleep(tellAgain - 1)
 		says(roomNone, "")
 		time.Sleep(time.Nanosecond)
 		says(roomNone, "nearly full")
 		time.Sleep(tellAgain)
 		says(roomNone, "")
-		says(roomScarce, "there is room")
+		says(roomScarce, "space has recovered")
 	})
 }
 
@@ -217,7 +217,7 @@ func TestRoom_theReserveLetsAFullDiskStart(t *testing.T) {
 		t.Error("the start did not take the reserve")
 	}
 	await.True(t, "the disk is called full", e.NoRoom)
-	if s := e.Status(); !strings.Contains(s.Warning, "takes no new tasks") {
+	if s := e.Status(); !strings.Contains(s.Warning, "rejecting new tasks") {
 		t.Errorf("the status is %+v", s)
 	}
 	mustCall(t, e, "add", "a") // the engine itself refuses nothing

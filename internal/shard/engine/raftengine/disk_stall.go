@@ -65,9 +65,9 @@ func (e *Engine) stallWarning() string {
 	case s.lasts <= e.opts.StallTimeout:
 		return ""
 	case s.full:
-		return fmt.Sprintf("the disk of %s is full: writing to %s has been waiting for space for %v; make room on the disk%s", e.dir, s.what, lasts, e.spareable())
+		return fmt.Sprintf("the disk of %s is full: writing to %s has been waiting for space for %v; free disk space%s", e.dir, s.what, lasts, e.spareable())
 	default:
-		return fmt.Sprintf("the disk of %s hangs: writing to %s has taken %v so far", e.dir, s.what, lasts)
+		return fmt.Sprintf("the disk of %s is stalled: writing to %s has taken %v so far", e.dir, s.what, lasts)
 	}
 }
 
@@ -84,7 +84,7 @@ func (e *Engine) checkDisk() {
 	case waits:
 		e.lead.stalls.Store(true)
 		e.metrics.diskStalls.Add(1)
-		problem := "the disk hangs"
+		problem := "the disk is stalled"
 		if s.full {
 			problem = "the disk is full"
 		}
@@ -93,7 +93,7 @@ func (e *Engine) checkDisk() {
 		if e.lead.master.Load() == nil || e.alone() {
 			return
 		}
-		e.opts.Logger.Warn("this member gives up being the master, because it waits for its disk")
+		e.opts.Logger.Warn("stepping down as master because of a disk stall")
 		e.endMastership()
 		// Commands that Raft has are not answered yet, because the disk may still finish the write.
 		// The fsm answers those that are applied, and stepDown the others once Raft has lost its
@@ -101,7 +101,7 @@ func (e *Engine) checkDisk() {
 		e.queue.demote(e.notMaster)
 	default:
 		e.lead.stalls.Store(false)
-		e.opts.Logger.Info("the disk takes writes again")
+		e.opts.Logger.Info("the disk is accepting writes again")
 		// Raft may still be the leader if no other member was elected. It reports no new election
 		// then, so the mastership is prepared here. A new attempt, because the result of an earlier
 		// one may still arrive.

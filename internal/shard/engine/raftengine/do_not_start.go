@@ -28,14 +28,14 @@ func (e *Engine) markHeldBack(err error) {
 		return
 	}
 	if err := writeFile(e.fs, e.dir, heldBackName, []byte(held.Error()+"\n")); err != nil {
-		e.opts.Logger.Error("the next start may use the data all the same, because it could not be marked", "error", err)
+		e.opts.Logger.Error("cannot mark the data as unusable; it may be used again after a restart", "error", err)
 	}
 	var lost forgotten
 	if !errors.As(held.error, &lost) {
 		return
 	}
 	if err := e.Forgot(e.Identity()); err != nil {
-		e.opts.Logger.Warn("the next start will not tell the other members what this one holds", "error", err)
+		e.opts.Logger.Warn("after a restart, this member will not be able to report its log entries to the others", "error", err)
 	}
 	e.reportForgotten()
 }
@@ -55,5 +55,5 @@ func checkHeldBack(fsys vfs.FS, dir string) error {
 	if err != nil {
 		return &shard.Error{Code: shard.StoreFailed, Err: err}
 	}
-	return &shard.Error{Code: shard.StoreFailed, Reason: "this data is not to be used, says the file " + path, Err: errors.New(strings.TrimSpace(string(text)))}
+	return &shard.Error{Code: shard.StoreFailed, Reason: "this data is marked as unusable by the file " + path, Err: errors.New(strings.TrimSpace(string(text)))}
 }

@@ -164,7 +164,7 @@ func openOnce(ctx context.Context, opts Options, ail *ailment) (_ *Engine, again
 			err = fmt.Errorf("%w; %s", err, e.opts.advice(e.meta.Load()))
 		} else if full := (*FullDiskError)(nil); e.room != nil && errors.Is(err, syscall.ENOSPC) && !errors.As(err, &full) {
 			// The operator does not need to know which file ran out of space.
-			e.opts.Logger.Debug("the start found no space", "error", err)
+			e.opts.Logger.Debug("not enough disk space to start", "error", err)
 			err = e.room.fullDisk(0)
 		}
 		// Pebble reports errors while it is being closed; they are not failures of a running
@@ -188,7 +188,7 @@ func (e *Engine) open(ctx context.Context) error {
 	}
 	e.dir = dir
 	if err := makeDir(e.fs, dir); err != nil {
-		return badDirectory(dir, "it cannot be made: %v", err)
+		return badDirectory(dir, "cannot create it: %v", err)
 	}
 	var err error
 	// Nothing below may run beside another process on the same directory: most steps delete what a
@@ -239,7 +239,7 @@ func (e *Engine) open(ctx context.Context) error {
 	// Before Pebble opens the rows, because Pebble would create an empty store in the place of a
 	// missing one.
 	if err := e.rebuildRows(dir); err != nil {
-		return &shard.Error{Code: shard.StoreFailed, Reason: "the rows cannot be taken from the snapshot", Err: err}
+		return &shard.Error{Code: shard.StoreFailed, Reason: "cannot restore the rows from the snapshot", Err: err}
 	}
 	r, err := e.openRows(e.fs.PathJoin(dir, m.rowsName()))
 	if err != nil {
@@ -325,13 +325,13 @@ func (e *Engine) begin(dir string, at position) error {
 	case last == 0 && at.index == 0 && !m.Started:
 		return e.forgetBootstrap()
 	case last == 0 && at.index == 0 && e.snaps.newest == nil:
-		return lost("%w: the log in %s is empty although commands were logged before", errNothingLeft, e.fs.PathJoin(dir, logDir))
+		return lost("%w: the log in %s is empty, but it previously held commands", errNothingLeft, e.fs.PathJoin(dir, logDir))
 	// Rows from another member (up to Base) need no log. In any other case the missing entries may
 	// be ones that this member has confirmed to a master, and its vote may be gone with them.
 	case last == 0 && (at.index == 0 || at.index > m.Base):
-		return lost("the log in %s is empty although commands were logged before", e.fs.PathJoin(dir, logDir))
+		return lost("the log in %s is empty, but it previously held commands", e.fs.PathJoin(dir, logDir))
 	case last < at.index && at.index > m.Base:
-		return lost("the log ends at entry %d, before entry %d that the rows hold", last, at.index)
+		return lost("the log ends at entry %d, but the rows are at entry %d", last, at.index)
 	}
 	if e.opts.Transport != nil && e.id() != e.opts.Transport.ID() {
 		if err := e.rename(at); err != nil {
@@ -400,7 +400,7 @@ func (e *Engine) Propose(cmd engine.Command, done func([]byte, error)) {
 	var err error
 	switch {
 	case len(cmd.Function) == 0 || len(cmd.Function) > engine.MaxFunctionName:
-		err = &shard.Error{Code: shard.FunctionNotFound, Bucket: cmd.Bucket, Reason: fmt.Sprintf("a name has 1 to %d bytes, this one %d", engine.MaxFunctionName, len(cmd.Function))}
+		err = &shard.Error{Code: shard.FunctionNotFound, Bucket: cmd.Bucket, Reason: fmt.Sprintf("a name must be 1 to %d bytes, not %d", engine.MaxFunctionName, len(cmd.Function))}
 	case len(cmd.Args) > e.opts.MaxArgs:
 		err = &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: cmd.Bucket, Reason: fmt.Sprintf("%d bytes, the limit is %d", len(cmd.Args), e.opts.MaxArgs)}
 	default:
@@ -429,7 +429,7 @@ func (e *Engine) View(ctx context.Context, fn func(engine.Reader) error) error {
 	// The machine may still judge by the rows of before, and would take a bucket that is not in the new
 	// ones for an empty one. Looked at after the snapshot was taken, so that none of new rows slips through.
 	if e.installing.Load() {
-		return errors.Join(&shard.Error{Code: shard.OutOfSync, Reason: "this member is taking over the rows of another one"}, snap.Close())
+		return errors.Join(&shard.Error{Code: shard.OutOfSync, Reason: "this member is installing a snapshot"}, snap.Close())
 	}
 	r := reader{src: snap}
 	err := fn(&r)
@@ -484,7 +484,7 @@ func (e *Engine) failWith(err error, spared bool) {
 		return
 	}
 	close(e.down)
-	e.opts.Logger.Error("the store has failed and takes no more calls", "error", err)
+	e.opts.Logger.Error("the store has failed and is rejecting all calls", "error", err)
 	go e.end(failure, spared)
 }
 

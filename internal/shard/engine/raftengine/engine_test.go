@@ -232,7 +232,7 @@ func TestOpen_refuses(t *testing.T) {
 		return err.Error()
 	}
 	t.Run("a directory in use", func(t *testing.T) {
-		if got := open(t, dir, Options{}); !strings.Contains(got, "another process uses it") {
+		if got := open(t, dir, Options{}); !strings.Contains(got, "it is in use by another process") {
 			t.Error(got)
 		}
 	})
@@ -330,7 +330,7 @@ func TestOpen_refuses(t *testing.T) {
 		}
 	})
 	t.Run("a directory that cannot be made", func(t *testing.T) {
-		if got := open(t, filepath.Join(meta, "sub"), Options{}); !strings.Contains(got, "cannot be made") {
+		if got := open(t, filepath.Join(meta, "sub"), Options{}); !strings.Contains(got, "cannot create it") {
 			t.Error(got)
 		}
 	})

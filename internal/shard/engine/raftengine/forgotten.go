@@ -66,6 +66,6 @@ func (e *Engine) reportForgotten() {
 	}
 	telling.Wait()
 	if told.Load() == 0 {
-		e.opts.Logger.Warn("no other member could be told that this one holds committed log entries which they lack; the next start tries again")
+		e.opts.Logger.Warn("could not notify any other member that this one holds committed log entries they lack; will retry on restart")
 	}
 }

@@ -108,7 +108,7 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 		// waiting for such an entry.
 		if p != nil {
 			f.finish(p, nil, &shard.Error{Code: shard.StoreFailed, Reason: fmt.Sprintf("log entry %d was applied before it was proposed", l.Index)})
-			return errors.New("the log gave out an index twice")
+			return errors.New("the log assigned the same index twice")
 		}
 		return nil
 	}
@@ -261,7 +261,7 @@ func (f *fsm) Restore(snapshot io.ReadCloser) error {
 	}
 	r, ok := source.(*snapshotReader)
 	if !ok {
-		return fmt.Errorf("a snapshot to take over is a %T", source)
+		return fmt.Errorf("cannot install a snapshot of type %T", source)
 	}
 	return f.e.installSnapshot(r.meta)
 }

@@ -66,7 +66,7 @@ func (e *Engine) Adopt(clusterID, group string) error {
 // with InvalidConfig if it is another one.
 func (e *Engine) SetClusterID(id string) error {
 	if id == "" || len(id) > 255 {
-		return &shard.Error{Code: shard.InvalidConfig, Reason: "the id of a cluster has 1 to 255 bytes"}
+		return &shard.Error{Code: shard.InvalidConfig, Reason: "a cluster ID must be 1 to 255 bytes"}
 	}
 	known := ""
 	err := e.updateMeta(func(m *meta) {

@@ -27,7 +27,7 @@ func (e *Engine) installSnapshot(m raft.SnapshotMeta) error {
 		return err
 	}
 	if err := e.linkRows(e.fs.PathJoin(e.snaps.dir, m.ID, snapshotRows), dir); err != nil {
-		return fmt.Errorf("the rows of another member cannot be taken over: %w", err)
+		return fmt.Errorf("cannot install the snapshot: %w", err)
 	}
 	fresh, err := e.openRows(dir)
 	if err != nil {
@@ -47,10 +47,10 @@ func (e *Engine) installSnapshot(m raft.SnapshotMeta) error {
 	// Raft will take everything up to m.Index as applied, and the next start reads the members from
 	// the rows. Rows that lack either must not be installed.
 	if at.index < m.Index || len(members.Servers) == 0 {
-		return drop(fmt.Errorf("the rows of a snapshot at entry %d stand at entry %d, with %d members", m.Index, at.index, len(members.Servers)))
+		return drop(fmt.Errorf("the snapshot for entry %d contains rows at entry %d, with %d members", m.Index, at.index, len(members.Servers)))
 	}
 	if at.index <= e.fsm.at.index && e.ail.part != partAll {
-		return drop(errors.New("the snapshot is older than the log of this member, which has no sound rows to keep instead"))
+		return drop(errors.New("the snapshot is older than this member's log, and the member has no intact rows to fall back on"))
 	}
 	// The rows here are already further. Going back would make commands disappear that readers have
 	// seen.
@@ -67,7 +67,7 @@ func (e *Engine) installSnapshot(m raft.SnapshotMeta) error {
 		return errors.Join(err, fresh.db.Close()) // the directory stays: meta.json may name it already
 	}
 	if e.ail.part != partAll {
-		e.fail(errors.New("the rows of another member take the place of the damaged ones; the next start goes on with them"))
+		e.fail(errors.New("a snapshot has replaced the damaged rows; it will be used on restart"))
 		return errors.Join(e.failure(), fresh.db.Close())
 	}
 	// From here on there is no way back, so every error ends the engine. The next start continues
@@ -95,12 +95,12 @@ func (e *Engine) installSnapshot(m raft.SnapshotMeta) error {
 		e.fail(err)
 		return err
 	}
-	e.opts.Logger.Info("the rows of another member were taken over", "applied", at.index, "term", at.term)
+	e.opts.Logger.Info("installed a snapshot from another member", "applied", at.index, "term", at.term)
 	if last > m.Index {
 		// Raft deletes the log but still takes its old end for the last entry, and would refuse the
 		// entries that follow the snapshot. Only a new start corrects that. minTrailing makes this
 		// all but impossible.
-		e.fail(fmt.Errorf("the log went on to entry %d, behind the rows at entry %d that were taken over; the next start goes on from there", last, m.Index))
+		e.fail(fmt.Errorf("the log has advanced to entry %d, past the installed snapshot at entry %d; it will be replayed on restart", last, m.Index))
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (f *fsm) restart(db *pebble.DB, at position) error {
 	f.applied.Store(at.index)
 	// The machine may keep things in memory that it has read from the old rows.
 	if err := resetMachine(f.e.opts.Machine, db); err != nil {
-		return fmt.Errorf("the rows of another member cannot be used: %w", err)
+		return fmt.Errorf("cannot use the received snapshot: %w", err)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (p position) encode(b *[positionSize]byte) {
 
 func decodePosition(b []byte) (position, error) {
 	if len(b) != positionSize || b[0] != 1 {
-		return position{}, fmt.Errorf("rows: the row of the applied index has %d bytes that this version cannot read", len(b))
+		return position{}, fmt.Errorf("rows: cannot decode the applied index (%d bytes)", len(b))
 	}
 	return position{
 		index: binary.BigEndian.Uint64(b[1:]),
@@ -60,7 +60,7 @@ func loadConfig(db *pebble.DB) (raft.Configuration, uint64, error) {
 		return raft.Configuration{}, 0, err
 	}
 	if len(v) < 9 || v[0] != 1 {
-		return raft.Configuration{}, 0, errors.New("rows: the row of the group's members cannot be read")
+		return raft.Configuration{}, 0, errors.New("rows: cannot decode the group's member list")
 	}
 	return raft.DecodeConfiguration(v[9:]), binary.BigEndian.Uint64(v[1:]), nil
 }

@@ -157,11 +157,11 @@ func (e *Engine) notMaster() error {
 	case !e.bootstrapped():
 		err.Reason = "this member is not part of a group yet"
 	case e.lead.stalls.Load():
-		err.Reason = "it waits for its disk"
+		err.Reason = "its disk is stalled"
 	case e.raft.State() == raft.Leader:
 		err.Reason = "it was elected and is catching up"
 	default:
-		err.Reason = "none is known at the moment"
+		err.Reason = "none is currently known"
 	}
 	return err
 }
@@ -251,7 +251,7 @@ func (e *Engine) prepare() {
 		}
 	})
 	if err != nil {
-		e.opts.Logger.Error("a new master cannot begin", "error", err)
+		e.opts.Logger.Error("the new master failed to initialize", "error", err)
 	}
 }
 
@@ -271,7 +271,7 @@ func (e *Engine) becomeMaster(value []byte) {
 		close(e.lead.elected)
 	}
 	if e.opts.Transport != nil {
-		e.opts.Logger.Info("this member is the master now", "term", m.term)
+		e.opts.Logger.Info("this member is now the master", "term", m.term)
 	}
 }
 
@@ -287,7 +287,7 @@ func (e *Engine) endMastership() {
 // stepDown answers everything in flight after Raft has lost its leadership.
 func (e *Engine) stepDown() {
 	if e.opts.Transport == nil {
-		e.fail(errors.New("this member stopped being the master of its group of one"))
+		e.fail(errors.New("this member lost mastership of its single-member group"))
 		return
 	}
 	was := e.lead.master.Load()
@@ -295,7 +295,7 @@ func (e *Engine) stepDown() {
 	// member.
 	e.endMastership()
 	if was != nil {
-		e.opts.Logger.Info("this member is not the master any more", "term", was.term)
+		e.opts.Logger.Info("this member is no longer the master", "term", was.term)
 	}
 	e.lead.walk <- struct{}{}
 	defer func() { <-e.lead.walk }()
@@ -315,7 +315,7 @@ func (e *Engine) stepDown() {
 		default:
 			// It is in this member's log and perhaps in others. The next master decides whether it
 			// is committed.
-			e.queue.lose(s, &shard.Error{Code: shard.OutcomeUnknown, Reason: "mastership was lost while the command was on its way to the other members", Master: e.knownMaster()})
+			e.queue.lose(s, &shard.Error{Code: shard.OutcomeUnknown, Reason: "mastership was lost while the command was being replicated", Master: e.knownMaster()})
 		}
 	}
 }
@@ -350,9 +350,9 @@ func (e *Engine) lookForSilent(silent map[string]bool) {
 		if gone != silent[m.ID] {
 			silent[m.ID] = gone
 			if gone {
-				e.opts.Logger.Warn("a member does not answer", "member", m.ID, "address", m.Address, "for", m.Silent.Round(time.Second))
+				e.opts.Logger.Warn("a member is not responding", "member", m.ID, "address", m.Address, "for", m.Silent.Round(time.Second))
 			} else {
-				e.opts.Logger.Info("a member answers again", "member", m.ID)
+				e.opts.Logger.Info("a member is responding again", "member", m.ID)
 			}
 		}
 	}

@@ -240,7 +240,7 @@ type fatalStable struct {
 
 func (f fatalStable) check(err error) error {
 	if err != nil {
-		f.e.failNow(fmt.Errorf("log: the vote cannot be kept: %w", err))
+		f.e.failNow(fmt.Errorf("log: cannot persist the vote: %w", err))
 	}
 	return err
 }
@@ -293,7 +293,7 @@ func (e *Engine) dropStaleLog(at position) error {
 			return nil
 		}
 	}
-	e.opts.Logger.Info("the log from before the rows were taken over from another member is dropped", "first", first, "last", last, "rows", at.index)
+	e.opts.Logger.Info("discarding log entries that predate the installed snapshot", "first", first, "last", last, "rows", at.index)
 	return e.log.DeleteRange(first, last)
 }
 
@@ -337,7 +337,7 @@ func (e *Engine) openLog(dir string, at position) error {
 	}
 	e.stable = stable
 	if found.TornBytes > 0 {
-		e.opts.Logger.Warn("the log ended in an unfinished write, which was cut off; nothing of it had been acknowledged as durable",
+		e.opts.Logger.Warn("truncated an incomplete write at the end of the log; none of it had been acknowledged as durable",
 			"bytes", found.TornBytes, "file", found.TornFile, "offset", found.TornOffset)
 	}
 	e.opts.Logger.Debug("log opened", "first", found.FirstIndex, "last", found.LastIndex, "bytes", found.Bytes, "took", found.Took)

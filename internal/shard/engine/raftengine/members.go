@@ -17,7 +17,7 @@ import (
 // change waits for the right to change the members and returns a function that gives it back.
 func (e *Engine) change(ctx context.Context) (done func(), err error) {
 	if e.opts.Transport == nil {
-		return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "this node runs by itself; give it a cluster configuration to make it a member of a group"}
+		return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "this is a single node; give it a cluster configuration to make it a member of a group"}
 	}
 	select {
 	case e.members <- struct{}{}:
@@ -67,11 +67,11 @@ func (e *Engine) await(ctx context.Context, f raft.Future) error {
 	case errors.Is(err, raft.ErrNotLeader):
 		return e.notMaster()
 	case errors.Is(err, raft.ErrLeadershipLost):
-		return &shard.Error{Code: shard.OutcomeUnknown, Reason: "mastership was lost before the other members knew of the change", Master: e.knownMaster()}
+		return &shard.Error{Code: shard.OutcomeUnknown, Reason: "mastership was lost before the change was replicated", Master: e.knownMaster()}
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return errClosed()
 	case errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return &shard.Error{Code: shard.Overloaded, Reason: "another change of the members is under way", Err: err}
+		return &shard.Error{Code: shard.Overloaded, Reason: "another membership change is in progress", Err: err}
 	}
 	return &shard.Error{Code: shard.InvalidConfig, Err: err}
 }
@@ -93,7 +93,7 @@ func (e *Engine) Bootstrap(ctx context.Context, members []engine.Member) error {
 	ids := make(map[string]bool, len(members))
 	for i, m := range members {
 		if m.ID == "" || m.Address == "" || ids[m.ID] {
-			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %q at %q: ids and addresses must be given and different", m.ID, m.Address)}
+			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %q at %q: IDs and addresses must be non-empty and unique", m.ID, m.Address)}
 		}
 		ids[m.ID] = true
 		if m.ID == e.id() {
@@ -151,7 +151,7 @@ func (e *Engine) bootstrapSelf(ctx context.Context, self engine.Member, ids map[
 	defer done()
 	for _, s := range e.servers() {
 		if name := raftrpc.NameOf(string(s.ID)); !ids[name] {
-			return &shard.Error{Code: shard.NonEmpty, Reason: fmt.Sprintf("the group has a member %s already", name)}
+			return &shard.Error{Code: shard.NonEmpty, Reason: fmt.Sprintf("the group already has a member %s", name)}
 		}
 	}
 	if e.bootstrapped() {
@@ -218,14 +218,14 @@ func (e *Engine) awaitMastership(ctx context.Context) (*mastership, error) {
 }
 
 func tooMany() error {
-	return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("a group has at most %d members", engine.MaxMembers)}
+	return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("a group can have at most %d members", engine.MaxMembers)}
 }
 
 // AddMember implements engine.Group. It only records that the member is wanted. reconcileMembers
 // does the rest, even if the caller has gone by then.
 func (e *Engine) AddMember(ctx context.Context, m engine.Member) error {
 	if m.ID == "" || m.Address == "" || len(m.ID) > 255 || len(m.Address) > 255 {
-		return &shard.Error{Code: shard.InvalidConfig, Reason: "the id and the address of a member have 1 to 255 bytes"}
+		return &shard.Error{Code: shard.InvalidConfig, Reason: "a member's ID and address must each be 1 to 255 bytes"}
 	}
 	var at *mastership
 	if err := e.asMaster(ctx, func(m *mastership) error { at = m; return nil }); err != nil {
@@ -280,7 +280,7 @@ func (e *Engine) identify(ctx context.Context, at *mastership, m engine.Member) 
 }
 
 func foreignData(member string) error {
-	return &shard.Error{Code: shard.NonEmpty, Reason: fmt.Sprintf("member %s has the data of another group; see \"switchyard recover\", or start it with an empty data directory if nobody needs that any more", member)}
+	return &shard.Error{Code: shard.NonEmpty, Reason: fmt.Sprintf("member %s has the data of another group; see \"switchyard recover\", or start it with an empty data directory if that data is no longer needed", member)}
 }
 
 // askPause is the pause between two questions to a member that does not answer.
@@ -295,7 +295,7 @@ func (e *Engine) wantMember(ctx context.Context, m engine.Member, identity strin
 		if raftrpc.NameOf(string(servers[i].ID)) == m.ID {
 			now = &servers[i]
 		} else if raftrpc.AddressOf(servers[i].Address) == m.Address {
-			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %s has the address %s already", raftrpc.NameOf(string(servers[i].ID)), m.Address)}
+			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %s already uses the address %s", raftrpc.NameOf(string(servers[i].ID)), m.Address)}
 		}
 	}
 	switch {
@@ -331,7 +331,7 @@ func (e *Engine) awaitMember(ctx context.Context, at *mastership, m engine.Membe
 		// makes the change, and repeats it if it fails.
 		s, known := e.server(m.ID)
 		if !known {
-			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %s was removed while it was added", m.ID)}
+			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %s was removed while it was being added", m.ID)}
 		}
 		if (s.Suffrage == raft.Voter) == m.Voter {
 			return nil
@@ -347,9 +347,9 @@ func (e *Engine) awaitMember(ctx context.Context, at *mastership, m engine.Membe
 			// what it is waiting for.
 			match, contact := e.opts.Transport.Progress(string(s.ID), at.term)
 			if contact.IsZero() {
-				return &shard.Error{Code: shard.UnreachableReplica, Reason: fmt.Sprintf("member %s does not answer; it is part of the group and gets its vote when it has caught up", m.ID), Err: ctx.Err()}
+				return &shard.Error{Code: shard.UnreachableReplica, Reason: fmt.Sprintf("member %s is not responding; it has joined the group and will become a voter once it has caught up", m.ID), Err: ctx.Err()}
 			}
-			return &shard.Error{Code: shard.OutOfSync, Reason: fmt.Sprintf("member %s has the log up to %d of %d; it gets its vote when it has caught up", m.ID, match, e.raft.LastIndex()), Err: ctx.Err()}
+			return &shard.Error{Code: shard.OutOfSync, Reason: fmt.Sprintf("member %s is at log entry %d of %d; it will become a voter once it has caught up", m.ID, match, e.raft.LastIndex()), Err: ctx.Err()}
 		}
 	}
 }
@@ -382,7 +382,7 @@ func (e *Engine) RemoveMember(ctx context.Context, id string) error {
 		}
 		// Without a voter the replica set could never elect a master again.
 		if otherVoters == 0 {
-			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %s is the last one with a vote", id)}
+			return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("member %s is the last voter", id)}
 		}
 		if id == e.id() {
 			// A master never removes itself. If it failed before another member had the entry, it
@@ -441,7 +441,7 @@ func (e *Engine) handOver(ctx context.Context, m *mastership, id string) error {
 	case <-m.lost:
 		return nil
 	case <-wait.Done():
-		return &shard.Error{Code: shard.OutOfSync, Reason: "what was under way to the other members did not end in time", Err: wait.Err()}
+		return &shard.Error{Code: shard.OutOfSync, Reason: "timed out waiting for in-flight commands to replicate", Err: wait.Err()}
 	}
 	for range handOverTries {
 		if err = e.await(ctx, e.raft.LeadershipTransferToServer(target.ID, target.Address)); err == nil {
@@ -506,9 +506,9 @@ func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft
 		}
 		switch {
 		case voters == 0 && id != "":
-			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("there is no other member %s with a vote", id)}
+			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("there is no other voter named %s", id)}
 		case voters == 0:
-			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "there is no other member with a vote"}
+			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "there is no other voter"}
 		case best != nil:
 			return best, nil
 		}
@@ -517,7 +517,7 @@ func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft
 		case <-m.lost:
 			return nil, nil
 		case <-patience.C:
-			return nil, &shard.Error{Code: shard.UnreachableReplica, Reason: "no other member answers that may become the master"}
+			return nil, &shard.Error{Code: shard.UnreachableReplica, Reason: "no eligible successor is responding"}
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-e.stop:
@@ -591,7 +591,7 @@ func (e *Engine) rename(at position) error {
 		if err := errors.Join(e.log.StoreLog(&entry), e.log.Sync()); err != nil {
 			return &shard.Error{Code: shard.StoreFailed, Err: err}
 		}
-		e.opts.Logger.Info("the node that ran by itself becomes a member of a group", "member", e.opts.Transport.ID())
+		e.opts.Logger.Info("converting a single node into a group member", "member", e.opts.Transport.ID())
 	default:
 		return badDirectory(e.dir, "it belongs to member %s of its group, not to %s", raftrpc.NameOf(old), e.opts.Transport.ID())
 	}

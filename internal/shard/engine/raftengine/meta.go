@@ -109,7 +109,7 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 	}
 	twin, twinErr := readMeta(fsys, fsys.PathJoin(dir, metaCopyName))
 	if err != nil && isDamage(err) && twinErr == nil && twin.CopyFirst {
-		o.Logger.Warn("a damaged file is restored from its copy", "file", path, "damage", err)
+		o.Logger.Warn("restoring a damaged file from its copy", "file", path, "damage", err)
 		m, err = twin, nil
 	}
 	if errors.Is(err, errDamaged) {
@@ -120,7 +120,7 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 	}
 	// The version comes first, because a newer one may give the other fields another meaning.
 	if m.Format > formatVersion {
-		return nil, badDirectory(dir, "it has format version %d and this version of Switchyard knows %d; use the version that wrote it, or a newer one", m.Format, formatVersion)
+		return nil, badDirectory(dir, "it has format version %d, but this version of Switchyard supports %d; use the version that wrote it, or a newer one", m.Format, formatVersion)
 	}
 	// The name becomes part of a path, and what is found there may be deleted.
 	if strings.ContainsAny(m.Rows, `/\`) || m.Rows != "" && !strings.HasPrefix(m.Rows, rowsDir) {
@@ -132,7 +132,7 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 	// A member that was away may have missed doublings of the number. If the machine supports them,
 	// it checks the number itself once the member has caught up.
 	if _, doubles := o.Machine.(engine.Doubler); o.BucketCount != m.BucketCount && !(doubles && engine.Doubled(o.BucketCount, m.BucketCount)) {
-		return nil, badDirectory(dir, "it was made with bucket_count %d and cannot be used with %d", m.BucketCount, o.BucketCount)
+		return nil, badDirectory(dir, "it was created with bucket_count %d and cannot be used with %d", m.BucketCount, o.BucketCount)
 	}
 	if m == twin || twinErr != nil || *m != *twin || !m.CopyFirst {
 		// A crash came between the two, or one of them is damaged. The copy must not name rows that this
@@ -286,7 +286,7 @@ func lockDirectory(fsys vfs.FS, dir string) (func() error, error) {
 		if errors.Is(err, fs.ErrPermission) && !errors.Is(err, os.ErrExist) {
 			return nil, badDirectory(abs, "no permission to write: %v", err)
 		}
-		return nil, badDirectory(abs, "another process uses it (%v); stop that one first, or use another directory", err)
+		return nil, badDirectory(abs, "it is in use by another process (%v); stop that process, or use another directory", err)
 	}
 	return lock.Close, nil
 }

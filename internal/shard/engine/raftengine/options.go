@@ -116,10 +116,10 @@ func (o *Options) setDefaults() error {
 		return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf(format, args...)}
 	}
 	if o.Machine == nil {
-		return bad("a machine is needed")
+		return bad("a state machine is required")
 	}
 	if !o.Memory && o.Dir == "" {
-		return bad("a directory for the data is needed, or memory mode")
+		return bad("a data directory is required, except in memory mode")
 	}
 	if o.BucketCount == 0 {
 		o.BucketCount = DefaultBucketCount
@@ -128,7 +128,7 @@ func (o *Options) setDefaults() error {
 		return bad("bucket_count %d is over the limit of %d", o.BucketCount, MaxBucketCount)
 	}
 	if o.Durability != Fsync && o.Durability != Interval {
-		return bad("durability %d is not known", o.Durability)
+		return bad("unknown durability %d", o.Durability)
 	}
 	if o.SyncInterval == 0 {
 		o.SyncInterval = 100 * time.Millisecond
@@ -163,7 +163,7 @@ func (o *Options) setDefaults() error {
 	// A command that does not fit into a request would be stored in the master's log, and could
 	// never reach another member. Nothing after it could be committed either.
 	if o.Transport != nil && int64(o.MaxArgs)+1<<20 > o.Transport.MaxRequestBytes() {
-		return bad("arguments of %d bytes do not fit a request between members, which has at most %d", o.MaxArgs, o.Transport.MaxRequestBytes())
+		return bad("arguments of %d bytes exceed the limit of %d for requests between members", o.MaxArgs, o.Transport.MaxRequestBytes())
 	}
 	if o.MaxOpenFiles == 0 {
 		o.MaxOpenFiles = 4096
@@ -180,7 +180,7 @@ func (o *Options) setDefaults() error {
 		value int64
 	}{
 		{"commands in flight", int64(o.MaxInFlight)}, {"bytes in flight", o.MaxInFlightBytes}, {"bytes of arguments", int64(o.MaxArgs)},
-		{"bytes between snapshots", o.SnapshotBytes}, {"bytes of cache", o.CacheBytes}, {"bytes behind a snapshot", o.TrailingBytes},
+		{"bytes between snapshots", o.SnapshotBytes}, {"bytes of cache", o.CacheBytes}, {"log bytes retained after a snapshot", o.TrailingBytes},
 	} {
 		if limit.value < 1 {
 			return bad("the limit of %s is %d; it must be at least 1", limit.name, limit.value)

@@ -67,7 +67,7 @@ func (e *Engine) pebbleEvents(r *rows) *pebble.EventListener {
 			case errors.Is(err, syscall.ENOSPC):
 				// Pebble has dropped the unfinished table and will write it again. Its rows are
 				// still in memory and in the log, or in older tables.
-				e.opts.Logger.Debug("a table of the rows could not be written, and is tried again", "error", err)
+				e.opts.Logger.Debug("cannot write a row table; retrying", "error", err)
 			default:
 				e.fail(fmt.Errorf("rows: %w", err))
 			}
@@ -94,7 +94,7 @@ func (e *Engine) pebbleEvents(r *rows) *pebble.EventListener {
 		},
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			e.metrics.stalls.Add(1)
-			e.opts.Logger.Warn("writing rows waits for the disk", "reason", info.Reason)
+			e.opts.Logger.Warn("row writes are stalled", "reason", info.Reason)
 		},
 	}
 }

@@ -74,7 +74,7 @@ func rowsDamage(fsys vfs.FS, dir string, err error) error {
 // Discard implements engine.Group.
 func (e *Engine) Discard(reason error) error {
 	if e.opts.Transport == nil || !e.hasOthers() {
-		return &shard.Error{Code: shard.InvalidConfig, Reason: "no other member has the data of this one"}
+		return &shard.Error{Code: shard.InvalidConfig, Reason: "no other member has a copy of this member's data"}
 	}
 	e.fail(damage(reason))
 	return nil
@@ -173,9 +173,9 @@ func (e *Engine) markForQuarantine(err error, spared bool) bool {
 		if errors.Is(err, wal.ErrCorrupt) {
 			return false // the next start finds that again, and needs the rows to find out who the others are
 		}
-		e.opts.Logger.Error("the data of this member is damaged; the next start uses the log and the vote only, until the other members can rebuild this one", "reason", err)
+		e.opts.Logger.Error("this member's data is damaged; after a restart it will use only its log and its vote until the other members can rebuild it", "reason", err)
 		if metaErr := e.updateMeta(func(m *meta) { m.Damage, m.Trying = shorten(err.Error()), false }); metaErr != nil {
-			e.opts.Logger.Error("the damage cannot be written down; it will be noticed again", "error", metaErr)
+			e.opts.Logger.Error("cannot record the damage; it will be detected again", "error", metaErr)
 		}
 		return false
 	}
@@ -183,7 +183,7 @@ func (e *Engine) markForQuarantine(err error, spared bool) bool {
 		e.opts.Logger.Error("the damaged data cannot be marked for quarantine", "error", markErr)
 		return false
 	}
-	e.opts.Logger.Error("the data of this member is damaged; the next start quarantines it, and the other members rebuild this one", "reason", err)
+	e.opts.Logger.Error("this member's data is damaged; it will be quarantined on restart and rebuilt from the other members", "reason", err)
 	return true
 }
 
@@ -191,10 +191,10 @@ func (e *Engine) markForQuarantine(err error, spared bool) bool {
 // meta.json, nil if it cannot be read.
 func (o *Options) advice(m *meta) string {
 	if o.Transport != nil && (m == nil || m.Several) {
-		return "when the other members of its replica set have their data, move this directory away and start with an empty one, which they fill; " +
-			"when they have lost it too, make this member the only one with: switchyard recover"
+		return "if the other members of its replica set have their data, move this directory away and start with an empty one, which they will rebuild; " +
+			"if they have lost it too, make this member the only one with: switchyard recover"
 	}
-	return "copy the directory, then restore a backup; without one go on with what can be read: switchyard recover --repair"
+	return "copy the directory, then restore a backup; if there is none, salvage the readable data with: switchyard recover --repair"
 }
 
 // hasOthers tells whether the group has other members. When neither meta.json nor its copy can be read,
@@ -267,7 +267,7 @@ func (e *Engine) quarantine() error {
 	if err := errors.Join(syncDir(e.fs, e.dir), e.fs.Remove(mark), syncDir(e.fs, e.dir)); err != nil {
 		return err
 	}
-	e.opts.Logger.Warn("the damaged data is in quarantine, and this member starts as a new one", "directory", kept)
+	e.opts.Logger.Warn("quarantined the damaged data; starting as a new member", "directory", kept)
 	return nil
 }
 
@@ -333,5 +333,5 @@ func (e *Engine) dropQuarantined() {
 		e.opts.Logger.Warn("the quarantined data could not be removed; it is no longer needed", "directory", kept, "error", err)
 		return
 	}
-	e.opts.Logger.Info("this member is rebuilt, and the quarantined data was removed", "directory", kept)
+	e.opts.Logger.Info("this member has been rebuilt; removed the quarantined data", "directory", kept)
 }

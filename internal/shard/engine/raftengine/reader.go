@@ -39,7 +39,7 @@ func (r *reader) begin() {
 }
 
 // errPanicked is recorded when the caller has recovered from a panic of Pebble and continues.
-var errPanicked = errors.New("the rows could not be read: a panic")
+var errPanicked = errors.New("panic while reading rows")
 
 func (r *reader) Get(key []byte) ([]byte, bool, error) {
 	r.begin()

@@ -23,7 +23,7 @@ func (e *Engine) rebuildRows(dir string) error {
 		return nil // a new directory, or a log that has everything; checkReach finds out
 	}
 	from := e.fs.PathJoin(e.snaps.dir, e.snaps.newest.ID, snapshotRows)
-	e.opts.Logger.Warn("the rows are missing; they are taken from the newest snapshot, and what came later from the log", "snapshot", from)
+	e.opts.Logger.Warn("the rows are missing; rebuilding them from the latest snapshot and the log", "snapshot", from)
 	return e.linkRows(from, rows)
 }
 
@@ -75,7 +75,7 @@ func (e *Engine) checkReach(dir string, at position) error {
 	if err != nil || first <= at.index+1 {
 		return err
 	}
-	return damage(fmt.Errorf("the rows in %s stand at log entry %d and the log begins at entry %d, so commands between them are missing; "+
+	return damage(fmt.Errorf("the rows in %s are at log entry %d but the log begins at entry %d, so commands between them are missing; "+
 		"move the directory %s away to have it rebuilt from the newest snapshot",
 		e.fs.PathJoin(dir, e.meta.Load().rowsName()), at.index, first, e.meta.Load().rowsName()))
 }

@@ -67,15 +67,15 @@ func TestRows_thatAreDeletedWhileTheEngineRunsAreMissed(t *testing.T) {
 	t.Run("by a stop", func(t *testing.T) {
 		e, dir := open(t)
 		// Its context has no end: what fails is not tried for ever.
-		require.ErrorContains(t, e.Close(t.Context()), "cannot be written any more")
+		require.ErrorContains(t, e.Close(t.Context()), "no longer writable")
 		again(t, dir)
 	})
 	t.Run("when members are compared", func(t *testing.T) {
 		e, dir := open(t)
 		_, release, err := e.fsm.tx.Freeze()
 		require.NoError(t, err)
-		require.ErrorContains(t, release(), "is gone")
-		wantFailed(t, e, "is gone")
+		require.ErrorContains(t, release(), "was deleted or moved")
+		wantFailed(t, e, "was deleted or moved")
 		closeAnyhow(t, e)
 		again(t, dir)
 	})

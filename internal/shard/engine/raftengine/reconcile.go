@@ -74,7 +74,7 @@ func nextChange(self raft.ServerID, servers []observed) (a memberChange, due boo
 			// smaller.
 			return memberChange{raft.RemoveServer, s.ID, "", "its data was lost"}, true
 		case votes && !wanted:
-			return memberChange{raft.DemoteVoter, s.ID, "", "it is not to vote"}, true
+			return memberChange{raft.DemoteVoter, s.ID, "", "it is configured as a non-voter"}, true
 		case !votes && wanted && s.CaughtUp && named[raftrpc.NameOf(string(s.ID))] == 1:
 			// Until the old identity is gone, the new one gets no vote: one member must never have
 			// two.
@@ -194,11 +194,11 @@ func (e *Engine) reconcileOnce(ctx context.Context, c *reconciler) (soon bool) {
 		if err := e.await(ctx, f); err != nil {
 			return err
 		}
-		e.opts.Logger.Info("a member of the group was changed", "member", raftrpc.NameOf(string(a.id)), "identity", a.id, "change", a.do.String(), "reason", a.why)
+		e.opts.Logger.Info("group membership changed", "member", raftrpc.NameOf(string(a.id)), "identity", a.id, "change", a.do.String(), "reason", a.why)
 		return nil
 	})
 	if err != nil && ctx.Err() == nil && e.lead.master.Load() == c.at {
-		e.opts.Logger.Warn("a member of the group could not be changed; it is tried again", "member", raftrpc.NameOf(string(a.id)), "change", a.do.String(), "reason", a.why, "error", err)
+		e.opts.Logger.Warn("cannot change group membership; retrying", "member", raftrpc.NameOf(string(a.id)), "change", a.do.String(), "reason", a.why, "error", err)
 		return false
 	}
 	return true

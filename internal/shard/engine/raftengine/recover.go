@@ -65,7 +65,7 @@ type Recovery struct {
 }
 
 // ErrNoData is returned by Recover for a directory without the data of a member.
-var ErrNoData = errors.New("there is no data of a member")
+var ErrNoData = errors.New("no member data found")
 
 // Recover makes the member whose data is in dir the only member of its replica set. dir is the data
 // directory of a stopped node, or the quarantined data in it, which is then put back. If Recover is
@@ -136,7 +136,7 @@ func (r *recovery) run(from string) error {
 		// The other members were lost while they were rebuilding this one. What they had sent by
 		// then may be less than the damaged data still has, so the operator has to choose.
 		if q, err := r.survey(other); err == nil && q.LastEntry > found.LastEntry {
-			return inDirectory(r.home, "it holds the log up to entry %d only, and the quarantined data in %s up to entry %d: recover that directory, or move it away to do without it", found.LastEntry, other, q.LastEntry)
+			return inDirectory(r.home, "its log ends at entry %d, but the quarantined data in %s extends to entry %d: recover that directory, or move it away to ignore it", found.LastEntry, other, q.LastEntry)
 		}
 	}
 	if err != nil {
@@ -145,7 +145,7 @@ func (r *recovery) run(from string) error {
 	found.SetAside = r.SetAside
 	r.Recovery = found.Recovery
 	if found.Damage != "" && !r.opts.Repair {
-		return inDirectory(from, "%s; --repair goes on with what can be read", found.Damage)
+		return inDirectory(from, "%s; --repair salvages the readable data", found.Damage)
 	}
 	if r.opts.Confirm != nil {
 		if err := r.opts.Confirm(r.Recovery); err != nil {
@@ -155,7 +155,7 @@ func (r *recovery) run(from string) error {
 	// Apart from moves that an earlier run had begun, nothing has been changed up to here. Every
 	// step from here on can be repeated after an interruption.
 	if err := r.putInPlace(); err != nil {
-		return fmt.Errorf("the quarantined data cannot be put back: %w", err)
+		return fmt.Errorf("cannot restore the quarantined data: %w", err)
 	}
 	if err := r.repair(found); err != nil {
 		return fmt.Errorf("the damaged data cannot be set aside: %w", err)
@@ -410,7 +410,7 @@ func (r *recovery) newMember(old string, seen logged) (identity string, address 
 			}
 		}
 	}
-	return "", "", inDirectory(r.home, "its log ends before %s became a member of the group: this is no whole copy", name)
+	return "", "", inDirectory(r.home, "its log ends before %s became a member of the group: this copy is incomplete", name)
 }
 
 // nextTerm returns a term that is later than any this member knows, and stores it. The vote itself

@@ -76,7 +76,7 @@ func (r *recovery) survey(dir string) (s surveyed, err error) {
 	// Repair does not help against a gap in the middle, because later commands build on the missing
 	// ones.
 	case report.FirstIndex > at.index+1:
-		return s, inDirectory(dir, "the rows stand at log entry %d and the log begins at entry %d, so commands between them are missing; "+
+		return s, inDirectory(dir, "the rows are at log entry %d but the log begins at entry %d, so commands between them are missing; "+
 			"move the directory %s away to have it rebuilt from the newest snapshot, if there is one", at.index, report.FirstIndex, s.meta.rowsName())
 	case !report.OK:
 		s.logDamaged = true
@@ -88,7 +88,7 @@ func (r *recovery) survey(dir string) (s surveyed, err error) {
 	// The log is readable, but shorter than the rows prove. Its end was lost, and acknowledged
 	// entries may have been lost with it.
 	case report.LastIndex < reach && reach > s.meta.Base:
-		s.Damage = strings.TrimPrefix(fmt.Sprintf("%s; the log ends at entry %d, before entry %d that the rows hold", s.Damage, report.LastIndex, reach), "; ")
+		s.Damage = strings.TrimPrefix(fmt.Sprintf("%s; the log ends at entry %d, but the rows are at entry %d", s.Damage, report.LastIndex, reach), "; ")
 		s.LostFrom = at.index + 1
 	}
 	return s, nil
@@ -102,7 +102,7 @@ func (r *recovery) readMeta(dir string) (meta, error) {
 		// searched for.
 		if m, err = readMeta(r.fs, r.fs.PathJoin(dir, metaCopyName)); err != nil {
 			if r.opts.Member == "" || r.opts.BucketCount == 0 {
-				return meta{}, inDirectory(dir, "neither %s nor %s can be read (%w); name the configuration of the node with --config", metaName, metaCopyName, err)
+				return meta{}, inDirectory(dir, "neither %s nor %s can be read (%w); pass the node's configuration with --config", metaName, metaCopyName, err)
 			}
 			m = &meta{Format: formatVersion, ClusterID: r.opts.ClusterID, BucketCount: r.opts.BucketCount, MemberID: r.opts.Member}
 		}
@@ -111,7 +111,7 @@ func (r *recovery) readMeta(dir string) (meta, error) {
 		}
 	}
 	if m.Format > formatVersion {
-		return meta{}, inDirectory(dir, "it has format version %d and this version of Switchyard knows %d", m.Format, formatVersion)
+		return meta{}, inDirectory(dir, "it has format version %d, but this version of Switchyard supports %d", m.Format, formatVersion)
 	}
 	return *m, nil
 }

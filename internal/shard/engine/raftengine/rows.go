@@ -44,7 +44,7 @@ func (e *Engine) checkDirectory(r *rows) error {
 	if _, err := e.fs.Stat(r.dir); !errors.Is(err, fs.ErrNotExist) || r.retired.Load() || e.closing.Load() {
 		return nil
 	}
-	err := fmt.Errorf("the directory %s is gone, though the server runs: who deleted or moved it? The next start makes the rows anew from the newest snapshot and the log", r.dir)
+	err := fmt.Errorf("the directory %s was deleted or moved while the server was running; the rows will be rebuilt from the latest snapshot and the log on restart", r.dir)
 	e.fail(err)
 	return err
 }
@@ -115,7 +115,7 @@ func (e *Engine) replaceRows(with *rows) {
 		_ = old.views.wait(context.Background())
 		err := errors.Join(old.db.Close(), e.fs.RemoveAll(old.dir))
 		if err != nil {
-			e.opts.Logger.Warn("rows that are not needed any more could not be removed; the next start will", "directory", old.dir, "error", err)
+			e.opts.Logger.Warn("cannot remove obsolete rows; will retry on restart", "directory", old.dir, "error", err)
 		}
 	}()
 }

@@ -137,7 +137,7 @@ func (s *snapshotStore) read(name string) (*raft.SnapshotMeta, error) {
 		return nil, damage(err)
 	}
 	if sf.Version > snapshotVersion {
-		return nil, fmt.Errorf("it has format version %d and this version of Switchyard knows %d", sf.Version, snapshotVersion)
+		return nil, fmt.Errorf("it has format version %d, but this version of Switchyard supports %d", sf.Version, snapshotVersion)
 	}
 	return snapshotMetaOf(name, sf.Index, sf.Term, sf.Members, sf.MembersFrom), nil
 }
@@ -226,10 +226,10 @@ func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, membe
 // check refuses the snapshot of another cluster.
 func (s *snapshotStore) check(h *streamHeader) error {
 	if ours := s.clusterID(); h.ClusterID != ours {
-		return fmt.Errorf("the snapshot is of cluster %q, this member of cluster %q", h.ClusterID, ours)
+		return fmt.Errorf("the snapshot belongs to cluster %q, but this member belongs to cluster %q", h.ClusterID, ours)
 	}
 	if h.BucketCount != s.bucketCount && !(s.doubles && engine.Doubled(h.BucketCount, s.bucketCount)) {
-		return fmt.Errorf("the snapshot is of a cluster with bucket_count %d, this member has %d", h.BucketCount, s.bucketCount)
+		return fmt.Errorf("the snapshot has bucket_count %d, but this member has %d", h.BucketCount, s.bucketCount)
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func (k *sink) ID() string { return k.meta.ID }
 // Write takes the next bytes of a snapshot from another member.
 func (k *sink) Write(b []byte) (int, error) {
 	if k.in == nil {
-		return 0, errors.New("a snapshot of this member's own is made of files, not of bytes")
+		return 0, errors.New("a local snapshot cannot be written as a byte stream")
 	}
 	return k.in.Write(b)
 }
@@ -280,7 +280,7 @@ func (k *sink) Close() (err error) {
 	old := s.newest
 	// The log may have been truncated up to the later one already.
 	if old != nil && old.Index > k.meta.Index {
-		return fmt.Errorf("a snapshot at entry %d is there already, later than %d", old.Index, k.meta.Index)
+		return fmt.Errorf("a snapshot already exists at entry %d, which is later than %d", old.Index, k.meta.Index)
 	}
 	final := s.fs.PathJoin(s.dir, k.meta.ID)
 	if old != nil && old.ID == k.meta.ID {
@@ -376,7 +376,7 @@ type checkpoint struct{ e *Engine }
 func (c *checkpoint) Persist(s raft.SnapshotSink) error {
 	k, ok := s.(*sink)
 	if !ok {
-		return fmt.Errorf("the sink of a snapshot is a %T", s)
+		return fmt.Errorf("unexpected snapshot sink type %T", s)
 	}
 	start := time.Now()
 	rows := c.e.enter()

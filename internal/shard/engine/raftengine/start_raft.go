@@ -31,7 +31,7 @@ func (e *Engine) startRaft(at position) error {
 			return err
 		}
 		if len(members.Servers) == 0 {
-			return damage(errors.New("the rows do not say who the group's members are"))
+			return damage(errors.New("the rows contain no member list"))
 		}
 		// If a crash came after this member got its vote back and before the quarantined data was
 		// removed, it is removed now. Otherwise a later quarantine would find it and keep it
@@ -110,7 +110,7 @@ func (e *Engine) startRaft(at position) error {
 		// No other master can exist, so waiting for one would only delay the start.
 		return e.electNow()
 	case len(servers) > 1 && e.opts.Transport == nil:
-		return errors.New("the directory belongs to a member of a group of several; start it with the configuration of its cluster")
+		return errors.New("the directory belongs to a member of a replicated group; start it with its cluster configuration")
 	}
 	return e.setElectionTimeout()
 }

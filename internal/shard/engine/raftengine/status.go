@@ -77,12 +77,12 @@ func (e *Engine) outside() string {
 	for _, s := range e.servers() {
 		if string(s.ID) == e.Identity() {
 			if s.Suffrage != raft.Voter && raftrpc.WantsVote(s.Address) {
-				return "this member began without data and has no vote until it has caught up"
+				return "this member started without data and has no vote until it has caught up"
 			}
 			return ""
 		}
 	}
-	return "this member is not part of its group any more"
+	return "this member is no longer part of its group"
 }
 
 // memberList returns the members, with what the master knows about them.

@@ -50,7 +50,7 @@ type streamFile struct {
 // directory.
 func (h *streamHeader) check() error {
 	if h.Version != streamVersion {
-		return fmt.Errorf("a snapshot on its way has format version %d; this version of Switchyard knows %d", h.Version, streamVersion)
+		return fmt.Errorf("the incoming snapshot has format version %d; this version of Switchyard supports %d", h.Version, streamVersion)
 	}
 	if len(h.Files) > maxFiles {
 		return fmt.Errorf("a snapshot has %d files, the limit is %d", len(h.Files), maxFiles)
@@ -60,10 +60,10 @@ func (h *streamHeader) check() error {
 		if f.Size < 0 || len(f.Name) == 0 || len(f.Name) > 255 || f.Name[0] == '.' || strings.ContainsFunc(f.Name, func(r rune) bool {
 			return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_.", r))
 		}) {
-			return fmt.Errorf("a snapshot has a file %q of %d bytes, which cannot be", f.Name, f.Size)
+			return fmt.Errorf("invalid snapshot file %q of %d bytes", f.Name, f.Size)
 		}
 		if seen[f.Name] {
-			return fmt.Errorf("a snapshot has the file %q twice", f.Name)
+			return fmt.Errorf("duplicate snapshot file %q", f.Name)
 		}
 		seen[f.Name] = true
 	}
@@ -76,7 +76,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.newest == nil || s.newest.ID != id {
-		return nil, nil, fmt.Errorf("snapshot %s is not there any more", id)
+		return nil, nil, fmt.Errorf("snapshot %s no longer exists", id)
 	}
 	dir := s.fs.PathJoin(s.dir, id, snapshotRows)
 	names, err := s.fs.List(dir)
@@ -130,7 +130,7 @@ type snapshotReader struct {
 
 func (r *snapshotReader) Read(b []byte) (int, error) {
 	if r.s.withheld {
-		return 0, errors.New("the rows of this member are damaged, and so may its snapshot be")
+		return 0, errors.New("this member's rows are damaged, so its snapshot may be too")
 	}
 	for {
 		switch {
@@ -244,7 +244,7 @@ func (v *receiver) take(b []byte) (used int, err error) {
 	case v.header == nil:
 		return v.takeHeader(b)
 	case v.next == len(v.header.Files):
-		return 0, errors.New("a snapshot goes on behind its end")
+		return 0, errors.New("unexpected data after the end of the snapshot")
 	case v.f != nil && v.left > 0:
 		used = int(min(int64(len(b)), v.left))
 		v.sum.Write(b[:used])
@@ -259,7 +259,7 @@ func (v *receiver) take(b []byte) (used int, err error) {
 	}
 	name := v.header.Files[v.next].Name
 	if got := binary.BigEndian.Uint32(v.buf); got != v.sum.Sum32() {
-		return 0, fmt.Errorf("file %s of a snapshot was damaged on its way", name)
+		return 0, fmt.Errorf("snapshot file %s was damaged in transit", name)
 	}
 	v.buf = v.buf[:0]
 	// Synced one by one, because nothing is synced later: once the snapshot counts, it must survive
@@ -285,13 +285,13 @@ func (v *receiver) takeHeader(b []byte) (int, error) {
 		return v.collect(b, streamFixed), nil
 	}
 	if string(v.buf[:len(streamMagic)]) != streamMagic {
-		return 0, errors.New("a snapshot does not begin like one")
+		return 0, errors.New("the stream is not a snapshot")
 	}
 	length := int(binary.BigEndian.Uint32(v.buf[len(streamMagic):]))
 	// The length is not covered by a checksum yet, so it must not decide how much memory is
 	// allocated.
 	if length > maxHeader {
-		return 0, fmt.Errorf("the header of a snapshot has %d bytes, the limit is %d", length, maxHeader)
+		return 0, fmt.Errorf("the snapshot header is %d bytes; the limit is %d", length, maxHeader)
 	}
 	size := streamFixed + length + crcSize
 	used := v.collect(b, size)
@@ -300,11 +300,11 @@ func (v *receiver) takeHeader(b []byte) (int, error) {
 	}
 	text := v.buf[streamFixed : streamFixed+length]
 	if crc32.Checksum(text, castagnoli) != binary.BigEndian.Uint32(v.buf[streamFixed+length:]) {
-		return 0, errors.New("the header of a snapshot was damaged on its way")
+		return 0, errors.New("the snapshot header was damaged in transit")
 	}
 	h := &streamHeader{}
 	if err := json.Unmarshal(text, h); err != nil {
-		return 0, fmt.Errorf("the header of a snapshot cannot be read: %w", err)
+		return 0, fmt.Errorf("cannot read the snapshot header: %w", err)
 	}
 	// Before the first file is created: the data of another cluster must not even reach this disk.
 	if err := errors.Join(h.check(), v.check(h)); err != nil {
@@ -328,7 +328,7 @@ func (v *receiver) begin() (err error) {
 // finish checks that everything has arrived, and makes the directory durable.
 func (v *receiver) finish() error {
 	if v.err == nil && (v.header == nil || v.next < len(v.header.Files)) {
-		v.err = errors.New("a snapshot ends before its end")
+		v.err = errors.New("the snapshot is truncated")
 	}
 	if v.err != nil {
 		return errors.Join(v.err, v.abandon())

@@ -104,12 +104,12 @@ func (j *joiner) add(from string, msg *v1.AppendEntriesRequest) (*raft.AppendEnt
 	for i, e := range msg.GetEntries() {
 		j.size += int64(len(e.GetData())+len(e.GetExtensions())) + entryOverhead
 		if j.size > j.max {
-			return nil, fmt.Errorf("a request with entries has more than %d bytes", j.max)
+			return nil, fmt.Errorf("an append request exceeds %d bytes", j.max)
 		}
 		// A large entry is spread over several messages. Its rest comes first in the next one.
 		if j.partial {
 			if i > 0 || len(j.req.Entries) == 0 {
-				return nil, fmt.Errorf("an entry of the log does not go on where it should")
+				return nil, fmt.Errorf("invalid continuation of a log entry")
 			}
 			last := j.req.Entries[len(j.req.Entries)-1]
 			last.Data = append(last.Data, e.GetData()...)
@@ -117,10 +117,10 @@ func (j *joiner) add(from string, msg *v1.AppendEntriesRequest) (*raft.AppendEnt
 			continue
 		}
 		if e.GetType() > uint32(raft.LogConfiguration) {
-			return nil, fmt.Errorf("an entry of the log has type %d, which this version does not know", e.GetType())
+			return nil, fmt.Errorf("log entry has unsupported type %d", e.GetType())
 		}
 		if n := len(j.req.Entries); n > 0 && e.GetIndex() != j.req.Entries[n-1].Index+1 || e.GetIndex() == 0 {
-			return nil, fmt.Errorf("entry %d of the log comes where another one should", e.GetIndex())
+			return nil, fmt.Errorf("log entry %d is out of order", e.GetIndex())
 		}
 		logs[i] = raft.Log{Index: e.GetIndex(), Term: e.GetTerm(), Type: raft.LogType(e.GetType()), Data: e.GetData(), Extensions: e.GetExtensions()}
 		if at := e.GetAppendedAt(); at != 0 {
@@ -129,20 +129,20 @@ func (j *joiner) add(from string, msg *v1.AppendEntriesRequest) (*raft.AppendEnt
 		j.req.Entries = append(j.req.Entries, &logs[i])
 		j.partial = e.GetPartial()
 		if j.partial && i != len(logs)-1 {
-			return nil, fmt.Errorf("entry %d of the log is cut in the middle of a message", e.GetIndex())
+			return nil, fmt.Errorf("log entry %d is truncated in the middle of a message", e.GetIndex())
 		}
 	}
 	if msg.GetMore() {
 		return nil, nil
 	}
 	if j.partial {
-		return nil, fmt.Errorf("the last entry of a request is not whole")
+		return nil, fmt.Errorf("the last entry of the request is incomplete")
 	}
 	// Raft panics when it cannot decode a configuration.
 	for _, l := range j.req.Entries {
 		if l.Type == raft.LogConfiguration {
 			if err := checkConfiguration(l.Data); err != nil {
-				return nil, fmt.Errorf("entry %d of the log: %w", l.Index, err)
+				return nil, fmt.Errorf("log entry %d: %w", l.Index, err)
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func (p *peer) client(lane **grpc.ClientConn) (v1.RaftServiceClient, error) {
 	return v1.NewRaftServiceClient(*lane), nil
 }
 
-var errDropped = errors.New("the connection to the member is being made anew")
+var errDropped = errors.New("reconnecting to the member")
 
 // heard notes the outcome of a heartbeat.
 func (p *peer) heard(err error) {
@@ -213,7 +213,7 @@ func (t *Transport) identify(name, address string) (r *v1.IdentifyResponse, err 
 		return nil, err
 	}
 	if NameOf(r.GetIdentity()) != name {
-		return nil, fmt.Errorf("%q answers where member %q was asked", r.GetIdentity(), name)
+		return nil, fmt.Errorf("reached %q instead of member %q", r.GetIdentity(), name)
 	}
 	return r, nil
 }

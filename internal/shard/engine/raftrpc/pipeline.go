@@ -62,7 +62,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerA
 	return l, nil
 }
 
-var errPipeline = errors.New("the stream of entries to the member has ended")
+var errPipeline = errors.New("the replication stream to the member has ended")
 
 // AppendEntries implements raft.AppendPipeline. Raft calls it from one goroutine.
 func (l *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -134,14 +134,14 @@ func (l *pipeline) receive() {
 	for {
 		r, err := l.stream.Recv()
 		if err != nil {
-			l.t.opts.Logger.Debug("the stream of entries to a member has ended", "member", l.id, "error", err)
+			l.t.opts.Logger.Debug("a replication stream has ended", "member", l.id, "error", err)
 			return
 		}
 		var f *future
 		select {
 		case f = <-l.under:
 		default:
-			l.t.opts.Logger.Error("a member answered a request that it was not sent", "member", l.id)
+			l.t.opts.Logger.Error("a member sent an unsolicited response", "member", l.id)
 			return
 		}
 		l.answered(f.size)

@@ -27,16 +27,16 @@ func (s *server) check(m *v1.RaftSender) (Host, error) {
 		return nil, err
 	}
 	if NameOf(m.GetFrom()) == s.t.opts.ID {
-		return nil, refuse("another node calls itself %q too; each member needs a name of its own", s.t.opts.ID)
+		return nil, refuse("another node is also named %q; member names must be unique", s.t.opts.ID)
 	}
 	if why := s.t.out.Load(); why != nil {
-		return nil, reason.New(codes.Unavailable, reason.NotReady, nil, "member %s takes no part: %v", s.t.opts.ID, *why)
+		return nil, reason.New(codes.Unavailable, reason.NotReady, nil, "member %s is out of service: %v", s.t.opts.ID, *why)
 	}
 	if !IsFor(m.GetTo(), h.Identity()) {
-		return nil, refuse("this is member %q, and the message is for %q", h.Identity(), m.GetTo())
+		return nil, refuse("this is member %q, but the message is for %q", h.Identity(), m.GetTo())
 	}
 	if g := h.Group(); g != "" && g != m.GetGroup() {
-		return nil, refuse("this member has the data of group %q, and the message is of group %q", g, m.GetGroup())
+		return nil, refuse("this member has the data of group %q, but the message is from group %q", g, m.GetGroup())
 	}
 	return h, nil
 }
@@ -57,7 +57,7 @@ func (s *server) checkMaster(m *v1.RaftSender, term uint64) (Host, error) {
 // refuseRival tells a master to try again: this member may follow it when the other one has given up.
 func refuseRival(m *v1.RaftSender, term uint64) error {
 	return reason.New(codes.Unavailable, reason.NotReady, nil,
-		"term %d has another master than %q; a member has forgotten its vote, perhaps because it was started from an older copy of its data", term, m.GetFrom())
+		"term %d already has a master other than %q; a member has forgotten its vote, perhaps because it was started from an older copy of its data", term, m.GetFrom())
 }
 
 func refuse(format string, args ...any) error {
@@ -73,14 +73,14 @@ func (s *server) checkName(m *v1.RaftSender) (Host, error) {
 	}
 	switch {
 	case m.GetFrom() == "" || len(m.GetFrom()) > maxName+identityBytes:
-		return nil, refuse("a message between members must say who sends it")
+		return nil, refuse("the message has no sender")
 	case m.GetReplicaSet() != s.t.opts.ReplicaSet:
-		return nil, refuse("this is a member of replica set %q, and the message is for %q", s.t.opts.ReplicaSet, m.GetReplicaSet())
+		return nil, refuse("this is a member of replica set %q, but the message is for %q", s.t.opts.ReplicaSet, m.GetReplicaSet())
 	case NameOf(m.GetTo()) != s.t.opts.ID:
-		return nil, refuse("this is member %q, and the message is for %q; is an address in use by another member?", s.t.opts.ID, m.GetTo())
+		return nil, refuse("this is member %q, but the message is for %q; check whether two members share an address", s.t.opts.ID, m.GetTo())
 	}
 	if theirs, mine := m.GetClusterId(), h.ClusterID(); theirs != "" && mine != "" && theirs != mine {
-		return nil, refuse("this member belongs to cluster %s, and the message comes from cluster %s", mine, theirs)
+		return nil, refuse("this member belongs to cluster %s, but the message is from cluster %s", mine, theirs)
 	}
 	return h, nil
 }
@@ -164,7 +164,7 @@ func (s *server) Identify(_ context.Context, req *v1.IdentifyRequest) (*v1.Ident
 		return nil, err
 	}
 	if why := s.t.out.Load(); why != nil {
-		return nil, refuse("member %s takes no part: %v", s.t.opts.ID, *why)
+		return nil, refuse("member %s is out of service: %v", s.t.opts.ID, *why)
 	}
 	c := h.Claim()
 	// A member that has been spared counts as gone for a while, so a mere look at the claim must not ask for that.
@@ -179,7 +179,7 @@ func (s *server) ReportForgotten(_ context.Context, req *v1.ReportForgottenReque
 		return nil, err
 	}
 	if g := h.Group(); g != m.GetGroup() {
-		return nil, refuse("this member has the data of group %q, and the message is of group %q", g, m.GetGroup())
+		return nil, refuse("this member has the data of group %q, but the message is from group %q", g, m.GetGroup())
 	}
 	if err := h.Forgot(m.GetFrom()); err != nil {
 		return nil, reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
@@ -187,7 +187,7 @@ func (s *server) ReportForgotten(_ context.Context, req *v1.ReportForgottenReque
 	return &v1.ReportForgottenResponse{}, nil
 }
 
-var errAnswer = status.Error(codes.Internal, "Raft gave an answer of another kind")
+var errAnswer = status.Error(codes.Internal, "unexpected response type from Raft")
 
 // RequestVote leaves out who the candidate is where Raft would look it up among the members:
 // it refuses one that has no vote as far as this member knows. But only the candidate's own

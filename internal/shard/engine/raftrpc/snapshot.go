@@ -84,10 +84,10 @@ func (s *server) InstallSnapshot(stream v1.RaftService_InstallSnapshotServer) er
 		return err
 	}
 	if first.GetSize() > math.MaxInt64 || first.GetVersion() > raft.SnapshotVersionMax || first.GetLastIndex() == 0 {
-		return reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "a snapshot has a version or a size that this version of Switchyard does not know")
+		return reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "unsupported snapshot version or size")
 	}
 	if err := checkConfiguration(first.GetConfiguration()); err != nil {
-		return reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "the members of the group in a snapshot cannot be read: %v", err)
+		return reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot decode the snapshot's member list: %v", err)
 	}
 	if applied, term := h.Applied(); first.GetLastIndex() <= applied {
 		// The master lost track of what is here, such as when the answer to the snapshot got lost.
@@ -95,7 +95,7 @@ func (s *server) InstallSnapshot(stream v1.RaftService_InstallSnapshotServer) er
 	}
 	done, err := h.Installing(stream.Context())
 	if err != nil {
-		return reason.New(codes.Unavailable, reason.NotReady, nil, "a snapshot cannot be taken now: %v", err)
+		return reason.New(codes.Unavailable, reason.NotReady, nil, "cannot accept a snapshot now: %v", err)
 	}
 	defer done()
 	from := first.GetSender().GetFrom()

@@ -59,7 +59,7 @@ func (o *Options) setDefaults() error {
 		return &shard.Error{Code: shard.InvalidConfig, Reason: "a member needs an id, an address and the name of its replica set"}
 	}
 	if len(o.ID) > maxName || len(o.ReplicaSet) > maxName {
-		return &shard.Error{Code: shard.InvalidConfig, Reason: "the id of a member and the name of a replica set have at most 255 bytes"}
+		return &shard.Error{Code: shard.InvalidConfig, Reason: "member IDs and replica set names must be at most 255 bytes"}
 	}
 	if o.Resolve == nil {
 		o.Resolve = func(string) string { return "" }
@@ -91,7 +91,7 @@ func (o *Options) setDefaults() error {
 		o.MaxRequestBytes = DefaultMaxRequestBytes
 	}
 	if o.MaxInFlight < 1 || o.MaxInFlightBytes < 1 || o.MaxRequestBytes < 1 {
-		return &shard.Error{Code: shard.InvalidConfig, Reason: "the limits of what is under way between members must be at least 1"}
+		return &shard.Error{Code: shard.InvalidConfig, Reason: "the in-flight limits between members must be at least 1"}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -191,9 +191,9 @@ var (
 
 var (
 	errClosed      = errors.New("the transport of the Raft group is closed")
-	errDiskStalled = errors.New("this member waits for its disk, so it neither leads nor stands for election")
-	errDeposed     = errors.New("this member is not the master of that term any more")
-	errHoldsBack   = errors.New("this member leaves elections to the others, because its rows are damaged")
+	errDiskStalled = errors.New("this member's disk is stalled, so it neither leads nor stands for election")
+	errDeposed     = errors.New("this member is no longer the master for that term")
+	errHoldsBack   = errors.New("this member does not stand for election, because its rows are damaged")
 )
 
 // New makes a transport. It calls nobody before Raft asks it to.

@@ -125,7 +125,7 @@ type Repaired struct {
 }
 
 // ErrNoRepair refuses a repair that would not leave a log behind.
-var ErrNoRepair = errors.New("this damage cannot be repaired by cutting")
+var ErrNoRepair = errors.New("this damage cannot be repaired by truncation")
 
 // Repair cuts a damaged log off before the first frame that cannot be read, and so LOSES ACKNOWLEDGED ENTRIES. It is for a
 // person to decide, when there is neither a replica nor a backup. What is cut off is kept beside the log in files that end

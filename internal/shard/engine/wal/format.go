@@ -104,7 +104,7 @@ func (h *segmentHeader) put(b []byte) {
 
 var (
 	errBadHeader  = errors.New("the segment header is damaged")
-	errNewVersion = errors.New("made by a newer version of Switchyard")
+	errNewVersion = errors.New("written by a newer version of Switchyard")
 )
 
 // parse reads a header; seq is the segment number in the file's name.
@@ -123,7 +123,7 @@ func (h *segmentHeader) parse(b []byte, seq uint64) error {
 		size:     le.Uint64(b[56:]),
 	}
 	if h.version > formatVersion {
-		return fmt.Errorf("%w: log format %d, this one reads up to %d", errNewVersion, h.version, formatVersion)
+		return fmt.Errorf("%w: log format %d; this version supports up to %d", errNewVersion, h.version, formatVersion)
 	}
 	// A recycled file that was not begun still has the header of its former life.
 	if h.seq != seq || h.size > math.MaxInt64 || h.firstSeq == 0 {
@@ -264,7 +264,7 @@ func checkBody(h *frameHeader, frame []byte) error {
 			body = body[n:]
 		}
 		if len(body) != 0 {
-			return fmt.Errorf("%d bytes behind the last entry of a frame", len(body))
+			return fmt.Errorf("%d trailing bytes after the last entry of a frame", len(body))
 		}
 	case kindBounds:
 		if len(body) != boundsBodySize {

@@ -156,7 +156,7 @@ func (l *Log) checkNew(logs []*raft.Log) error {
 	}
 	for _, e := range logs {
 		if e.Index != next || next == 0 || next == ^uint64(0) {
-			return fmt.Errorf("%w: %d comes where %d should", ErrNotContiguous, e.Index, next)
+			return fmt.Errorf("%w: got %d, expected %d", ErrNotContiguous, e.Index, next)
 		}
 		if int64(len(e.Data))+int64(len(e.Extensions)) > maxEntryBytes {
 			return fmt.Errorf("%w: entry %d has %d bytes, the limit is %d", ErrTooLarge, e.Index, len(e.Data)+len(e.Extensions), maxEntryBytes)

@@ -37,12 +37,12 @@ func OpenNote(fsys FS, dir, name string) (*Note, []byte, error) {
 		n.f, err = fsys.Create(n.path)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("note beside the log: %w", err)
+		return nil, nil, fmt.Errorf("log note: %w", err)
 	}
 	b := make([]byte, 512)
 	got, err := n.f.ReadAt(b, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, nil, errors.Join(fmt.Errorf("note beside the log: cannot read %s: %w", n.path, err), n.f.Close())
+		return nil, nil, errors.Join(fmt.Errorf("log note: cannot read %s: %w", n.path, err), n.f.Close())
 	}
 	return n, decodeNote(b[:got]), nil
 }
@@ -63,13 +63,13 @@ func decodeNote(b []byte) []byte {
 // Write replaces the note. It does not sync.
 func (n *Note) Write(text []byte) error {
 	if len(text) > MaxNoteBytes {
-		return fmt.Errorf("note beside the log: %d bytes, the limit is %d", len(text), MaxNoteBytes)
+		return fmt.Errorf("log note: %d bytes, the limit is %d", len(text), MaxNoteBytes)
 	}
 	le := binary.LittleEndian
 	b := le.AppendUint32(le.AppendUint64(nil, noteMagic), uint32(len(text)))
 	b = append(b, text...)
 	if err := writeAll(n.f, le.AppendUint32(b, crc32.Checksum(b, castagnoli)), 0); err != nil {
-		return fmt.Errorf("note beside the log: cannot write %s: %w", n.path, err)
+		return fmt.Errorf("log note: cannot write %s: %w", n.path, err)
 	}
 	return nil
 }

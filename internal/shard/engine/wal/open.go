@@ -31,7 +31,7 @@ func Open(dir string, opt Options) (*Log, *Recovery, error) {
 		return nil, nil, err
 	}
 	if err := opt.FS.MkdirAll(dir); err != nil {
-		return nil, nil, fmt.Errorf("write-ahead log: cannot make its directory: %w", err)
+		return nil, nil, fmt.Errorf("write-ahead log: cannot create its directory: %w", err)
 	}
 	files, err := listFiles(opt.FS, dir)
 	if err != nil {
@@ -48,7 +48,7 @@ func Open(dir string, opt Options) (*Log, *Recovery, error) {
 	l := &Log{dir: dir, opt: opt, fs: opt.FS, dirty: make(chan struct{}, 1), stop: make(chan struct{})}
 	if err := l.adopt(c, files); err != nil {
 		l.closeFiles()
-		return nil, nil, fmt.Errorf("write-ahead log: cannot take over what was found in %s: %w", dir, err)
+		return nil, nil, fmt.Errorf("write-ahead log: cannot recover the existing log in %s: %w", dir, err)
 	}
 	rec := c.recovery()
 	rec.Took = time.Since(start)
@@ -68,7 +68,7 @@ func (c *chain) mustHave(index uint64) {
 	}
 	c.damage = &CorruptionError{
 		File: c.dir, NextIndex: c.bounds.last + 1, LastIndex: index,
-		Detail: fmt.Sprintf("the log ends at index %d, but what it feeds has applied index %d", c.bounds.last, index),
+		Detail: fmt.Sprintf("the log ends at index %d, but the state machine has applied index %d", c.bounds.last, index),
 	}
 	if n := len(c.segs); n > 0 {
 		c.damage.File, c.damage.Offset, c.damaged = c.segs[n-1].path, c.segs[n-1].end, c.segs[n-1]

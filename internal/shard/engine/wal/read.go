@@ -40,7 +40,7 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 	p, until, ok := l.index.find(index)
 	if !ok {
 		l.mu.RUnlock()
-		return fmt.Errorf("write-ahead log: no place is known for index %d", index)
+		return fmt.Errorf("write-ahead log: no known position for index %d", index)
 	}
 	until = min(until, l.bounds.last+1)
 	seg := l.segs[p.seg-l.segs[0].seq]
@@ -82,7 +82,7 @@ func (c *readCache) load(seg *segment, epoch uint64, p position, until uint64, l
 			return fmt.Errorf("write-ahead log: cannot read %s: %w", seg.path, err)
 		}
 		if !h.parse(b) || h.salt != seg.salt || off+h.size() > limit {
-			return &CorruptionError{File: seg.path, Offset: off, NextIndex: index, Detail: "the frame here was readable before"}
+			return &CorruptionError{File: seg.path, Offset: off, NextIndex: index, Detail: "this frame is no longer readable"}
 		}
 		if h.kind != kindEntries || index < h.first || index-h.first >= uint64(h.count) {
 			off += h.size()
@@ -92,14 +92,14 @@ func (c *readCache) load(seg *segment, epoch uint64, p position, until uint64, l
 			return fmt.Errorf("write-ahead log: cannot read %s: %w", seg.path, err)
 		}
 		if checksum(b, seg.seq, off) != h.crc {
-			return &CorruptionError{File: seg.path, Offset: off, NextIndex: h.first, LastIndex: h.first + uint64(h.count) - 1, Detail: "the frame here was readable before"}
+			return &CorruptionError{File: seg.path, Offset: off, NextIndex: h.first, LastIndex: h.first + uint64(h.count) - 1, Detail: "this frame is no longer readable"}
 		}
 		c.seg, c.epoch, c.off, c.frame, c.first = seg, epoch, off, b, h.first
 		c.count = min(uint64(h.count), until-h.first)
 		c.at, c.rest = h.first, b[frameHeaderSize:frameHeaderSize+int64(h.body)]
 		return nil
 	}
-	return &CorruptionError{File: seg.path, Offset: off, NextIndex: index, Detail: "the entry is not where it was"}
+	return &CorruptionError{File: seg.path, Offset: off, NextIndex: index, Detail: "the entry is not at its recorded position"}
 }
 
 // read takes an entry out of the current frame, whose entries were checked when it was written or when the log was opened.
@@ -112,7 +112,7 @@ func (c *readCache) read(index uint64, out *raft.Log) {
 	for {
 		n, ok := entrySpan(c.rest)
 		if !ok {
-			panic("write-ahead log: a checked frame is short")
+			panic("write-ahead log: a verified frame is truncated")
 		}
 		entry := c.rest[:n]
 		if c.at == index {

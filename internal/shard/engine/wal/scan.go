@@ -208,7 +208,7 @@ func scanChain(dir string, files *segmentFiles, open openFunc) (*chain, error) {
 				return nil, err
 			}
 			if later != nil {
-				c.corrupt(s, s.end, "the segment ends here although a later one was begun, "+later.name)
+				c.corrupt(s, s.end, "the segment ends here although a later one exists, "+later.name)
 				return c, nil
 			}
 			for _, e := range segs[i+1:] {
@@ -230,7 +230,7 @@ func (c *chain) judgeEmpty(s *scanned, i int, segs []*scanned) bool {
 	case s.claim != nil && s.claim.synced > c.lastSeq:
 		c.corruptClaim(s)
 	case i < len(segs)-1:
-		c.corrupt(s, 0, "the segment holds no readable frame although a later one is there, "+segs[len(segs)-1].name)
+		c.corrupt(s, 0, "the segment has no readable frame although a later one exists, "+segs[len(segs)-1].name)
 	case i == 0 && s.seq > 1:
 		// Earlier segments are deleted only after a frame here has said so.
 		c.corrupt(s, 0, "the oldest segment holds no readable frame")
@@ -271,7 +271,7 @@ func (c *chain) checkStart(segs []*scanned) {
 }
 
 func (c *chain) corruptClaim(s *scanned) {
-	c.corrupt(s, s.end, fmt.Sprintf("the frame here cannot be read, but a later one at byte %d says that it was durable", s.claim.off))
+	c.corrupt(s, s.end, fmt.Sprintf("this frame is unreadable, but a later one at byte %d shows that it was durable", s.claim.off))
 	c.damage.LastIndex = s.claim.last
 }
 
@@ -320,7 +320,7 @@ func (c *chain) scan(s *scanned, f File, first bool) error {
 	}
 	// A file has its full length before it becomes a segment.
 	if s.size < MinSegmentBytes || s.headerErr == nil && uint64(s.size) < s.header.size {
-		c.corrupt(s, s.size, fmt.Sprintf("the file was cut short: it has %d bytes", s.size))
+		c.corrupt(s, s.size, fmt.Sprintf("the file was truncated to %d bytes", s.size))
 		return nil
 	}
 	if s.headerErr != nil {
@@ -330,7 +330,7 @@ func (c *chain) scan(s *scanned, f File, first bool) error {
 	if first {
 		c.bounds, c.lastSeq = s.header.bounds, s.header.firstSeq-1
 	} else if s.header.firstSeq != c.lastSeq+1 || s.header.bounds != c.bounds {
-		c.corrupt(s, 0, fmt.Sprintf("the segment begins with frame %d, but frame %d is the next", s.header.firstSeq, c.lastSeq+1))
+		c.corrupt(s, 0, fmt.Sprintf("the segment begins with frame %d; expected frame %d", s.header.firstSeq, c.lastSeq+1))
 		return nil
 	}
 	if err := c.frames(s, w); err != nil || c.damage != nil || s.sealed {

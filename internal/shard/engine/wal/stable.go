@@ -23,7 +23,7 @@ const (
 )
 
 // ErrStableTooLarge refuses a value that makes a Stable larger than MaxStableBytes.
-var ErrStableTooLarge = errors.New("too much for the stable store")
+var ErrStableTooLarge = errors.New("stable store size limit exceeded")
 
 // Stable is raft's stable store: a few small values, each change of which is durable when it returns. It is one small
 // file that is replaced as a whole. Its methods are safe for concurrent use.
@@ -57,7 +57,7 @@ func OpenStable(dir string, opt StableOptions) (*Stable, error) {
 	}
 	s := &Stable{fs: opt.FS, dir: dir, full: opt.OnFull, values: map[string][]byte{}}
 	if err := s.fs.MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("stable store: cannot make its directory: %w", err)
+		return nil, fmt.Errorf("stable store: cannot create its directory: %w", err)
 	}
 	files, err := s.fs.List(dir)
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *Stable) load(size int64) error {
 	}
 	defer func() { _ = f.Close() }()
 	if size > MaxStableBytes+(64<<10) {
-		return &CorruptionError{File: s.path(), Detail: fmt.Sprintf("the file has %d bytes, more than it can have", size)}
+		return &CorruptionError{File: s.path(), Detail: fmt.Sprintf("the file is too large: %d bytes", size)}
 	}
 	b := make([]byte, size)
 	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
@@ -137,7 +137,7 @@ func decodeStable(b []byte) (map[string][]byte, error) {
 		return nil, errStableDamaged
 	}
 	if v := le.Uint32(b[8:]); v > stableVersion {
-		return nil, fmt.Errorf("%w: stable store format %d, this one reads up to %d", errNewVersion, v, stableVersion)
+		return nil, fmt.Errorf("%w: stable store format %d; this version supports up to %d", errNewVersion, v, stableVersion)
 	}
 	count := le.Uint32(b[12:])
 	values := map[string][]byte{}

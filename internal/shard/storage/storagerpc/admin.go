@@ -35,7 +35,7 @@ func admin[Resp any](ctx context.Context, s *Server, do func(context.Context) (*
 func bucketIDs(seen Storage, ids []uint32) ([]shard.BucketID, error) {
 	n := seen.BucketCount()
 	if len(ids) > int(n) {
-		return nil, &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("%d buckets are named, there are %d", len(ids), n)}
+		return nil, &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("the request lists %d buckets, but only %d exist", len(ids), n)}
 	}
 	out := make([]shard.BucketID, len(ids))
 	for i, id := range ids {
@@ -121,7 +121,7 @@ func (s *Server) ChangeBuckets(ctx context.Context, req *v1.ChangeBucketsRequest
 		case v1.BucketChange_BUCKET_CHANGE_FORCE_DROP:
 			err = s.storage.ForceDrop(ctx, buckets)
 		default:
-			err = &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("there is no change %v", req.GetChange())}
+			err = &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("unknown change %v", req.GetChange())}
 		}
 		return &v1.ChangeBucketsResponse{}, err
 	})
@@ -223,7 +223,7 @@ func (s *Server) ForgetReplicaSet(ctx context.Context, req *v1.ForgetReplicaSetR
 func (s *Server) AddMember(ctx context.Context, req *v1.AddMemberRequest) (*v1.AddMemberResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.AddMemberResponse, error) {
 		if req.GetMember().GetId() == "" || req.GetMember().GetAddress() == "" {
-			return nil, &shard.Error{Code: shard.InvalidArguments, Reason: "a member has an id and an address"}
+			return nil, &shard.Error{Code: shard.InvalidArguments, Reason: "a member needs an ID and an address"}
 		}
 		return &v1.AddMemberResponse{}, s.storage.AddMember(ctx, req.GetMember())
 	})

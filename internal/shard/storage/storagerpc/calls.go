@@ -183,7 +183,7 @@ func (st *callStream) take(call *v1.StorageCall, now time.Time) bool {
 	}
 	st.mu.Unlock()
 	if kind != v1.StorageCallKind_STORAGE_CALL_KIND_WRITE {
-		f.finish(nil, &shard.Error{Code: shard.InvalidArguments, Bucket: shard.BucketID(call.GetBucket()), Reason: fmt.Sprintf("%v is not a kind of call", kind)})
+		f.finish(nil, &shard.Error{Code: shard.InvalidArguments, Bucket: shard.BucketID(call.GetBucket()), Reason: fmt.Sprintf("unknown call kind %v", kind)})
 		return true
 	}
 	// This goroutine alone proposes the stream's writes, so they enter the log in the order in

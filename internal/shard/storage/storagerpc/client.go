@@ -65,7 +65,7 @@ type Client struct {
 // NewClient makes a client for the member at address. It does not connect yet.
 func NewClient(address string, opts ClientOptions) (*Client, error) {
 	if opts.MaxCalls < 0 || opts.MaxBytes < 0 || opts.ConnectTimeout < 0 || opts.Silence < 0 {
-		return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "the limits of a client of a storage must not be negative"}
+		return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "storage client limits must not be negative"}
 	}
 	def(&opts.MaxCalls, 16384)
 	def(&opts.MaxBytes, 256<<20)

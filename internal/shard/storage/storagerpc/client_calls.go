@@ -145,7 +145,7 @@ func (x *callsConn) submit(p *pending) (taken bool, err error) {
 	// A single call may exceed the limit for bytes, or it could never be made.
 	if o := &x.c.opts; len(x.calls) >= o.MaxCalls || x.bytes+n > o.MaxBytes && x.bytes > 0 {
 		err := &shard.Error{Code: shard.Overloaded, ReplicaSet: o.ReplicaSet,
-			Reason: fmt.Sprintf("%d calls with %d bytes are on their way to %s", len(x.calls), x.bytes, x.c.address)}
+			Reason: fmt.Sprintf("%d calls with %d bytes are in flight to %s", len(x.calls), x.bytes, x.c.address)}
 		x.mu.Unlock()
 		return false, err
 	}

@@ -93,7 +93,7 @@ func (r *remoteReader) ask(req *v1.ViewRequest) (*v1.ViewResponse, error) {
 func (r *remoteReader) strange(what string) error {
 	// A member that breaks the protocol is treated like one that was lost, so the router tries
 	// another one.
-	r.failed = &ConnError{Address: r.c.address, Sent: true, Err: errors.New("the member answers " + what)}
+	r.failed = &ConnError{Address: r.c.address, Sent: true, Err: errors.New("the member returned " + what)}
 	return r.failed
 }
 
@@ -104,7 +104,7 @@ func (r *remoteReader) Get(key []byte) (value []byte, ok bool, err error) {
 		return nil, false, err
 	}
 	if len(resp.GetValues()) != 1 {
-		return nil, false, r.strange("another number of rows than was asked for")
+		return nil, false, r.strange("a different number of rows than requested")
 	}
 	v := resp.GetValues()[0]
 	return v.GetValue(), v.GetFound(), nil
@@ -119,7 +119,7 @@ func (r *remoteReader) GetMany(keys [][]byte, fn func(i int, value []byte, ok bo
 			return err
 		}
 		if len(resp.GetValues()) != len(chunk) {
-			return r.strange("another number of rows than was asked for")
+			return r.strange("a different number of rows than requested")
 		}
 		for _, v := range resp.GetValues() {
 			if !fn(i, v.GetValue(), v.GetFound()) {
@@ -150,7 +150,7 @@ func (r *remoteReader) Scan(from, to []byte, reverse bool, fn func(key, value []
 		}
 		n := len(resp.GetRows())
 		if n == 0 {
-			return r.strange("that there are more rows, and gives none")
+			return r.strange("no rows, but reported that there are more")
 		}
 		// The next chunk continues behind the last row, at the same snapshot.
 		if last := resp.GetRows()[n-1].GetKey(); reverse {

@@ -27,7 +27,7 @@ func (l loop) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, 
 		})
 		return clientSide{s}, nil
 	}
-	return nil, fmt.Errorf("storagerpc: %s is not a stream of the server alone; in one process there are no others", method)
+	return nil, fmt.Errorf("storagerpc: %s is not a server-streaming method, the only kind of stream supported in-process", method)
 }
 
 // localStream is a stream from a server to a client in the same process.

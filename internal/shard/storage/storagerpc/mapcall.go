@@ -29,7 +29,7 @@ func (s *Server) Ref(ctx context.Context, req *v1.RefRequest) (*v1.RefResponse, 
 	defer end()
 	timeout := req.GetTimeout().AsDuration()
 	if req.GetId() == "" || timeout <= 0 || timeout > maxRef {
-		return nil, statusOf(&shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.storage.ReplicaSet(), Reason: fmt.Sprintf("an id and a timeout of at most %v are needed", maxRef)})
+		return nil, statusOf(&shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.storage.ReplicaSet(), Reason: fmt.Sprintf("an ID and a timeout of at most %v are required", maxRef)})
 	}
 	seen, err := s.seen(ctx)
 	if err != nil {
@@ -108,7 +108,7 @@ func (s *Server) runMapCall(ctx context.Context, seen Storage, req *v1.MapCallRe
 	}
 	isRead := req.GetKind() == v1.StorageCallKind_STORAGE_CALL_KIND_READ || req.GetKind() == v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY
 	if !isRead && req.GetKind() != v1.StorageCallKind_STORAGE_CALL_KIND_WRITE {
-		return &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("%v is not a kind of call", req.GetKind())}
+		return &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("unknown call kind %v", req.GetKind())}
 	}
 	var buckets []shard.BucketID
 	for _, g := range req.GetBuckets() {
@@ -119,7 +119,7 @@ func (s *Server) runMapCall(ctx context.Context, seen Storage, req *v1.MapCallRe
 			buckets = append(buckets, shard.BucketID(b))
 		}
 		if len(buckets) > int(seen.BucketCount()) {
-			return &shard.Error{Code: shard.InvalidArguments, Reason: "buckets are named more than once"}
+			return &shard.Error{Code: shard.InvalidArguments, Reason: "buckets are listed more than once"}
 		}
 	}
 	return s.runMap(ctx, seen, req, buckets, isRead, send)

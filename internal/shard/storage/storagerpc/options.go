@@ -51,10 +51,10 @@ type ServerOptions struct {
 
 func (o *ServerOptions) setDefaults() error {
 	if o.Storage == nil {
-		return &shard.Error{Code: shard.InvalidConfig, Reason: "a server of a storage needs the storage"}
+		return &shard.Error{Code: shard.InvalidConfig, Reason: "a storage server needs a storage"}
 	}
 	if o.MaxCalls < 0 || o.MaxBytes < 0 || o.Readers < 0 || o.MaxViews < 0 || o.ViewIdle < 0 || o.ViewAge < 0 || o.Heartbeat < 0 {
-		return &shard.Error{Code: shard.InvalidConfig, Reason: "the limits of a server of a storage must not be negative"}
+		return &shard.Error{Code: shard.InvalidConfig, Reason: "storage server limits must not be negative"}
 	}
 	def(&o.MaxCalls, 4096)
 	def(&o.MaxBytes, 64<<20)

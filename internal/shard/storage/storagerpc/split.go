@@ -20,7 +20,7 @@ func (s *Server) StartSplit(ctx context.Context, req *v1.StartSplitRequest) (*v1
 		case v1.SplitStep_SPLIT_STEP_BEGIN:
 			err = s.storage.BeginSplit(ctx, req.GetBucketCount())
 		default:
-			err = &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("there is no step %v", req.GetStep())}
+			err = &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("unknown step %v", req.GetStep())}
 		}
 		return &v1.StartSplitResponse{}, err
 	})

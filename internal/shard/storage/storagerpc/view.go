@@ -35,7 +35,7 @@ func view(ctx context.Context, s Storage, kind v1.StorageCallKind, bucket shard.
 }
 
 // errViewOver ends a view whose client has ended it or is gone.
-var errViewOver = errors.New("storagerpc: the view is over")
+var errViewOver = errors.New("storagerpc: the view is closed")
 
 // View implements StorageService.
 func (s *Server) View(stream grpc.BidiStreamingServer[v1.ViewRequest, v1.ViewResponse]) error {
@@ -148,20 +148,20 @@ func (v *viewServer) serve(r engine.Reader, req *v1.ViewRequest) error {
 
 func (v *viewServer) answer(r engine.Reader, req *v1.ViewRequest, resp *v1.ViewResponse) error {
 	if len(req.GetGet()) > maxGets {
-		return v.invalid("%d rows are asked for at once, the limit is %d", len(req.GetGet()), maxGets)
+		return v.invalid("%d rows were requested at once; the limit is %d", len(req.GetGet()), maxGets)
 	}
 	size := 0
 	for _, key := range req.GetGet() {
 		// The reader sees the rows of all buckets, but only the state of this one was checked.
 		if !v.ours(key) {
-			return v.invalid("key %x is not of the bucket", key)
+			return v.invalid("key %x is outside the bucket", key)
 		}
 		value, ok, err := r.Get(key)
 		if err != nil {
 			return err
 		}
 		if size += len(value); size > MaxArgs {
-			return &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: v.bucket, Reason: fmt.Sprintf("the rows asked for have more than %d bytes", MaxArgs)}
+			return &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: v.bucket, Reason: fmt.Sprintf("the requested rows exceed %d bytes", MaxArgs)}
 		}
 		// The engine's value is valid only until the next read.
 		resp.Values = append(resp.Values, &v1.ViewResponse_Value{Found: ok, Value: slices.Clone(value)})

@@ -29,7 +29,7 @@ func (l *Link) Transfer(ctx context.Context, req *v1.TransferRequest) (resp *v1.
 	r := l.router.Load()
 	// The storage treats this code as temporary, and sends the message again.
 	if r == nil {
-		return nil, &shard.Error{Code: shard.UnreachableReplicaSet, ReplicaSet: req.GetTo(), Reason: "this node is starting and does not know the others yet"}
+		return nil, &shard.Error{Code: shard.UnreachableReplicaSet, ReplicaSet: req.GetTo(), Reason: "this node is starting and has not discovered the others yet"}
 	}
 	err = r.MasterConn(ctx, req.GetTo(), func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		resp, err = v1.NewTransferServiceClient(conn).Transfer(ctx, req)
@@ -45,7 +45,7 @@ func (l *Link) Transfer(ctx context.Context, req *v1.TransferRequest) (resp *v1.
 func (l *Link) OnMember(ctx context.Context, replicaSet, id string, fn func(context.Context, v1.StorageServiceClient) error) error {
 	r := l.router.Load()
 	if r == nil {
-		return &shard.Error{Code: shard.UnreachableReplica, ReplicaSet: replicaSet, Reason: "this node is starting and does not know the others yet"}
+		return &shard.Error{Code: shard.UnreachableReplica, ReplicaSet: replicaSet, Reason: "this node is starting and has not discovered the others yet"}
 	}
 	return r.OnMember(ctx, replicaSet, id, fn)
 }

@@ -44,13 +44,13 @@ func (s *service) Transfer(ctx context.Context, req *v1.TransferRequest) (resp *
 	// A message from another replica set must not be able to end this process.
 	defer func() {
 		if p := recover(); p != nil {
-			s.log.Error("a message of a transfer made the storage panic", "replica_set", s.to.ReplicaSet(), "from", req.GetFrom(), "kind", req.GetKind().String(), "panic", p, "stack", string(debug.Stack()))
+			s.log.Error("the storage panicked while handling a transfer message", "replica_set", s.to.ReplicaSet(), "from", req.GetFrom(), "kind", req.GetKind().String(), "panic", p, "stack", string(debug.Stack()))
 			resp, err = nil, storagerpc.Status(&shard.Error{Code: shard.StoreFailed, ReplicaSet: s.to.ReplicaSet(), Reason: fmt.Sprintf("the message made the storage panic: %v", p)})
 		}
 	}()
 	if n := size(req); n > storagerpc.MaxMessage {
 		return nil, storagerpc.Status(&shard.Error{Code: shard.ArgumentsTooLarge, ReplicaSet: s.to.ReplicaSet(),
-			Reason: fmt.Sprintf("the message has %d bytes of rows, at most %d are taken at once", n, storagerpc.MaxMessage)})
+			Reason: fmt.Sprintf("the message has %d bytes of rows; the limit is %d", n, storagerpc.MaxMessage)})
 	}
 	if resp, err = s.to.Receive(ctx, req); err != nil {
 		return nil, storagerpc.Status(err)

@@ -121,7 +121,7 @@ func TestHangingDisk_ofTheMasterMakesAnotherOneMaster(t *testing.T) {
 	g.add("b", old) // by another master
 	await.True(t, "it says that its disk hangs", func() bool {
 		st := old.engine.Status()
-		return st.State == engine.Replica && strings.Contains(st.Warning, "hangs")
+		return st.State == engine.Replica && strings.Contains(st.Warning, "stalled")
 	})
 	if err := old.propose("c"); !errors.Is(err, shard.NonMaster) {
 		t.Errorf("a command for the member whose disk hangs: %v", err)
@@ -173,7 +173,7 @@ func TestHangingDisk_ofAMemberAloneIsWaitedFor(t *testing.T) {
 	defer release()
 	under := make(chan error, 1)
 	m.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: []byte("b")}, func(_ []byte, err error) { under <- err })
-	await.True(t, "it warns", func() bool { return strings.Contains(m.engine.Status().Warning, "hangs") })
+	await.True(t, "it warns", func() bool { return strings.Contains(m.engine.Status().Warning, "stalled") })
 	if st := m.engine.Status(); st.State != engine.Master {
 		t.Errorf("status %+v", st)
 	}

@@ -319,7 +319,7 @@ type replaying struct {
 }
 
 func (r replaying) Apply(tx engine.Tx, cmd *engine.Command) ([]byte, error) {
-	if text, err := os.ReadFile(r.meta); err != nil || bytes.Contains(text, []byte(`"several"`)) {
+	if text, err := os.ReadFile(r.meta); err != nil || bytes.Contains(text, []byte(`"replicated group"`)) {
 		r.t.Errorf("others are said to have the data: %s %v", text, err)
 	}
 	return r.list.Apply(tx, cmd)
@@ -352,7 +352,7 @@ func TestRecover_refuses(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 1)
 	g.add("a")
-	if _, err := raftengine.Recover(g.members[0].dir, raftengine.RecoverOptions{}); err == nil || !strings.Contains(err.Error(), "another process uses it") {
+	if _, err := raftengine.Recover(g.members[0].dir, raftengine.RecoverOptions{}); err == nil || !strings.Contains(err.Error(), "it is in use by another process") {
 		t.Errorf("the directory of a member that runs: %v", err)
 	}
 	empty := t.TempDir()
