@@ -22,15 +22,15 @@ only if most members have LOST THEIR DATA PERMANENTLY. If they are merely down,
 start them instead: whatever this member has not received would be lost.
 
 If several members still have data, even damaged data, compare them first: without
---yes, the command says up to which log entry a directory reaches. Recover from the
-one that reaches furthest.
+--yes, the command prints the last log entry in a directory. Recover from the most
+up-to-date one.
 
 First stop all nodes of the replica set. After the recovery, start this node; it
 becomes the master immediately. Start the others with empty data directories,
 and add them with "switchyard shard add-member". Never start them with old data.
 
 DIR is the node's data directory, or the "damaged" directory inside it, which is
-then put back into use. --repair recovers what is readable in damaged data. The
+then put back into use. --repair recovers what it can from damaged data. The
 command deletes nothing: it sets aside what it does not use.`,
 		Example: `  switchyard recover /var/lib/switchyard
   switchyard recover /var/lib/switchyard --repair
@@ -68,7 +68,7 @@ command deletes nothing: it sets aside what it does not use.`,
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&repair, "repair", false, "recover what is readable in damaged data; the rest is lost")
+	c.Flags().BoolVar(&repair, "repair", false, "salvage what is still readable; the rest is lost")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	c.Flags().StringVar(&config, "config", "", "configuration `FILE` of the node, needed if meta.json and its copy are damaged")
 	return c
