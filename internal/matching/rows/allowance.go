@@ -28,6 +28,7 @@ const (
 func readAllowances(v View, uid uint64) (a Allowances, err error) {
 	a.Report.UID = uid
 	var bad error
+	// These rows share their space with the time note, whose key is the bare uid. The scan starts just after it.
 	from := append(binary.BigEndian.AppendUint64(nil, uid), allowanceReport)
 	err = v.Scan(SpaceClock, from, UIDEnd(uid), false, func(key, value []byte) bool {
 		k, r := Reader{Rest: key[8:]}, Reader{Rest: value}
@@ -38,17 +39,20 @@ func readAllowances(v View, uid uint64) (a Allowances, err error) {
 			a.Report.Used, a.Report.Returned = r.uvarint(), r.uvarint()
 		case allowanceLedger:
 			a.Ledger = &allowance.State{Free: math.Float64frombits(r.U64()), At: int64(r.U64())}
+			// NaN would survive all later arithmetic and fail every comparison, so the limit would never recover.
 			known = known && !math.IsNaN(a.Ledger.Free)
 		case allowanceAccount:
 			if a.Accounts == nil {
 				a.Accounts = map[int32]allowance.Account{}
 			}
 			account := allowance.Account{Report: allowance.Report{UID: r.U64(), Used: r.uvarint(), Returned: r.uvarint()}}
+			// The row stores only the outstanding part of the grant; see PutAllowanceAccount.
 			account.Granted = account.Used + account.Returned + r.uvarint()
 			a.Accounts[int32(k.U32())] = account
 		default:
 			known = false
 		}
+		// Skipping an unreadable row would forget a grant, and the queue could exceed its limit.
 		if bad = r.end("allowance"); bad == nil && (!known || k.Bad) {
 			bad = Corrupt("allowance")
 		}
@@ -88,6 +92,7 @@ func (b *Batch) PutAllowanceAccount(uid uint64, partition int32, a allowance.Acc
 	b.putAllowance(uid, func(v []byte) []byte {
 		v = binary.BigEndian.AppendUint64(v, a.UID)
 		v = binary.AppendUvarint(binary.AppendUvarint(v, a.Used), a.Returned)
+		// The totals grow indefinitely, but the outstanding part stays small and makes a short varint.
 		return binary.AppendUvarint(v, a.Granted-a.Used-a.Returned)
 	}, binary.BigEndian.AppendUint32([]byte{allowanceAccount}, uint32(partition))...)
 }

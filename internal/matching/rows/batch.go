@@ -65,6 +65,7 @@ func (b *Batch) Begin(hash uint32, uid, rangeID uint64, key string) {
 // Seal ends the batch. m.Batch must be its number. The meta row comes last, since it describes the partition after all
 // operations.
 func (b *Batch) Seal(m *Meta) {
+	// The header has fixed-width slots for these two, so they can be filled in without moving the operations.
 	binary.BigEndian.PutUint64(b.Args[batchAt:], m.Batch)
 	binary.BigEndian.PutUint32(b.Args[opsLenAt:], uint32(len(b.Args)-b.opsAt))
 	b.Args = m.Append(b.Args)
@@ -86,6 +87,7 @@ func (b *Batch) EndKey(keyAt int) {
 
 // BeginValue starts the value of an operation; see Op.
 func (b *Batch) BeginValue() (valueAt int) {
+	// Reserving the length lets the caller encode straight into Args, without a buffer of its own.
 	b.Args = append(b.Args, 0, 0, 0, 0)
 	return len(b.Args)
 }

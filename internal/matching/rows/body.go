@@ -122,6 +122,7 @@ func (t *Body) Append(b []byte) []byte {
 // BodyID reads the id of a stored body. It also checks the version and the minimum length, so the other functions that
 // read single fields may be called only if it has succeeded.
 func BodyID(b []byte) (id routing.TaskID, err error) {
+	// Both versions start with the same 26 bytes, which end with the id and the time of the add.
 	if len(b) < 26 || b[0] != FormatV1 && b[0] != formatV2 {
 		return id, Corrupt("task body")
 	}

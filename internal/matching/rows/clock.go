@@ -77,6 +77,7 @@ const OwnTime = math.MinInt64
 // WallTime converts a time in the schedule to the wall clock, in unix nanoseconds. drift is how far the wall clock is
 // ahead of the partition's.
 func WallTime(at, drift int64) int64 {
+	// The sign says which clock a time is on: OwnTime makes those of the partition's clock negative.
 	if at < 0 {
 		return at - OwnTime + drift
 	}

@@ -34,6 +34,7 @@ const idRowSize = 1 + 8 + 8 + 1 + 1
 
 // Append appends the stored form of i.
 func (i *IDRow) Append(b []byte) []byte {
+	// Every task has this row, so a location without a pass uses the form that is 8 bytes shorter.
 	version := byte(FormatV1)
 	if i.Loc.Pass != 0 {
 		version = formatV2

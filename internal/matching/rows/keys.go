@@ -25,6 +25,7 @@ type Location struct {
 const deferredFlag = 0x80
 
 func (l Location) byte() byte {
+	// A deferred body is keyed by sequence number alone. It needs no priority, so one byte serves both cases.
 	if l.Deferred {
 		return deferredFlag
 	}
@@ -80,6 +81,7 @@ func backlogPosition(key []byte) (p Position, ok bool) {
 // AppendScheduleKey appends the key of a task in the schedule. at is a time on one of two clocks; see OwnTime.
 func AppendScheduleKey(b []byte, uid uint64, at int64, seq uint64) []byte {
 	b = binary.BigEndian.AppendUint64(b, uid)
+	// Negative times sort last when unsigned, so each of the two clocks has a contiguous range of keys.
 	b = binary.BigEndian.AppendUint64(b, uint64(at))
 	return binary.BigEndian.AppendUint64(b, seq)
 }
@@ -93,6 +95,7 @@ func AppendIDKey(b []byte, uid uint64, id routing.TaskID) []byte {
 func appendPassKey(b []byte, uid uint64, priority uint8, key string) []byte {
 	b = binary.BigEndian.AppendUint64(b, uid)
 	b = append(b, priority)
+	// The fairness key comes last, so it needs neither a length nor escaping.
 	return append(b, key...)
 }
 

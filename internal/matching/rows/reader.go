@@ -16,6 +16,7 @@ type Reader struct {
 
 // Bytes returns the next n bytes, which alias the row.
 func (r *Reader) Bytes(n int) []byte {
+	// The failure is sticky, so decoders can read all fields and check once at the end.
 	if r.Bad || n < 0 || len(r.Rest) < n {
 		r.Bad = true
 		return nil

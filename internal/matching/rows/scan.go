@@ -131,6 +131,7 @@ func DeadBySeq(v View, uid uint64, tasks []DeadSince) ([]StoredTask, error) {
 			return nil, err
 		}
 		if !ok {
+			// The task was redriven or removed after it was listed.
 			continue
 		}
 		var d DeadRow
@@ -141,6 +142,7 @@ func DeadBySeq(v View, uid uint64, tasks []DeadSince) ([]StoredTask, error) {
 		if ok, err := f.fillBody(v, uid); err != nil {
 			return nil, err
 		} else if !ok {
+			// Both rows are deleted in one batch and read from one snapshot, so this cannot be a race.
 			return nil, Corrupt("dead task without a body")
 		}
 		out = append(out, f.StoredTask)

@@ -141,12 +141,14 @@ func (t *tally) eachDue(from, to []byte, reverse bool, fn func(body []byte, at i
 		if bad = s.Decode(value); bad != nil {
 			return false
 		}
+		// Bodies are not stored in schedule order, so each one costs a seek.
 		t.Cost += seekCost
 		body, ok, err := t.v.Get(s.Loc.Space(), s.Loc.AppendBodyKey(nil, t.m.UID, LastSeq(key)))
 		if err == nil && !ok {
 			err = Corrupt("scheduled task without a body")
 		}
 		if err == nil {
+			// fn reads single fields without bounds checks, which is safe only after BodyID has accepted the body.
 			_, err = BodyID(body)
 		}
 		bad = err

@@ -26,6 +26,7 @@ func (b *Batch) DeleteExpiries(uid uint64, end []byte) {
 	k := b.Op(OpDeleteRange, SpaceExpiry)
 	b.Args = binary.BigEndian.AppendUint64(b.Args, uid)
 	b.EndKey(k)
+	// A range deletion carries its end key as its value. It leaves one tombstone however many rows it covers.
 	v := b.BeginValue()
 	b.Args = append(b.Args, end...)
 	b.EndValue(v)
@@ -82,6 +83,7 @@ func firstExpiry(v View, uid uint64) (at int64, err error) {
 	at = math.MaxInt64
 	err = v.Scan(SpaceExpiry, binary.BigEndian.AppendUint64(nil, uid), UIDEnd(uid), false, func(key, _ []byte) bool {
 		at = int64(binary.BigEndian.Uint64(key[8:]))
+		// The keys are ordered by time, so the first is the earliest.
 		return false
 	})
 	return at, err

@@ -70,6 +70,7 @@ func (r *Router) OnMember(ctx context.Context, replicaSet, id string, fn func(co
 		return &shard.Error{Code: shard.UnreachableReplica, ReplicaSet: replicaSet, Reason: "it has no member " + id + " that this node knows of"}
 	}
 	err := m.conn.admin(ctx, fn)
+	// Only transport failures are translated. An error from the member itself already has the right code.
 	if gone, _ := unreachable(err); gone {
 		return &shard.Error{Code: shard.UnreachableReplica, ReplicaSet: replicaSet, Reason: "member " + id, Err: err}
 	}

@@ -166,6 +166,7 @@ func (s *ReplicaSetInfo) lastMajority(intact []string, n int) bool {
 // nearest adds an alert if only members answer that are farther away than others.
 func (i *inspector) nearest(f inspection, answering int) {
 	if answering == 0 {
+		// If no member answers, the zone is the least of the operator's problems.
 		return
 	}
 	least, leastUp := math.MaxInt, math.MaxInt
@@ -301,6 +302,8 @@ func (i *inspector) hidden() bool {
 // judge adds the alerts about buckets, and determines the overall level.
 func (i *inspector) judge() Info {
 	b := &i.info.Buckets
+	// The order matters. A replica set without a master also makes buckets look missing, and advice to bootstrap or
+	// repair would be dangerous while their data may still exist.
 	switch {
 	case b.Unknown > 0 && i.hidden():
 		i.alert(Red, shard.UnknownBuckets, "", "%d of %d buckets are not on any replica set with a master; they may be on one without", b.Unknown, i.bucketCount)
@@ -312,6 +315,7 @@ func (i *inspector) judge() Info {
 		i.alert(Yellow, shard.UnknownBuckets, "", "%d of %d buckets were not found on any replica set, because they are moving", b.Unknown, i.bucketCount)
 	}
 	if i.frozen > 0 {
+		// Read-only buckets are deliberate, so they count as an outage only when no writable bucket is left.
 		level := Yellow
 		if b.ReadWrite == 0 {
 			level = Red
@@ -325,6 +329,7 @@ func (i *inspector) judge() Info {
 		}
 		i.alert(Red, shard.BucketIsCorrupted, "", "%d buckets are on two replica sets: %s; to find out which copy to drop, run: switchyard shard check", n, text)
 	}
+	// The sort is stable, so that alerts of equal severity stay in the order in which they were found.
 	slices.SortStableFunc(i.info.Alerts, func(a, b Alert) int { return cmp.Compare(b.Level, a.Level) })
 	for _, a := range i.info.Alerts {
 		i.info.Level = max(i.info.Level, a.Level)

@@ -160,6 +160,7 @@ func (r *Router) followMembers(s *replicaSet, members []Member) error {
 }
 
 func (r *Router) newMember(s *replicaSet, want Member) (*member, error) {
+	// A member in this process is called directly, which saves encoding and a trip through the network stack.
 	if l := r.opts.Local; l != nil && l.Storage().ReplicaSet() == s.name && l.Member() == want.ID {
 		return &member{Member: want, conn: direct{l}, local: l.Storage()}, nil
 	}
@@ -195,6 +196,7 @@ func (r *Router) drop(m *member) {
 // followTopology follows the topology as it changes.
 func (r *Router) followTopology(changed <-chan struct{}) {
 	defer r.wg.Done()
+	// A static topology has no channel, so there is nothing to follow.
 	for changed != nil {
 		select {
 		case <-changed:
@@ -204,6 +206,7 @@ func (r *Router) followTopology(changed <-chan struct{}) {
 		var sets []Set
 		sets, changed = r.opts.Topology.Sets()
 		if err := r.follow(sets); err != nil {
+			// There is no caller to return the error to, and the next change may correct the topology.
 			r.opts.Logger.Error("invalid topology", "err", err)
 		}
 	}
@@ -248,9 +251,11 @@ func (r *Router) watch(ctx context.Context, s *replicaSet, m *member) {
 // agrees checks that a member belongs to this cluster. A server checks the router in the same way,
 // but not before it knows its own cluster.
 func (r *Router) agrees(s *replicaSet, resp *v1.DiscoverResponse) error {
+	// With another count, the same key hashes to another bucket, and rows would be written where no reader looks.
 	if n := resp.GetBucketCount(); n != r.count {
 		return &shard.Error{Code: shard.InvalidConfig, ReplicaSet: s.name, Reason: "its bucket_count differs from that of the router", Err: differ(r.count, n)}
 	}
+	// The ID is empty until the store is bootstrapped, and bootstrapping itself needs a router.
 	if id := resp.GetClusterId(); id != "" && r.opts.ClusterID != "" && id != r.opts.ClusterID {
 		return &shard.Error{Code: shard.InvalidConfig, ReplicaSet: s.name, Reason: "it belongs to a different cluster than the router", Err: differ(r.opts.ClusterID, id)}
 	}

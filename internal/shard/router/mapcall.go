@@ -75,6 +75,7 @@ func (r *Router) buckets(buckets []shard.BucketID) ([]shard.BucketID, error) {
 		}
 		return buckets, nil
 	}
+	// A bucket listed twice would run the function twice. Sorted makes a copy, so the caller's slice is untouched.
 	buckets = slices.Compact(slices.Sorted(slices.Values(buckets)))
 	for _, b := range buckets {
 		if err := r.check(b); err != nil {
@@ -95,6 +96,7 @@ type MapError struct {
 
 // Error names the number of failures, and one of them.
 func (e *MapError) Error() string {
+	// Naming the lowest bucket keeps the message independent of map order.
 	b := slices.Min(slices.Collect(maps.Keys(e.Failed)))
 	return fmt.Sprintf("the call failed on %d of %d buckets, such as bucket %d: %v", len(e.Failed), e.Of, b, e.Failed[b])
 }
@@ -244,6 +246,7 @@ func (m *mapCall) referOnce(ctx context.Context) error {
 // ref returns the request for a reference, or for its extension.
 func (m *mapCall) ref(ctx context.Context, buckets []uint32) *v1.RefRequest {
 	deadline, _ := ctx.Deadline()
+	// A reference blocks moves. Capping its lifetime limits how long a router that has crashed can block them.
 	return &v1.RefRequest{Id: m.id, Timeout: durationpb.New(min(time.Until(deadline), m.r.refTime)), Buckets: buckets}
 }
 
@@ -366,6 +369,7 @@ func (m *mapCall) broken(s *replicaSet, member *member, b shard.BucketID, err er
 	if gone, sent := unreachable(err); gone && !sent {
 		return s.unreachableMaster(b, member, err)
 	}
+	// The request may have arrived, so the function may have run even though its result was lost.
 	return s.unknown(b, member, err)
 }
 

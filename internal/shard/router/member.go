@@ -151,6 +151,7 @@ func statusOf(up bool) balance.Status {
 	if up {
 		return balance.Open
 	}
+	// Busy rather than Closed, because the member is expected to come back.
 	return balance.Busy
 }
 

@@ -16,6 +16,7 @@ type notifier struct {
 func (b *notifier) wait() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	// The channel is created on demand, so that a change without waiters allocates nothing.
 	if b.ch == nil {
 		b.ch = make(chan struct{})
 	}

@@ -255,6 +255,7 @@ func incapable(err error) bool {
 	}
 	var e *shard.Error
 	if !errors.As(err, &e) {
+		// This is the function's own error or the caller's context, and another member would not change either.
 		return false
 	}
 	switch e.Code {
@@ -394,6 +395,7 @@ func because(e *shard.Error, cause error) error {
 	if cause == nil || errors.Is(e.Err, cause) {
 		return e
 	}
+	// Errors are immutable, because several calls may hold the same one.
 	c := *e
 	if c.Err = cause; e.Err != nil {
 		c.Err = errors.Join(e.Err, cause)

@@ -207,6 +207,7 @@ func (r *Router) look(b shard.BucketID) *replicaSet {
 func (r *Router) lookInto(s *replicaSet) {
 	for b := shard.BucketID(1); uint32(b) <= r.count; b++ {
 		if r.routes[b].Load() == nil {
+			// A bucket that is still arriving counts too: it is about to be here, and a wrong guess is corrected by a retry.
 			if state, _ := s.local.BucketState(b); state.CanRead() || state == shard.Receiving {
 				r.routes[b].Store(s)
 			}

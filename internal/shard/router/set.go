@@ -72,6 +72,7 @@ func memberOf(n *balance.Node) *member {
 
 func newSet(name string, any *notifier) *replicaSet {
 	s := &replicaSet{name: name, any: any, all: newBalancer(name), vacant: time.Now()}
+	// Readers dereference these pointers without a lock or a nil check.
 	s.members.Store(new([]*member))
 	s.tiers.Store(new([]*balance.Balancer))
 	return s
@@ -135,6 +136,7 @@ func (s *replicaSet) setMaster(m *member) {
 	case m != nil:
 		s.vacant = time.Time{}
 	case s.vacant.IsZero():
+		// Only the first report starts the clock. Otherwise repeated reports would keep postponing NO_MAJORITY.
 		s.vacant = time.Now()
 	}
 	s.master.Store(m)
@@ -159,6 +161,7 @@ func (s *replicaSet) close() {
 
 // changed wakes the calls that wait for the replica set.
 func (s *replicaSet) changed() {
+	// The counter advances first, so that a call that wakes up is sure to see the change.
 	s.seq.Add(1)
 	s.changes.ring()
 	s.any.ring()
@@ -267,6 +270,7 @@ func (s *replicaSet) lost(m *member, why error) {
 		s.vacant = time.Now()
 	}
 	s.mu.Unlock()
+	// Every failed reconnection ends up here. Waking the waiting calls each time would only make them spin.
 	if m.setUp(false, why) {
 		s.changed()
 	}

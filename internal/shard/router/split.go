@@ -105,6 +105,8 @@ func (r *Router) checkAllKnown(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
+			// A replica set that is down is missing from the topology. If the split went ahead without it, it would come back
+			// with buckets of the old count.
 			for _, name := range info.GetKnownReplicaSets() {
 				if !slices.Contains(sets, name) {
 					return &shard.Error{Code: shard.UnreachableReplicaSet, ReplicaSet: name, Reason: "replica set " + s.name + " knows it, but none of its nodes is running; start its nodes, or remove it with: switchyard cluster remove-set"}
@@ -123,6 +125,7 @@ func (r *Router) onAll(ctx context.Context, fn func(context.Context, *replicaSet
 	for i, s := range sets {
 		wg.Go(func() { errs[i] = fn(ctx, s) })
 	}
+	// One failure does not cancel the others: that would leave their outcomes unknown too.
 	wg.Wait()
 	for _, err := range errs {
 		if err != nil {
@@ -146,6 +149,7 @@ type SplitStatus struct {
 // knows, and those that the replica sets themselves report. A member that was down when this node
 // started is known only to its replica set.
 func (r *Router) SplitStatus(ctx context.Context) []SplitStatus {
+	// A member that hangs must not hold up the report on the others.
 	ctx, cancel := context.WithTimeout(ctx, discoveryTime)
 	defer cancel()
 	sets := r.all()

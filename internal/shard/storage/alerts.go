@@ -40,6 +40,7 @@ func (a *alerts) set(name string, d time.Duration, level uint32, code shard.Code
 	if a.items == nil {
 		a.items = map[string]alert{}
 	}
+	// Expired alerts go first, so that they do not count against the limit.
 	a.expire()
 	if _, ok := a.items[name]; !ok && len(a.items) >= maxAlerts {
 		return
@@ -66,6 +67,7 @@ func (s *Storage) Alerts() (out []*v1.StorageAlert) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.expire()
+	// Sorting keeps the output stable for an operator who polls it.
 	for _, name := range slices.Sorted(maps.Keys(a.items)) {
 		out = append(out, a.items[name].told)
 	}

@@ -46,6 +46,7 @@ func appendRow(b []byte, r shard.Row) []byte {
 	b = binary.AppendUvarint(b, r.Transfer)
 	b = binary.AppendUvarint(b, r.Taken.Chunks)
 	b = binary.AppendUvarint(b, r.Taken.Rows)
+	// A checksum uses all 64 bits, so a varint would be longer. The peer comes last and needs no length.
 	b = binary.BigEndian.AppendUint64(b, r.Taken.Sum)
 	return append(b, r.Peer...)
 }
@@ -71,6 +72,7 @@ func decodeRow(b []byte) (r shard.Row, err error) {
 	default:
 		return r, errors.New("unknown format version")
 	}
+	// The state is used as an index and decides who owns the bucket, so an unknown one must not get into the table.
 	if !r.State.Valid() {
 		return shard.Row{}, errors.New("invalid state")
 	}

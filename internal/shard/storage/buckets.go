@@ -114,6 +114,7 @@ func (t *bucketTable) setAll(rows map[shard.BucketID]shard.Row) {
 	for b, r := range rows {
 		t.setLocked(b, r)
 	}
+	// Watchers are notified once, after the last row, so that they never see half of a command.
 	t.tellLocked()
 }
 
@@ -369,6 +370,7 @@ func (s *Storage) applySetState(tx *Tx, args []byte) error {
 
 // system proposes a system function and waits for its outcome.
 func (s *Storage) system(ctx context.Context, fn string, args []byte) ([]byte, error) {
+	// A proposal cannot be withdrawn, so this is the last chance to fail with the certainty that nothing was done.
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ func (d *decoder) take(n uint64) []byte {
 		d.bad = true
 		return nil
 	}
+	// Capping the capacity keeps an append by the caller from overwriting the next field.
 	out := d.b[:n:n]
 	d.b = d.b[n:]
 	return out

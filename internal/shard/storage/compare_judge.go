@@ -36,6 +36,8 @@ type evidence struct {
 // independent ones.
 func (e *evidence) votes(ids []string, witnesses bool) (n int) {
 	for _, m := range e.members {
+		// A member that was rebuilt from another has inherited its errors. It is not independent evidence until a
+		// comparison has confirmed that copy.
 		copied := e.sums[m.ID].GetCopy()
 		if m.Voter && slices.Contains(ids, m.ID) && (!witnesses || copied == "" || copied == e.same[m.ID]) {
 			n++
@@ -126,6 +128,8 @@ func (e *evidence) buckets() []uint32 {
 			all[p.GetBucket()] = struct{}{}
 		}
 	}
+	// Members with different rows stop at different keys. Beyond the earliest stop, a missing checksum would be
+	// mistaken for missing rows.
 	if next := e.next(); next != nil {
 		last := bucketOfKey(next)
 		maps.DeleteFunc(all, func(b uint32, _ struct{}) bool { return b > last })
@@ -157,6 +161,7 @@ func partOf(s *v1.SumRowsResponse, bucket uint32) (p part) {
 		sum := s.GetParts()[i]
 		p = part{rows: sum.GetRows(), bytes: sum.GetBytes(), sum: sum.GetSum()}
 	}
+	// The checksum covers only part of this bucket, so the key at which it stopped is compared too.
 	if len(s.GetNext()) > 0 && bucketOfKey(s.GetNext()) == bucket {
 		p.cut = string(s.GetNext())
 	}

@@ -39,10 +39,13 @@ func newDifference(from []byte, d *v1.RowDifference) difference {
 	if d.GetMember() != "" {
 		who, then = "member "+d.GetMember()+" has wrong rows", "; it leaves service and is rebuilt from the others"
 	}
+	// The difference is stored as metadata, whose size is limited. A truncated key sorts earlier, so a comparison that
+	// resumes there skips nothing.
 	room := maxMetadataName - len(metaDiffers) - len(d.GetMember()) - 1
 	what := fmt.Sprintf("%s, in bucket %d: %s", who, d.GetBucket(), d.GetText())
 	return difference{
 		member: d.GetMember(), from: string(from[:min(len(from), room)]),
+		// Truncation can split a character, and protobuf rejects invalid UTF-8. The advice is never cut off.
 		text: strings.ToValidUTF8(what[:min(len(what), maxMetadataText-len(then))], "") + then,
 	}
 }

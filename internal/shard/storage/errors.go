@@ -78,6 +78,7 @@ func decodeError(e *v1.StorageError, depth int) error {
 		return nil
 	}
 	var cause error
+	// The chain comes from the network, so its depth must be bounded here.
 	if depth > 0 {
 		cause = decodeError(e.GetCause(), depth-1)
 	}
@@ -90,6 +91,7 @@ func decodeError(e *v1.StorageError, depth int) error {
 	r := &RemoteError{text: e.GetText(), cause: cause}
 	if len(e.GetStatus()) > 0 {
 		var s spb.Status
+		// A status of OK would turn the error into a success when it is passed on.
 		if err := proto.Unmarshal(e.GetStatus(), &s); err == nil && codes.Code(s.GetCode()) != codes.OK {
 			r.status = status.FromProto(&s)
 		}

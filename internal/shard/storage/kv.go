@@ -128,6 +128,7 @@ func kvGet(v *View, args []byte) ([]byte, error) {
 	if !ok {
 		return appendFlag(nil, false), nil
 	}
+	// nil means that there is no row, so an empty value must not be nil.
 	return appendOptional(make([]byte, 0, 1+binary.MaxVarintLen32+len(value)), notNil(value)), nil
 }
 

@@ -67,6 +67,7 @@ func (f *metadata) get(name string) string {
 func (f *metadata) set(name, text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	// The checksum is a plain sum, so it can be updated in place and does not depend on the order of changes.
 	if old := f.text[name]; old != "" {
 		f.sum -= metadataHash(name, old)
 	}
@@ -251,6 +252,7 @@ func (s *Storage) RememberReplicaSet(ctx context.Context, name string) error {
 	case slices.Contains(known, name):
 		return nil
 	case s.metadata.get(metaSet+name) == setRemoved:
+		// Its nodes may still be running and gossiping. That must not undo the removal.
 		return &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: name, Reason: "it was removed from the store"}
 	case len(known) >= maxReplicaSets:
 		return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("%d replica sets are known, which is the limit", len(known))}

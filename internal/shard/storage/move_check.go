@@ -41,6 +41,7 @@ func countRows(ctx context.Context, x bucketReader, pace func(bytes int)) (p sha
 		return ctx.Err() == nil
 	})
 	if err == nil {
+		// A cancelled scan stops without an error, and its partial count would look like lost rows.
 		err = ctx.Err()
 	}
 	return p, err
@@ -242,6 +243,7 @@ func (m *move) keysOf(d dirty, copied bucketReader) ([]string, error) {
 		}
 	}
 	slices.Sort(keys)
+	// A key can be both written and inside a deleted range. It must enter the checksum only once.
 	return slices.Compact(keys), nil
 }
 

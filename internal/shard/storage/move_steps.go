@@ -167,6 +167,7 @@ func (t *Tx) wipe(b shard.BucketID) {
 // or, after an error, its reason and destination.
 func encodeOutcomes(out []stepOutcome) []byte {
 	b := make([]byte, 0, len(out)*24)
+	// One scratch buffer serves all rows, because each row's length has to be written before the row.
 	var room [128]byte
 	for _, o := range out {
 		if o.err != nil {

@@ -79,8 +79,10 @@ func (r *Registry) check(name string, missing bool) {
 	_, read := r.reads[name]
 	switch {
 	case r.frozen:
+		// A storage replays its log when it opens, so it must know all functions by then.
 		panic(fmt.Sprintf("storage: function %q was registered after a storage was opened", name))
 	case name == "" || len(name) > engine.MaxFunctionName || strings.HasPrefix(name, "_"):
+		// The underscore is reserved for system functions.
 		panic(fmt.Sprintf("storage: invalid function name %q", name))
 	case missing:
 		panic(fmt.Sprintf("storage: function %q is nil", name))

@@ -109,6 +109,7 @@ func (as *reorderBuffer) forget(keep func(shard.BucketID) bool) {
 	defer as.mu.Unlock()
 	for b, a := range as.buckets {
 		if !keep(b) {
+			// This wakes the chunks that are waiting for their turn, which will never come.
 			a.advance(a.next)
 			delete(as.buckets, b)
 		}

@@ -46,6 +46,7 @@ func appendEnd(b []byte, bucket shard.BucketID, space Space, to []byte) []byte {
 	if to != nil {
 		return appendKey(b, bucket, space, to)
 	}
+	// The last space has no successor: space+1 would wrap to the start of the bucket.
 	if space == 0xff {
 		return binary.BigEndian.AppendUint32(b, uint32(bucket)+1)
 	}
@@ -143,12 +144,14 @@ func (t *Tx) Put(space Space, hash uint32, key, value []byte) error {
 	if err != nil {
 		return err
 	}
+	// The row is assembled directly in the engine's batch, which saves a copy of each key and value.
 	k, v, err := t.write(prefixLen+len(key), hashLen+len(value))
 	if err != nil {
 		return err
 	}
 	putPrefix(k, bucket, space)
 	copy(k[prefixLen:], key)
+	// The sharding key itself is not stored. A split needs its hash to decide which half gets the row.
 	binary.BigEndian.PutUint32(v, hash)
 	copy(v[hashLen:], value)
 	return nil
@@ -171,6 +174,7 @@ func (t *Tx) Delete(space Space, key []byte) error {
 	if t.pair != nil {
 		return t.pairDelete(space, key)
 	}
+	// The destination of a move may already have a copy of this row, so deletions are captured too.
 	if t.capture != nil {
 		t.capture.note(space, key)
 	}

@@ -75,6 +75,7 @@ func (st *splitState) of(count uint32) (view uint8, ok bool) {
 	case count == st.count:
 		return st.view, true
 	case st.phase == splitting && count == 2*st.count:
+		// Nodes get the new count one restart at a time, so both counts are served during a split.
 		return st.view + 1, true
 	}
 	return 0, false
@@ -123,6 +124,7 @@ func decodeSplitCursor(b []byte) (c splitCursor, err error) {
 	version := in.byte()
 	c.done = in.flag()
 	c.seen, c.moved, c.bytes, c.misplaced = in.number(), in.number(), in.number(), in.number()
+	// The cursor outlives b, which belongs to the engine.
 	c.key = append([]byte(nil), in.b...)
 	if in.bad || version != splitVersion {
 		return c, &shard.Error{Code: shard.BucketIsCorrupted, Reason: "a bucket's split progress is unreadable or was written by a newer version"}

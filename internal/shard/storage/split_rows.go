@@ -38,6 +38,7 @@ func newPair(st *splitState, view uint8, b shard.BucketID) pair {
 	p := pair{count: st.count, lower: b}
 	switch {
 	case view == st.view:
+	// A caller with the old count sees both halves as one bucket.
 	case uint32(b) > st.count:
 		p.lower, p.half = b-shard.BucketID(st.count), upperHalf
 	default:

@@ -124,6 +124,7 @@ func (s *Storage) runSplitter(ctx context.Context) {
 		if st == nil || st.phase != splitting || s.Status().State != engine.Master {
 			continue
 		}
+		// Losing mastership is routine: the cursors are replicated, so the next master resumes from them.
 		if err := s.splitAll(ctx, st); err != nil && ctx.Err() == nil && !errors.Is(err, shard.NonMaster) {
 			s.opts.Logger.Warn("the bucket split is stalled", "replica_set", s.opts.ReplicaSet, "err", err)
 		}

@@ -82,6 +82,7 @@ func (e *Engine) alone() bool {
 	}
 	voters := 0
 	for _, s := range e.raft.GetConfiguration().Configuration().Servers {
+		// Non-voters cannot elect another master, so they need not be asked.
 		if s.Suffrage == raft.Voter {
 			if string(s.ID) != e.Identity() {
 				return false

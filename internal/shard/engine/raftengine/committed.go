@@ -53,6 +53,7 @@ func (e *Engine) openNote(dir string) error {
 	}
 	var l raft.Log
 	err = e.log.logStore.GetLog(w.Applied, &l)
+	// The index alone is not enough: the same index with another term is another entry.
 	if err == nil && l.Term == s.Term {
 		e.proven = w
 	}
@@ -87,11 +88,15 @@ func (e *Engine) noteCommitted() {
 			stopping = true
 		}
 		w := e.known()
+		// Under load the index changes on every tick, so writes are limited to one per noteEvery. Once the index stops
+		// moving it is written immediately, so that the note of an idle member is exact.
 		if w.Applied > noted && (stopping || w.Applied == seen || time.Since(last) >= noteEvery) {
+			// The note has a size limit, and openNote checks only the stretch of the last entry.
 			if s, ok := w.At(w.Applied); ok {
 				w.Stretches = []raftrpc.Stretch{s}
 			}
 			if err := e.note.Write(encodeWritten(w)); err != nil {
+				// The note is an extra safeguard that Raft does not depend on, so the engine keeps running without it.
 				e.opts.Logger.Warn("after a crash this member may not know which of its log entries were committed", "error", err)
 				return
 			}
@@ -180,6 +185,7 @@ type followed struct {
 // HasRival implements raftrpc.Host. It does not ask Raft whom it follows: heartbeats are handled beside Raft's own
 // goroutine, so Raft may take the master of the term before for that of the new one, until the next heartbeat.
 func (e *Engine) HasRival(master string, term uint64) (rival, follows bool) {
+	// State and term cannot be read atomically. The second check catches a master that stepped down in between.
 	if r := e.raftUp.Load(); r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && r.State() == raft.Leader {
 		return true, true
 	}

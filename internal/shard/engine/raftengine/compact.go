@@ -42,6 +42,7 @@ func (e *Engine) takeSnapshots() {
 		if anew := e.snapAnew.Swap(false); !anew && e.logged.Load() < e.economical(e.opts.SnapshotBytes) {
 			continue // this request came while the last snapshot was being taken
 		}
+		// A failed snapshot loses nothing, because the log is truncated only after a successful one.
 		if err := e.snapshot(); err != nil && e.failure() == nil && !e.closing.Load() {
 			e.metrics.snapshotFail.Add(1)
 			e.opts.Logger.Error("snapshot failed; the log was not truncated; will retry after the next snapshot interval", "error", err)

@@ -266,6 +266,7 @@ func (e *Engine) canBeSpared() bool {
 	}
 	var yes atomic.Bool
 	var asking sync.WaitGroup
+	// This member may not know who the master is. It asks all in parallel, so that their timeouts do not add up.
 	for name, address := range e.others() {
 		asking.Go(func() {
 			if e.opts.Transport.CanSpare(name, address, group) {
@@ -315,6 +316,7 @@ func (e *Engine) askToBeSpared() {
 			return
 		}
 		if e.failure() == nil && e.ask(context.Background(), askAgain) == errSpared {
+			// Open files cannot be quarantined, so the engine stops and the next start moves them.
 			e.failWith(damage(fmt.Errorf("the other members can now rebuild this member's damaged data: %s", e.damageNow())), true)
 			return
 		}
@@ -336,6 +338,7 @@ func (e *Engine) HoldsBack() bool {
 		return false
 	}
 	heard := r.LastContact()
+	// After a start there has been no contact yet. Intact members still get their full head start in the election.
 	if heard.Before(e.began) {
 		heard = e.began
 	}
@@ -408,5 +411,6 @@ func (f *fsm) pass(logs []*raft.Log) []any {
 	}
 	f.appliedTerm.Store(f.at.term)
 	f.applied.Store(f.at.index)
+	// Raft panics unless it gets one response per entry.
 	return make([]any, len(logs))
 }

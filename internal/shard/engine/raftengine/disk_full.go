@@ -69,6 +69,7 @@ type roomLimits struct {
 }
 
 func limitsOf(total uint64) roomLimits {
+	// Each limit is a fraction, so that small disks stay usable, and has a cap, so that large ones waste little.
 	return roomLimits{
 		reserve: min(64<<20, total/20),
 		start:   min(8<<20, total/50),
@@ -154,6 +155,7 @@ type FullDiskError struct {
 func (e *FullDiskError) Error() string {
 	amount := "some space"
 	if e.Missing > 0 {
+		// Rounded up, so that freeing the stated amount is enough.
 		amount = fmt.Sprintf("at least %d MiB", (e.Missing+1<<20-1)>>20)
 	}
 	text := fmt.Sprintf("the disk of %s is full; free %s there, then try again", e.Dir, amount)
@@ -289,11 +291,13 @@ type compactionFS struct {
 const compactionCategory = "pebble-compaction"
 
 func (f compactionFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	// Flushes are never held back: the log can be truncated only after them.
 	if category != compactionCategory {
 		return f.FS.Create(name, category)
 	}
 	if !f.room.mayCompact() {
 		f.room.lack.begin() // rows may have to wait for it
+		// Pebble retries a failed compaction immediately, and would spin without this pause.
 		f.room.pause()
 		return nil, errNoCompaction
 	}

@@ -34,6 +34,7 @@ func (e *Engine) markHeldBack(err error) {
 	if !errors.As(held.error, &lost) {
 		return
 	}
+	// This is recorded before it is reported, so that a restart can repeat a report that did not get through.
 	if err := e.Forgot(e.Identity()); err != nil {
 		e.opts.Logger.Warn("after a restart, this member will not be able to report its log entries to the others", "error", err)
 	}
@@ -48,6 +49,7 @@ func checkHeldBack(fsys vfs.FS, dir string) error {
 		return nil
 	}
 	if err != nil {
+		// The marker may exist, so starting is not safe.
 		return &shard.Error{Code: shard.StoreFailed, Err: err}
 	}
 	defer f.Close()

@@ -364,6 +364,7 @@ func (e *Engine) forgetBootstrap() error {
 
 // writeFirst writes the entry that makes this member a replica set of one.
 func (e *Engine) writeFirst(id string) error {
+	// The term is stored first, as in Raft's own bootstrap: a log must never be ahead of the stored term.
 	if err := e.stable.SetUint64(keyTerm, 1); err != nil {
 		return err
 	}
@@ -371,6 +372,7 @@ func (e *Engine) writeFirst(id string) error {
 	if err := e.log.StoreLog(&first); err != nil {
 		return err
 	}
+	// With interval durability, StoreLog does not sync.
 	return e.log.Sync()
 }
 

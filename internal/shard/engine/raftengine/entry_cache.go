@@ -94,6 +94,7 @@ func (t *entryCache) drop(from uint64) {
 	}
 	for i := n; i < len(t.entries); i++ {
 		t.bytes -= entrySize(&t.entries[i])
+		// The backing array is kept, and would otherwise keep the entry's data alive.
 		t.entries[i] = raft.Log{}
 	}
 	t.entries = t.entries[:n]
@@ -165,6 +166,7 @@ func (m *marks) back(to uint64, limit int64) uint64 {
 		}
 		if end-m.list[i].bytes > limit {
 			if from == 0 {
+				// Even the nearest mark is over the limit. Returning 0 would mean the opposite: that everything fits.
 				from = to
 			}
 			return from

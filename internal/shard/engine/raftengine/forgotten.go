@@ -24,6 +24,7 @@ func (m *meta) holdsForgotten(identity string) bool {
 // Forgot implements raftrpc.Host.
 func (e *Engine) Forgot(identity string) error {
 	if e.meta.Load().holdsForgotten(identity) {
+		// Reports are retried, and a repeat must neither rewrite the file nor log the error again.
 		return nil
 	}
 	members := e.servers()
@@ -53,6 +54,7 @@ func (e *Engine) reportForgotten() {
 	deadline := time.Now().Add(reportTimeout)
 	var telling sync.WaitGroup
 	var told atomic.Int32
+	// Each member has its own goroutine, so that one that is down cannot use up the deadline of the others.
 	for name, address := range e.others() {
 		telling.Go(func() {
 			for time.Now().Before(deadline) {

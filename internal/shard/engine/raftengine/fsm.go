@@ -224,6 +224,7 @@ func (f *fsm) answer(failure error) {
 		}
 	}
 	f.e.queue.finish(f.results)
+	// The slice is reused, and must not keep the results of this batch alive.
 	clear(f.results)
 	f.results = f.results[:0]
 }

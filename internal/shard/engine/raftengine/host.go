@@ -69,6 +69,7 @@ func (e *Engine) SetClusterID(id string) error {
 		return &shard.Error{Code: shard.InvalidConfig, Reason: "a cluster ID must be 1 to 255 bytes"}
 	}
 	known := ""
+	// The check runs inside the update, so that two callers with different IDs cannot both succeed.
 	err := e.updateMeta(func(m *meta) {
 		if m.ClusterID == "" {
 			m.ClusterID = id

@@ -76,6 +76,7 @@ func (l *leading) observe(r *raft.Raft) {
 		return false
 	})
 	r.RegisterObserver(l.observer)
+	// A master may have been elected before the observer was registered.
 	l.poke()
 }
 
@@ -109,6 +110,7 @@ func (e *Engine) Watch(fn func(engine.Leadership)) (stop func()) {
 // followLeadership calls it, so each watcher sees the changes in order.
 func (e *Engine) publish() {
 	now := e.leadership()
+	// The list is copied, so that callbacks do not run under lead.mu.
 	e.lead.mu.Lock()
 	all := make([]*watcher, 0, len(e.lead.watchers))
 	for w := range e.lead.watchers {
@@ -116,6 +118,7 @@ func (e *Engine) publish() {
 	}
 	e.lead.mu.Unlock()
 	for _, w := range all {
+		// The watcher's own lock is held during the callback, so that none runs after the watch has been stopped.
 		w.mu.Lock()
 		if !w.off && (w.told == nil || *w.told != now) {
 			w.told = &now

@@ -27,6 +27,7 @@ func (h *hlog) Log(level hclog.Level, msg string, args ...any) {
 	case level == hclog.Warn:
 		h.Warn(msg, args...)
 	default:
+		// Raft's info messages describe its internals. The engine logs what an operator needs.
 		h.Debug(msg, args...)
 	}
 }

@@ -69,6 +69,7 @@ func loadStretches(db *pebble.DB, at position) ([]raftrpc.Stretch, error) {
 // changeMaster notes that the next entry is from another master than the one before. What lies between the two is
 // Raft's own, and belongs to the later one.
 func (f *fsm) changeMaster(l *raft.Log) {
+	// Other goroutines read the list without a lock, so it is replaced rather than changed.
 	var list []raftrpc.Stretch
 	if old := *f.stretches.Load(); len(old) > 0 {
 		list = append(list, old[max(0, len(old)-maxStretches+1):]...)
@@ -79,6 +80,7 @@ func (f *fsm) changeMaster(l *raft.Log) {
 	}
 	list = append(list, s)
 	value := encodeWritten(raftrpc.Written{Stretches: list, Applied: l.Index})
+	// The list is stored with the rows, so it survives log truncation and travels with snapshots.
 	k, v := f.tx.Put(len(writtenKey), len(value))
 	copy(k, writtenKey)
 	copy(v, value)

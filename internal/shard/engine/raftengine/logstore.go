@@ -107,6 +107,7 @@ func (t *timedLog) onFloor(index uint64, l *raft.Log) bool {
 	if f == nil || f.index != index {
 		return false
 	}
+	// The floor stands in for an entry only if the log is empty or continues right after it.
 	if first, err := t.logStore.FirstIndex(); err != nil || first != 0 && first != index+1 {
 		return false
 	}

@@ -19,6 +19,7 @@ func (e *Engine) change(ctx context.Context) (done func(), err error) {
 	if e.opts.Transport == nil {
 		return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "this is a single node; give it a cluster configuration to make it a member of a group"}
 	}
+	// The lock is a channel rather than a mutex, so that waiting for it can be cancelled.
 	select {
 	case e.members <- struct{}{}:
 		return func() { <-e.members }, nil
@@ -39,6 +40,7 @@ func (e *Engine) asMaster(ctx context.Context, do func(*mastership) error) error
 	if err := e.failure(); err != nil {
 		return err
 	}
+	// Mastership is checked after the wait, during which it may have been lost.
 	m := e.lead.master.Load()
 	if m == nil {
 		return e.notMaster()
@@ -205,6 +207,7 @@ func (e *Engine) awaitMastership(ctx context.Context) (*mastership, error) {
 			return nil, err
 		}
 		if e.knownMaster() != "" {
+			// Another member has won the election, so there is no point in waiting.
 			return nil, e.notMaster()
 		}
 		select {
@@ -231,6 +234,7 @@ func (e *Engine) AddMember(ctx context.Context, m engine.Member) error {
 	if err := e.asMaster(ctx, func(m *mastership) error { at = m; return nil }); err != nil {
 		return err
 	}
+	// This runs without the membership lock: catching up can take minutes, and must not block other changes.
 	return e.addMember(ctx, at, m)
 }
 
@@ -255,6 +259,7 @@ func (e *Engine) addMember(ctx context.Context, at *mastership, m engine.Member)
 // no longer the master. at is nil if it is not the master yet. A member with the data of another
 // replica set is refused, because its data would be overwritten.
 func (e *Engine) identify(ctx context.Context, at *mastership, m engine.Member) (string, error) {
+	// Without a mastership the channel stays nil, and its case below never fires.
 	var lost chan struct{}
 	if at != nil {
 		lost = at.lost

@@ -61,6 +61,7 @@ func (m *memLog) StoreLogs(logs []*raft.Log) error {
 			return fmt.Errorf("log entry %d cannot follow %d", l.Index, next-1)
 		}
 		kept := *l
+		// The caller may reuse its buffers once the command has been answered.
 		kept.Data, kept.Extensions = bytes.Clone(l.Data), bytes.Clone(l.Extensions)
 		m.entries = append(m.entries, kept)
 	}

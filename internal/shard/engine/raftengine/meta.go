@@ -263,6 +263,7 @@ func makeDir(fsys vfs.FS, dir string) error {
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
+	// A directory's name is an entry in its parent, so it is the parent that must be synced.
 	return syncDir(fsys, parent)
 }
 
@@ -279,6 +280,7 @@ func lockDirectory(fsys vfs.FS, dir string) (func() error, error) {
 	path := fsys.PathJoin(dir, lockName)
 	lock, err := fsys.Lock(path)
 	if err != nil {
+		// The other process may have another working directory, so only an absolute path helps to find it.
 		abs, absErr := filepath.Abs(dir)
 		if absErr != nil {
 			abs = dir

@@ -121,6 +121,7 @@ func (q *queue) pump() {
 	if q.paused {
 		return
 	}
+	// Proposals beyond the window stay here, where they can still be failed with the certainty that nothing was done.
 	for q.sent < q.count && q.sent-q.gaps+q.taken < window {
 		p := *q.at(q.sent)
 		p.future = q.send(p)
@@ -353,6 +354,7 @@ func (q *queue) abort(err error, sent bool) {
 	dropped := q.cutLocked(from)
 	wake := q.wakeLocked()
 	q.mu.Unlock()
+	// The callbacks run outside the lock, because they may propose again.
 	for _, p := range dropped {
 		p.done(nil, err)
 	}

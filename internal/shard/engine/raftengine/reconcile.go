@@ -108,6 +108,8 @@ func (r *rounds) reached(match, last uint64, now time.Time) bool {
 	if match < r.target {
 		return false
 	}
+	// Under load a server never quite reaches the end of the log. As in section 4.2.1 of the Raft dissertation, a
+	// short round shows that it is close enough not to delay commits once it votes.
 	if now.Sub(r.began) <= shortRound || r.count >= mostRounds {
 		return true
 	}

@@ -182,6 +182,7 @@ func (r *recovery) setAside(dir, name string) error {
 	}
 	if r.SetAside == "" {
 		r.SetAside = r.fs.PathJoin(r.home, setAsideDir)
+		// An earlier recovery may have set data aside too, and that must not be overwritten.
 		for n := 2; r.exists(r.SetAside, ""); n++ {
 			r.SetAside = r.fs.PathJoin(r.home, fmt.Sprintf("%s-%d", setAsideDir, n))
 		}
@@ -193,6 +194,7 @@ func (r *recovery) setAside(dir, name string) error {
 	for n := 2; r.exists(r.SetAside, to); n++ {
 		to = fmt.Sprintf("%s-%d", name, n)
 	}
+	// A rename changes two directories, and is durable only when both are synced.
 	return errors.Join(r.fs.Rename(r.fs.PathJoin(dir, name), r.fs.PathJoin(r.SetAside, to)), syncDir(r.fs, r.SetAside), syncDir(r.fs, dir))
 }
 
@@ -431,6 +433,7 @@ func (r *recovery) nextTerm(logged uint64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+	// The stored term is 0 if its file was just set aside, so the log's term is a lower bound too.
 	term = max(term, logged) + 1
 	return term, stable.SetUint64(keyTerm, term)
 }

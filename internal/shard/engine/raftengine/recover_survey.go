@@ -128,6 +128,7 @@ func (r *recovery) latestRows(dir string) (name string, err error) {
 		if !strings.HasPrefix(n, rowsDir) || strings.HasSuffix(n, ".tmp") {
 			continue
 		}
+		// An unreadable directory is not an error here, because the other one may be intact.
 		if at, err := r.rowsAt(r.fs.PathJoin(dir, n)); err == nil && (name == "" || at.index > latest) {
 			name, latest = n, at.index
 		}

@@ -6,6 +6,7 @@ func (e *Engine) Size(from, to []byte) (int64, error) {
 	if err := e.failure(); err != nil {
 		return 0, err
 	}
+	// Installing a snapshot replaces the database. Entering keeps this one open until the estimate is done.
 	rows := e.enter()
 	if rows == nil {
 		return 0, errClosed()

@@ -137,6 +137,7 @@ func (s *snapshotStore) read(name string) (*raft.SnapshotMeta, error) {
 		return nil, damage(err)
 	}
 	if sf.Version > snapshotVersion {
+		// This is deliberately not reported as damage: a downgrade must not get intact data quarantined.
 		return nil, fmt.Errorf("it has format version %d, but this version of Switchyard supports %d", sf.Version, snapshotVersion)
 	}
 	return snapshotMetaOf(name, sf.Index, sf.Term, sf.Members, sf.MembersFrom), nil
@@ -202,8 +203,10 @@ func (s *snapshotStore) oldestOpen() (index uint64, ok bool) {
 
 // Create implements raft.SnapshotStore: it begins a snapshot.
 func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, members raft.Configuration, from uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+	// Zero padding makes the names sort by index.
 	id := fmt.Sprintf("%020d-%d", index, term)
 	sink := &sink{s: s, meta: snapshotMetaOf(id, index, term, members, from), tmp: s.fs.PathJoin(s.dir, snapshotTmp+id)}
+	// An earlier attempt at the same index may have left files behind.
 	if err := s.fs.RemoveAll(sink.tmp); err != nil {
 		return nil, err
 	}
@@ -213,6 +216,7 @@ func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, membe
 	s.mu.Lock()
 	installing := s.installing
 	s.mu.Unlock()
+	// Only a snapshot from the master arrives as bytes. A local one is a checkpoint, which creates its own directory.
 	if installing {
 		dir := s.fs.PathJoin(sink.tmp, snapshotRows)
 		if err := s.fs.MkdirAll(dir, 0o755); err != nil {
@@ -345,6 +349,7 @@ func (s *snapshotStore) settle(id string, at position, members raft.Configuratio
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.newest == nil || s.newest.ID != id {
+		// The snapshot has been replaced or dropped in the meantime.
 		return nil
 	}
 	m := snapshotMetaOf(id, at.index, at.term, members, from)
@@ -358,6 +363,7 @@ func (s *snapshotStore) settle(id string, at position, members raft.Configuratio
 // Cancel removes the incomplete snapshot.
 func (k *sink) Cancel() error {
 	if k.done {
+		// Raft may cancel a sink that is already closed or cancelled.
 		return nil
 	}
 	k.done = true

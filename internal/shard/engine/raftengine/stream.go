@@ -226,6 +226,7 @@ func (v *receiver) Write(b []byte) (int, error) {
 		return 0, v.err
 	}
 	n := len(b)
+	// Writes are not aligned with the parts of the stream, so one may span the header and several files.
 	for len(b) > 0 {
 		used, err := v.take(b)
 		if err != nil {
