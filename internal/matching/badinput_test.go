@@ -53,6 +53,10 @@ func TestBadInput_partition_numbers_out_of_range_are_refused_by_every_call(t *te
 				_, err := f.ConfigurePartition(f.ctx, &v1.ConfigurePartitionRequest{Namespace: "default", Queue: "q", Partition: n})
 				return err
 			},
+			"confirm": func() error {
+				_, err := f.ConfirmPlacement(f.ctx, &v1.ConfirmPlacementRequest{Namespace: "default", Queue: "q", Partition: n})
+				return err
+			},
 			"publish": func() error {
 				_, err := f.PublishCounts(f.ctx, &v1.PublishCountsRequest{Namespace: "default", Queue: "q", Partition: n})
 				return err

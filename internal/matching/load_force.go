@@ -189,7 +189,12 @@ func (e *Engine) maintainQueues() {
 		}
 		o.maintainedAt = now
 		e.background(func(ctx context.Context) { e.forgetSticky(ctx, o.id) })
-		e.background(func(ctx context.Context) { e.dropLeft(ctx, o.id, e.early()) })
+		e.background(func(ctx context.Context) {
+			if err := e.EndPastPlacements(ctx, o.id); err != nil {
+				e.log.Debug("not all partitions have confirmed the placement of their queue", "queue", o.id.String(), "err", err)
+			}
+			e.dropLeft(ctx, o.id, e.early())
+		})
 		counts := o.counts.Load()
 		if counts.GetRead() > 1 && !e.options.NoForceLoad {
 			e.background(func(ctx context.Context) { e.forceLoadOthers(ctx, o) })

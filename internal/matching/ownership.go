@@ -278,8 +278,8 @@ func (e *Engine) queueToLoad(ctx context.Context, id routing.Partition, why load
 // setCounts takes the counts over from a queue's row.
 func (o *runner) setCounts(q *v1.StoredQueue) {
 	if o.id.Sticky == "" {
-		o.previous.Store(pastOf(q))
 		o.learnCounts(queues.CountsOf(q))
+		o.setHomes(q) // last, so that whoever sees the placement also sees its counts
 	}
 }
 

@@ -55,9 +55,9 @@ type runner struct {
 
 	// counts are the queue's, from its row or its root; scaler is a root's that
 	// decides them.
-	counts   atomic.Pointer[v1.PartitionCounts]
-	scaler   atomic.Pointer[scaler]
-	previous atomic.Pointer[previousCounts] // nil for none
+	counts atomic.Pointer[v1.PartitionCounts]
+	scaler atomic.Pointer[scaler]
+	homes  atomic.Pointer[homes] // nil for a sticky queue
 	// countsAt is when the partition last looked for newer counts; monotonic clock.
 	countsAt     atomic.Int64
 	waiting      atomic.Int64 // polls that wait, here or elsewhere

@@ -286,7 +286,7 @@ func (s *scaler) counts() *v1.PartitionCounts {
 // tellBacklogs brings new backlogs to all partitions in memory, for their clients.
 func (s *scaler) tellBacklogs(ctx context.Context) {
 	e, c := s.o.engine, s.m.Counts()
-	if !c.Managed() || bytes.Equal(c.Backlog, s.told) {
+	if !c.Managed() || bytes.Equal(c.Backlog, s.told) || !s.place(ctx, c) {
 		return
 	}
 	s.told, s.toldVer = c.Backlog, max(e.now(), s.toldVer+1, c.Version)
@@ -307,6 +307,25 @@ func (s *scaler) tellBacklogs(ctx context.Context) {
 		})
 	}
 	_ = g.Wait() // no task returns an error
+}
+
+var errSamePlacement = errors.New("matching: the placement stays as it is")
+
+// place stores the placement that follows from new backlogs, and reports whether the queue's row has it.
+func (s *scaler) place(ctx context.Context, c scaling.Counts) bool {
+	e := s.o.engine
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	_, err := e.ChangeRow(ctx, s.o.id.Namespace, s.o.id.Queue, func(q *v1.StoredQueue) error {
+		if !bytes.Equal(q.GetScalingState(), s.state) || q.GetDeleting() {
+			return errScalingMoved
+		}
+		if !queues.SetPlacement(q, c.Write, c.Backlog, c.BacklogCap, e.now()) {
+			return errSamePlacement
+		}
+		return nil
+	})
+	return err == nil || err == errSamePlacement
 }
 
 // askPartition brings a partition the counts and asks how it is. One that is not in
@@ -400,7 +419,7 @@ func (s *scaler) change(ctx context.Context) {
 			read, write = q.Config.Partitions, q.Config.Partitions
 		}
 		queues.SetReadPartitions(q, read)
-		queues.SetWritePartitions(q, write, e.now())
+		queues.SetPlacement(q, write, p.After.Backlog, p.After.BacklogCap, e.now())
 		return nil
 	})
 	if err != nil {

@@ -16,7 +16,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
@@ -52,6 +51,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		e.metrics.noRoom.Inc()
 		return nil, queues.ErrNoRoom(id.Queue)
 	}
+	if err := e.learnPlacement(ctx, o, preq.GetPlacement()); err != nil {
+		return nil, err
+	}
 	ttl := o.settings.Load().TimeToLive
 	now := e.now()
 	if refused := neverStarted(req.GetTasks(), now, ttl); refused != nil {
@@ -81,20 +83,14 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		buf = b.Append(buf)
 		it.Body = buf[at:len(buf):len(buf)]
 	}
-	var known []*v1.AddTasksResponse_Result // of items that another partition has
+	var passed []*v1.AddTasksResponse_Result // of items whose home is another partition
 	var counts *v1.PartitionCounts
 	var unsure error // of an earlier try, which may have got through
 	for pause := backoff.New(firstRetry, lastRetry); ; {
 		counts, err = e.enter(ctx, preq.GetHeader(), id, opWrite, func(o *runner) error {
 			var err error
-			if known, err = e.addedElsewhere(ctx, o, preq.GetHeader(), a.Items); err != nil || known != nil {
-				return err
-			}
-			if err := e.addTo(ctx, o, a); err != nil {
-				return err
-			}
-			o.addsSeen(len(a.Items))
-			return nil
+			passed, err = e.addAtHome(ctx, o, preq, a)
+			return err
 		})
 		if err == nil {
 			break
@@ -114,9 +110,6 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 			return nil, ctx.Err()
 		}
 	}
-	if known != nil {
-		return e.addRest(ctx, preq, known)
-	}
 	reuse(a)
 	results := make([]v1.AddTasksResponse_Result, len(a.Items))
 	var answer struct { // in one piece of memory
@@ -130,10 +123,38 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		r.Id = req.GetTasks()[i].GetId()
 		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
 		r.AlreadyAdded = a.Items[i].Result == partition.AlreadyAdded && !a.Items[i].Tried
+		if a.Items[i].Result == partition.Elsewhere {
+			r.Error, r.AlreadyAdded = passed[i].GetError(), passed[i].GetAlreadyAdded() && !a.Items[i].Tried
+		}
 		resp.Results[i] = r
 	}
 	answer.partition.Response, answer.partition.Counts = resp, counts
 	return &answer.partition, nil
+}
+
+// addRest adds the tasks that have no result yet.
+func (e *Engine) addRest(ctx context.Context, preq *v1.PartitionAddTasksRequest, results []*v1.AddTasksResponse_Result) (*v1.PartitionAddTasksResponse, error) {
+	req := preq.GetRequest()
+	rest := &v1.AddTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue()}
+	var places []int
+	for i, t := range req.GetTasks() {
+		if results[i] != nil {
+			continue
+		}
+		rest.Tasks, places = append(rest.Tasks, t), append(places, i)
+	}
+	resp := &v1.PartitionAddTasksResponse{}
+	if len(places) > 0 {
+		var err error
+		if resp, err = e.PartitionAddTasks(ctx, &v1.PartitionAddTasksRequest{Header: preq.GetHeader(), Request: rest, Placement: preq.GetPlacement()}); err != nil {
+			return nil, err
+		}
+	}
+	for k, i := range places {
+		results[i] = resp.GetResponse().GetResults()[k]
+	}
+	resp.Response = &v1.AddTasksResponse{Results: results}
+	return resp, nil
 }
 
 // neverStarted returns results for the tasks that would expire before their time comes, nil for none. ttl is what holds
@@ -174,16 +195,19 @@ func masterLost(err error) bool {
 
 // addTo gives a call to an owner until all its items are decided.
 func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
-	a.Anew()
 	for {
 		if err := o.do(ctx, a); err != nil {
 			return err
 		}
-		undecided := false
+		undecided, here := false, 0
 		for i := range a.Items {
 			undecided = undecided || a.Items[i].Result == partition.NeedsLookup
+			if a.Items[i].Result != partition.Elsewhere {
+				here++
+			}
 		}
 		if !undecided {
+			o.addsSeen(here)
 			return nil
 		}
 		if err := e.lookUpIDs(ctx, o, a); err != nil {
@@ -225,15 +249,11 @@ func (e *Engine) unknownTask(ctx context.Context, at routing.Partition, id routi
 	if !e.owns(at) || e.present(at) != nil {
 		return false, nil
 	}
-	known, err := queues.ViewRows(ctx, e.router, e.BucketOf(at), router.CallMR, func(v *storage.View) (bool, error) {
-		m, err := queues.ViewMeta(v, at)
-		if err != nil || m == nil {
-			return false, err
-		}
-		_, ok, err := rows.FindTask(v, m.UID, id)
+	known, err := viewStored(ctx, e, at, func(v *storage.View, uid uint64) (bool, error) {
+		_, ok, err := rows.FindTask(v, uid, id)
 		return ok, err
 	})
-	return !known, e.StoreError(err)
+	return !known, err
 }
 
 // PartitionGetTask implements v1.MatchingServiceServer.

@@ -6,6 +6,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -51,4 +52,16 @@ func (o *runner) uncertain() bool { return o.strayed.Load() != o.confirmed.Load(
 // read carries out a read that a partition asked for.
 func (e *Engine) read(ctx context.Context, o *runner, request any) (answer any, err error) {
 	return viewOwned(ctx, e, o, func(v *storage.View) (any, error) { return partition.Read(v, o.uid, request) })
+}
+
+// viewStored returns what fn finds in the rows of a partition, without its owner, or the zero value if it has no rows.
+func viewStored[T any](ctx context.Context, e *Engine, id routing.Partition, fn func(v *storage.View, uid uint64) (T, error)) (T, error) {
+	found, err := queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (none T, err error) {
+		m, err := queues.ViewMeta(v, id)
+		if err != nil || m == nil {
+			return none, err
+		}
+		return fn(v, m.UID)
+	})
+	return found, e.StoreError(err)
 }

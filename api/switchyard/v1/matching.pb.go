@@ -250,9 +250,13 @@ func (x *PartitionHeader) GetSource() int32 {
 }
 
 type PartitionAddTasksRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Request       *AddTasksRequest       `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Header  *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request *AddTasksRequest       `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	// The version of the placement by which another partition has passed these
+	// tasks on. A request with neither this nor counts, as tests send it, pins its
+	// tasks to the partition, where a repeated add may not find them.
+	Placement     int64 `protobuf:"varint,3,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -299,6 +303,13 @@ func (x *PartitionAddTasksRequest) GetRequest() *AddTasksRequest {
 		return x.Request
 	}
 	return nil
+}
+
+func (x *PartitionAddTasksRequest) GetPlacement() int64 {
+	if x != nil {
+		return x.Placement
+	}
+	return 0
 }
 
 type PartitionAddTasksResponse struct {
@@ -2104,6 +2115,120 @@ func (*ConfigurePartitionResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
 }
 
+type ConfirmPlacementRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The version of the placement.
+	Placement     int64 `protobuf:"varint,4,opt,name=placement,proto3" json:"placement,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmPlacementRequest) Reset() {
+	*x = ConfirmPlacementRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmPlacementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmPlacementRequest) ProtoMessage() {}
+
+func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmPlacementRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmPlacementRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ConfirmPlacementRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ConfirmPlacementRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ConfirmPlacementRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ConfirmPlacementRequest) GetPlacement() int64 {
+	if x != nil {
+		return x.Placement
+	}
+	return 0
+}
+
+type ConfirmPlacementResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The partition has stored no id above this one. Empty if it has no rows.
+	HighestId     []byte `protobuf:"bytes,1,opt,name=highest_id,json=highestId,proto3" json:"highest_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmPlacementResponse) Reset() {
+	*x = ConfirmPlacementResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmPlacementResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmPlacementResponse) ProtoMessage() {}
+
+func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmPlacementResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmPlacementResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *ConfirmPlacementResponse) GetHighestId() []byte {
+	if x != nil {
+		return x.HighestId
+	}
+	return nil
+}
+
 type PublishCountsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2116,7 +2241,7 @@ type PublishCountsRequest struct {
 
 func (x *PublishCountsRequest) Reset() {
 	*x = PublishCountsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2128,7 +2253,7 @@ func (x *PublishCountsRequest) String() string {
 func (*PublishCountsRequest) ProtoMessage() {}
 
 func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,7 +2266,7 @@ func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsRequest.ProtoReflect.Descriptor instead.
 func (*PublishCountsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PublishCountsRequest) GetNamespace() string {
@@ -2188,7 +2313,7 @@ type PublishCountsResponse struct {
 
 func (x *PublishCountsResponse) Reset() {
 	*x = PublishCountsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2325,7 @@ func (x *PublishCountsResponse) String() string {
 func (*PublishCountsResponse) ProtoMessage() {}
 
 func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2338,7 @@ func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsResponse.ProtoReflect.Descriptor instead.
 func (*PublishCountsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PublishCountsResponse) GetWasLoaded() bool {
@@ -2261,7 +2386,7 @@ type DropPartitionRequest struct {
 
 func (x *DropPartitionRequest) Reset() {
 	*x = DropPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2398,7 @@ func (x *DropPartitionRequest) String() string {
 func (*DropPartitionRequest) ProtoMessage() {}
 
 func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2411,7 @@ func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionRequest.ProtoReflect.Descriptor instead.
 func (*DropPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DropPartitionRequest) GetNamespace() string {
@@ -2341,7 +2466,7 @@ type DropPartitionResponse struct {
 
 func (x *DropPartitionResponse) Reset() {
 	*x = DropPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2353,7 +2478,7 @@ func (x *DropPartitionResponse) String() string {
 func (*DropPartitionResponse) ProtoMessage() {}
 
 func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2366,7 +2491,7 @@ func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionResponse.ProtoReflect.Descriptor instead.
 func (*DropPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DropPartitionResponse) GetTasks() int64 {
@@ -2390,7 +2515,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2527,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2540,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DescribePartitionRequest) GetNamespace() string {
@@ -2468,7 +2593,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2605,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2618,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DescribePartitionResponse) GetLoaded() bool {
@@ -2550,7 +2675,7 @@ type PurgePartitionRequest struct {
 
 func (x *PurgePartitionRequest) Reset() {
 	*x = PurgePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2687,7 @@ func (x *PurgePartitionRequest) String() string {
 func (*PurgePartitionRequest) ProtoMessage() {}
 
 func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2700,7 @@ func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionRequest.ProtoReflect.Descriptor instead.
 func (*PurgePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PurgePartitionRequest) GetNamespace() string {
@@ -2615,7 +2740,7 @@ type PurgePartitionResponse struct {
 
 func (x *PurgePartitionResponse) Reset() {
 	*x = PurgePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2752,7 @@ func (x *PurgePartitionResponse) String() string {
 func (*PurgePartitionResponse) ProtoMessage() {}
 
 func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2765,7 @@ func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionResponse.ProtoReflect.Descriptor instead.
 func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PurgePartitionResponse) GetPurged() int64 {
@@ -2661,7 +2786,7 @@ type ListPartitionDeadTasksRequest struct {
 
 func (x *ListPartitionDeadTasksRequest) Reset() {
 	*x = ListPartitionDeadTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2798,7 @@ func (x *ListPartitionDeadTasksRequest) String() string {
 func (*ListPartitionDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2811,7 @@ func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListPartitionDeadTasksRequest) GetPartition() int32 {
@@ -2712,7 +2837,7 @@ type ListPartitionDeadTasksResponse struct {
 
 func (x *ListPartitionDeadTasksResponse) Reset() {
 	*x = ListPartitionDeadTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2724,7 +2849,7 @@ func (x *ListPartitionDeadTasksResponse) String() string {
 func (*ListPartitionDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2737,7 +2862,7 @@ func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListPartitionDeadTasksResponse) GetResponse() *ListDeadTasksResponse {
@@ -2760,7 +2885,7 @@ type RedrivePartitionRequest struct {
 
 func (x *RedrivePartitionRequest) Reset() {
 	*x = RedrivePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +2897,7 @@ func (x *RedrivePartitionRequest) String() string {
 func (*RedrivePartitionRequest) ProtoMessage() {}
 
 func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +2910,7 @@ func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionRequest.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RedrivePartitionRequest) GetPartition() int32 {
@@ -2823,7 +2948,7 @@ type RedrivePartitionResponse struct {
 
 func (x *RedrivePartitionResponse) Reset() {
 	*x = RedrivePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +2960,7 @@ func (x *RedrivePartitionResponse) String() string {
 func (*RedrivePartitionResponse) ProtoMessage() {}
 
 func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +2973,7 @@ func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionResponse.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RedrivePartitionResponse) GetRedriven() int64 {
@@ -2882,7 +3007,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3019,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3032,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -2934,7 +3059,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3071,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3084,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -2987,7 +3112,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3124,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3137,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -3046,7 +3171,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3058,7 +3183,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3071,7 +3196,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -3098,7 +3223,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3110,7 +3235,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3123,7 +3248,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -3149,7 +3274,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3286,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3299,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -3199,19 +3324,21 @@ type StoredQueue struct {
 	Deleting        bool                   `protobuf:"varint,9,opt,name=deleting,proto3" json:"deleting,omitempty"`
 	// What managed scaling remembers, in a form of its own.
 	ScalingState []byte `protobuf:"bytes,10,opt,name=scaling_state,json=scalingState,proto3" json:"scaling_state,omitempty"`
-	// The numbers of partitions that took new tasks within the last 10 minutes,
-	// besides the one that holds now.
+	// Earlier placements, under which ids that are still remembered may have been
+	// accepted.
 	PastPartitions []*PastPartitions `protobuf:"bytes,11,rep,name=past_partitions,json=pastPartitions,proto3" json:"past_partitions,omitempty"`
 	// Partitions that are not polled any more, below this number, may still have the ids
 	// of tasks that were added within the last 10 minutes. 0 for none.
 	LeftPartitions int32 `protobuf:"varint,12,opt,name=left_partitions,json=leftPartitions,proto3" json:"left_partitions,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Absent until the first change.
+	Placement     *StoredPlacement `protobuf:"bytes,13,opt,name=placement,proto3" json:"placement,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3223,7 +3350,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3236,7 +3363,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -3323,18 +3450,91 @@ func (x *StoredQueue) GetLeftPartitions() int32 {
 	return 0
 }
 
-// PastPartitions is a number of partitions that took new tasks until a time.
+func (x *StoredQueue) GetPlacement() *StoredPlacement {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
+// StoredPlacement says, with write_partitions, which partition accepts an id.
+type StoredPlacement struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Grows with each change.
+	Version int64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// As in PartitionCounts; absent if ids are spread evenly.
+	BacklogCap    int64  `protobuf:"varint,2,opt,name=backlog_cap,json=backlogCap,proto3" json:"backlog_cap,omitempty"`
+	Backlog       []byte `protobuf:"bytes,3,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredPlacement) Reset() {
+	*x = StoredPlacement{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredPlacement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredPlacement) ProtoMessage() {}
+
+func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
+func (*StoredPlacement) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *StoredPlacement) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *StoredPlacement) GetBacklogCap() int64 {
+	if x != nil {
+		return x.BacklogCap
+	}
+	return 0
+}
+
+func (x *StoredPlacement) GetBacklog() []byte {
+	if x != nil {
+		return x.Backlog
+	}
+	return nil
+}
+
+// PastPartitions is the outline of earlier placements.
 type PastPartitions struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	WritePartitions int32                  `protobuf:"varint,1,opt,name=write_partitions,json=writePartitions,proto3" json:"write_partitions,omitempty"`
-	Until           *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// When all partitions had confirmed a later placement; absent until then.
+	Until *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	// How many partitions away from its place in an even spread an id may be.
+	Reach         int32 `protobuf:"varint,3,opt,name=reach,proto3" json:"reach,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3346,7 +3546,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3359,7 +3559,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -3374,6 +3574,13 @@ func (x *PastPartitions) GetUntil() *timestamppb.Timestamp {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *PastPartitions) GetReach() int32 {
+	if x != nil {
+		return x.Reach
+	}
+	return 0
 }
 
 var File_switchyard_v1_matching_proto protoreflect.FileDescriptor
@@ -3394,10 +3601,11 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\rsticky_worker\x18\x02 \x01(\tR\fstickyWorker\x126\n" +
 	"\x06counts\x18\x03 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\x120\n" +
 	"\aforward\x18\x04 \x01(\x0e2\x16.switchyard.v1.ForwardR\aforward\x12\x16\n" +
-	"\x06source\x18\x05 \x01(\x05R\x06source\"\x8c\x01\n" +
+	"\x06source\x18\x05 \x01(\x05R\x06source\"\xaa\x01\n" +
 	"\x18PartitionAddTasksRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x128\n" +
-	"\arequest\x18\x02 \x01(\v2\x1e.switchyard.v1.AddTasksRequestR\arequest\"\x90\x01\n" +
+	"\arequest\x18\x02 \x01(\v2\x1e.switchyard.v1.AddTasksRequestR\arequest\x12\x1c\n" +
+	"\tplacement\x18\x03 \x01(\x03R\tplacement\"\x90\x01\n" +
 	"\x19PartitionAddTasksResponse\x12;\n" +
 	"\bresponse\x18\x01 \x01(\v2\x1f.switchyard.v1.AddTasksResponseR\bresponse\x126\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\"\xa7\x01\n" +
@@ -3511,7 +3719,15 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\"\x1c\n" +
-	"\x1aConfigurePartitionResponse\"\xa0\x01\n" +
+	"\x1aConfigurePartitionResponse\"\x89\x01\n" +
+	"\x17ConfirmPlacementRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x1c\n" +
+	"\tplacement\x18\x04 \x01(\x03R\tplacement\"9\n" +
+	"\x18ConfirmPlacementResponse\x12\x1d\n" +
+	"\n" +
+	"highest_id\x18\x01 \x01(\fR\thighestId\"\xa0\x01\n" +
 	"\x14PublishCountsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -3582,7 +3798,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.AnswerCallsRequestR\arequest\"^\n" +
 	"\x1cPartitionAnswerCallsResponse\x12>\n" +
-	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.AnswerCallsResponseR\bresponse\"\x87\x04\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.AnswerCallsResponseR\bresponse\"\xc5\x04\n" +
 	"\vStoredQueue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -3598,14 +3814,21 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\rscaling_state\x18\n" +
 	" \x01(\fR\fscalingState\x12F\n" +
 	"\x0fpast_partitions\x18\v \x03(\v2\x1d.switchyard.v1.PastPartitionsR\x0epastPartitions\x12'\n" +
-	"\x0fleft_partitions\x18\f \x01(\x05R\x0eleftPartitions\"m\n" +
+	"\x0fleft_partitions\x18\f \x01(\x05R\x0eleftPartitions\x12<\n" +
+	"\tplacement\x18\r \x01(\v2\x1e.switchyard.v1.StoredPlacementR\tplacement\"f\n" +
+	"\x0fStoredPlacement\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x1f\n" +
+	"\vbacklog_cap\x18\x02 \x01(\x03R\n" +
+	"backlogCap\x12\x18\n" +
+	"\abacklog\x18\x03 \x01(\fR\abacklog\"\x83\x01\n" +
 	"\x0ePastPartitions\x12)\n" +
 	"\x10write_partitions\x18\x01 \x01(\x05R\x0fwritePartitions\x120\n" +
-	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until*O\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x14\n" +
+	"\x05reach\x18\x03 \x01(\x05R\x05reach*O\n" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xa7\x14\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\x8c\x15\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -3624,7 +3847,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x11CancelWorkerPolls\x12'.switchyard.v1.CancelWorkerPollsRequest\x1a(.switchyard.v1.CancelWorkerPollsResponse\x12i\n" +
 	"\x12ForceLoadPartition\x12(.switchyard.v1.ForceLoadPartitionRequest\x1a).switchyard.v1.ForceLoadPartitionResponse\x12o\n" +
 	"\x14ForceUnloadPartition\x12*.switchyard.v1.ForceUnloadPartitionRequest\x1a+.switchyard.v1.ForceUnloadPartitionResponse\x12i\n" +
-	"\x12ConfigurePartition\x12(.switchyard.v1.ConfigurePartitionRequest\x1a).switchyard.v1.ConfigurePartitionResponse\x12Z\n" +
+	"\x12ConfigurePartition\x12(.switchyard.v1.ConfigurePartitionRequest\x1a).switchyard.v1.ConfigurePartitionResponse\x12c\n" +
+	"\x10ConfirmPlacement\x12&.switchyard.v1.ConfirmPlacementRequest\x1a'.switchyard.v1.ConfirmPlacementResponse\x12Z\n" +
 	"\rPublishCounts\x12#.switchyard.v1.PublishCountsRequest\x1a$.switchyard.v1.PublishCountsResponse\x12Z\n" +
 	"\rDropPartition\x12#.switchyard.v1.DropPartitionRequest\x1a$.switchyard.v1.DropPartitionResponse\x12f\n" +
 	"\x11DescribePartition\x12'.switchyard.v1.DescribePartitionRequest\x1a(.switchyard.v1.DescribePartitionResponse\x12]\n" +
@@ -3648,7 +3872,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                           // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                // 1: switchyard.v1.PartitionCounts
@@ -3686,173 +3910,179 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*ForceUnloadPartitionResponse)(nil),   // 33: switchyard.v1.ForceUnloadPartitionResponse
 	(*ConfigurePartitionRequest)(nil),      // 34: switchyard.v1.ConfigurePartitionRequest
 	(*ConfigurePartitionResponse)(nil),     // 35: switchyard.v1.ConfigurePartitionResponse
-	(*PublishCountsRequest)(nil),           // 36: switchyard.v1.PublishCountsRequest
-	(*PublishCountsResponse)(nil),          // 37: switchyard.v1.PublishCountsResponse
-	(*DropPartitionRequest)(nil),           // 38: switchyard.v1.DropPartitionRequest
-	(*DropPartitionResponse)(nil),          // 39: switchyard.v1.DropPartitionResponse
-	(*DescribePartitionRequest)(nil),       // 40: switchyard.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),      // 41: switchyard.v1.DescribePartitionResponse
-	(*PurgePartitionRequest)(nil),          // 42: switchyard.v1.PurgePartitionRequest
-	(*PurgePartitionResponse)(nil),         // 43: switchyard.v1.PurgePartitionResponse
-	(*ListPartitionDeadTasksRequest)(nil),  // 44: switchyard.v1.ListPartitionDeadTasksRequest
-	(*ListPartitionDeadTasksResponse)(nil), // 45: switchyard.v1.ListPartitionDeadTasksResponse
-	(*RedrivePartitionRequest)(nil),        // 46: switchyard.v1.RedrivePartitionRequest
-	(*RedrivePartitionResponse)(nil),       // 47: switchyard.v1.RedrivePartitionResponse
-	(*PartitionCallRequest)(nil),           // 48: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),          // 49: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),      // 50: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),     // 51: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),    // 52: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),   // 53: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                    // 54: switchyard.v1.StoredQueue
-	(*PastPartitions)(nil),                 // 55: switchyard.v1.PastPartitions
-	(*AddTasksRequest)(nil),                // 56: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),               // 57: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),               // 58: switchyard.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),              // 59: switchyard.v1.PollTasksResponse
-	(*CompleteTasksRequest)(nil),           // 60: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),          // 61: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),               // 62: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),              // 63: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),            // 64: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),           // 65: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),            // 66: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),           // 67: switchyard.v1.ReleaseTasksResponse
-	(*GetTaskRequest)(nil),                 // 68: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                // 69: switchyard.v1.GetTaskResponse
-	(*CancelTaskRequest)(nil),              // 70: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),             // 71: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),            // 72: google.protobuf.Duration
-	(*PartitionDescription)(nil),           // 73: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                     // 74: switchyard.v1.QueueStats
-	(*Poller)(nil),                         // 75: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),             // 76: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),           // 77: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),          // 78: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),        // 79: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                    // 80: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                   // 81: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),               // 82: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),              // 83: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),             // 84: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),            // 85: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                    // 86: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),          // 87: google.protobuf.Timestamp
+	(*ConfirmPlacementRequest)(nil),        // 36: switchyard.v1.ConfirmPlacementRequest
+	(*ConfirmPlacementResponse)(nil),       // 37: switchyard.v1.ConfirmPlacementResponse
+	(*PublishCountsRequest)(nil),           // 38: switchyard.v1.PublishCountsRequest
+	(*PublishCountsResponse)(nil),          // 39: switchyard.v1.PublishCountsResponse
+	(*DropPartitionRequest)(nil),           // 40: switchyard.v1.DropPartitionRequest
+	(*DropPartitionResponse)(nil),          // 41: switchyard.v1.DropPartitionResponse
+	(*DescribePartitionRequest)(nil),       // 42: switchyard.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),      // 43: switchyard.v1.DescribePartitionResponse
+	(*PurgePartitionRequest)(nil),          // 44: switchyard.v1.PurgePartitionRequest
+	(*PurgePartitionResponse)(nil),         // 45: switchyard.v1.PurgePartitionResponse
+	(*ListPartitionDeadTasksRequest)(nil),  // 46: switchyard.v1.ListPartitionDeadTasksRequest
+	(*ListPartitionDeadTasksResponse)(nil), // 47: switchyard.v1.ListPartitionDeadTasksResponse
+	(*RedrivePartitionRequest)(nil),        // 48: switchyard.v1.RedrivePartitionRequest
+	(*RedrivePartitionResponse)(nil),       // 49: switchyard.v1.RedrivePartitionResponse
+	(*PartitionCallRequest)(nil),           // 50: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),          // 51: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),      // 52: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),     // 53: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),    // 54: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),   // 55: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                    // 56: switchyard.v1.StoredQueue
+	(*StoredPlacement)(nil),                // 57: switchyard.v1.StoredPlacement
+	(*PastPartitions)(nil),                 // 58: switchyard.v1.PastPartitions
+	(*AddTasksRequest)(nil),                // 59: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),               // 60: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),               // 61: switchyard.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),              // 62: switchyard.v1.PollTasksResponse
+	(*CompleteTasksRequest)(nil),           // 63: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),          // 64: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),               // 65: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),              // 66: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),            // 67: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),           // 68: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),            // 69: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),           // 70: switchyard.v1.ReleaseTasksResponse
+	(*GetTaskRequest)(nil),                 // 71: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                // 72: switchyard.v1.GetTaskResponse
+	(*CancelTaskRequest)(nil),              // 73: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),             // 74: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),            // 75: google.protobuf.Duration
+	(*PartitionDescription)(nil),           // 76: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                     // 77: switchyard.v1.QueueStats
+	(*Poller)(nil),                         // 78: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),             // 79: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),           // 80: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),          // 81: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),        // 82: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                    // 83: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                   // 84: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),               // 85: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),              // 86: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),             // 87: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),            // 88: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                    // 89: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),          // 90: google.protobuf.Timestamp
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,  // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,  // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,  // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	56, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	57, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	59, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	60, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,  // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,  // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	58, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	59, // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	61, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	62, // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,  // 9: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,  // 10: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	60, // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	61, // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	63, // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	64, // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,  // 13: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	62, // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	63, // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	65, // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	66, // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,  // 16: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	64, // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	65, // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	67, // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	68, // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,  // 19: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	66, // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	67, // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	69, // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	70, // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,  // 22: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	68, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	69, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	71, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	72, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,  // 25: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	70, // 26: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	71, // 27: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	72, // 28: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	72, // 29: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	73, // 26: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	74, // 27: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	75, // 28: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	75, // 29: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
 	21, // 30: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	72, // 31: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	75, // 31: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
 	21, // 32: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
 	1,  // 33: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	73, // 34: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	74, // 35: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	75, // 36: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	76, // 34: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	77, // 35: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	78, // 36: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
 	1,  // 37: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	76, // 38: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	77, // 39: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	78, // 40: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	79, // 41: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	79, // 38: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	80, // 39: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	81, // 40: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	82, // 41: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
 	2,  // 42: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	80, // 43: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	81, // 44: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	83, // 43: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	84, // 44: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
 	1,  // 45: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,  // 46: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	82, // 47: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	83, // 48: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	85, // 47: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	86, // 48: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
 	1,  // 49: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,  // 50: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	84, // 51: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	85, // 52: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	86, // 53: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	87, // 54: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	87, // 55: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	55, // 56: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	87, // 57: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	3,  // 58: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,  // 59: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,  // 60: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,  // 61: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11, // 62: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13, // 63: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	15, // 64: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	17, // 65: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	19, // 66: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	22, // 67: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	24, // 68: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	26, // 69: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	28, // 70: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	30, // 71: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	32, // 72: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	34, // 73: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	36, // 74: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	38, // 75: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	40, // 76: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	42, // 77: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	44, // 78: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	46, // 79: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	48, // 80: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	50, // 81: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	52, // 82: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,  // 83: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,  // 84: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,  // 85: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10, // 86: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12, // 87: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14, // 88: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	16, // 89: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	18, // 90: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	20, // 91: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	23, // 92: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	25, // 93: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	27, // 94: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	29, // 95: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	31, // 96: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	33, // 97: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	35, // 98: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	37, // 99: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	39, // 100: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	41, // 101: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	43, // 102: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	45, // 103: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	47, // 104: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	49, // 105: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	51, // 106: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	53, // 107: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	83, // [83:108] is the sub-list for method output_type
-	58, // [58:83] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	87, // 51: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	88, // 52: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	89, // 53: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	90, // 54: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	90, // 55: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	58, // 56: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	57, // 57: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	90, // 58: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	3,  // 59: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,  // 60: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,  // 61: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,  // 62: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11, // 63: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13, // 64: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	15, // 65: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	17, // 66: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	19, // 67: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	22, // 68: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	24, // 69: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	26, // 70: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	28, // 71: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	30, // 72: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	32, // 73: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	34, // 74: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	36, // 75: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	38, // 76: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	40, // 77: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	42, // 78: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	44, // 79: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	46, // 80: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	48, // 81: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	50, // 82: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	52, // 83: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	54, // 84: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,  // 85: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,  // 86: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,  // 87: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10, // 88: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12, // 89: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14, // 90: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	16, // 91: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	18, // 92: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	20, // 93: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	23, // 94: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	25, // 95: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	27, // 96: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	29, // 97: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	31, // 98: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	33, // 99: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	35, // 100: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	37, // 101: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	39, // 102: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	41, // 103: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	43, // 104: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	45, // 105: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	47, // 106: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	49, // 107: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	51, // 108: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	53, // 109: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	55, // 110: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	85, // [85:111] is the sub-list for method output_type
+	59, // [59:85] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -3869,7 +4099,7 @@ func file_switchyard_v1_matching_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   55,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

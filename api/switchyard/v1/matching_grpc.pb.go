@@ -35,6 +35,7 @@ const (
 	MatchingService_ForceLoadPartition_FullMethodName     = "/switchyard.v1.MatchingService/ForceLoadPartition"
 	MatchingService_ForceUnloadPartition_FullMethodName   = "/switchyard.v1.MatchingService/ForceUnloadPartition"
 	MatchingService_ConfigurePartition_FullMethodName     = "/switchyard.v1.MatchingService/ConfigurePartition"
+	MatchingService_ConfirmPlacement_FullMethodName       = "/switchyard.v1.MatchingService/ConfirmPlacement"
 	MatchingService_PublishCounts_FullMethodName          = "/switchyard.v1.MatchingService/PublishCounts"
 	MatchingService_DropPartition_FullMethodName          = "/switchyard.v1.MatchingService/DropPartition"
 	MatchingService_DescribePartition_FullMethodName      = "/switchyard.v1.MatchingService/DescribePartition"
@@ -86,6 +87,9 @@ type MatchingServiceClient interface {
 	ForceUnloadPartition(ctx context.Context, in *ForceUnloadPartitionRequest, opts ...grpc.CallOption) (*ForceUnloadPartitionResponse, error)
 	// ConfigurePartition tells a loaded partition that its queue's row has changed.
 	ConfigurePartition(ctx context.Context, in *ConfigurePartitionRequest, opts ...grpc.CallOption) (*ConfigurePartitionResponse, error)
+	// ConfirmPlacement returns once a partition can store no more tasks under
+	// earlier placements of its queue.
+	ConfirmPlacement(ctx context.Context, in *ConfirmPlacementRequest, opts ...grpc.CallOption) (*ConfirmPlacementResponse, error)
 	// PublishCounts brings managed partition counts from the root to a loaded
 	// partition.
 	PublishCounts(ctx context.Context, in *PublishCountsRequest, opts ...grpc.CallOption) (*PublishCountsResponse, error)
@@ -270,6 +274,16 @@ func (c *matchingServiceClient) ConfigurePartition(ctx context.Context, in *Conf
 	return out, nil
 }
 
+func (c *matchingServiceClient) ConfirmPlacement(ctx context.Context, in *ConfirmPlacementRequest, opts ...grpc.CallOption) (*ConfirmPlacementResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmPlacementResponse)
+	err := c.cc.Invoke(ctx, MatchingService_ConfirmPlacement_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) PublishCounts(ctx context.Context, in *PublishCountsRequest, opts ...grpc.CallOption) (*PublishCountsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PublishCountsResponse)
@@ -400,6 +414,9 @@ type MatchingServiceServer interface {
 	ForceUnloadPartition(context.Context, *ForceUnloadPartitionRequest) (*ForceUnloadPartitionResponse, error)
 	// ConfigurePartition tells a loaded partition that its queue's row has changed.
 	ConfigurePartition(context.Context, *ConfigurePartitionRequest) (*ConfigurePartitionResponse, error)
+	// ConfirmPlacement returns once a partition can store no more tasks under
+	// earlier placements of its queue.
+	ConfirmPlacement(context.Context, *ConfirmPlacementRequest) (*ConfirmPlacementResponse, error)
 	// PublishCounts brings managed partition counts from the root to a loaded
 	// partition.
 	PublishCounts(context.Context, *PublishCountsRequest) (*PublishCountsResponse, error)
@@ -471,6 +488,9 @@ func (UnimplementedMatchingServiceServer) ForceUnloadPartition(context.Context, 
 }
 func (UnimplementedMatchingServiceServer) ConfigurePartition(context.Context, *ConfigurePartitionRequest) (*ConfigurePartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConfigurePartition not implemented")
+}
+func (UnimplementedMatchingServiceServer) ConfirmPlacement(context.Context, *ConfirmPlacementRequest) (*ConfirmPlacementResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmPlacement not implemented")
 }
 func (UnimplementedMatchingServiceServer) PublishCounts(context.Context, *PublishCountsRequest) (*PublishCountsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PublishCounts not implemented")
@@ -808,6 +828,24 @@ func _MatchingService_ConfigurePartition_Handler(srv interface{}, ctx context.Co
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_ConfirmPlacement_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmPlacementRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).ConfirmPlacement(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_ConfirmPlacement_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).ConfirmPlacement(ctx, req.(*ConfirmPlacementRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_PublishCounts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PublishCountsRequest)
 	if err := dec(in); err != nil {
@@ -1040,6 +1078,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ConfigurePartition",
 			Handler:    _MatchingService_ConfigurePartition_Handler,
+		},
+		{
+			MethodName: "ConfirmPlacement",
+			Handler:    _MatchingService_ConfirmPlacement_Handler,
 		},
 		{
 			MethodName: "PublishCounts",

@@ -11,6 +11,8 @@ type Add struct {
 	Request
 	Items []AddItem
 	One   [1]AddItem // memory for Items, since most calls have one
+	// Placement is the version of the placement by which the caller found this partition to be the home of the items.
+	Placement int64
 }
 
 // AddItem is one task to add.
@@ -50,11 +52,17 @@ const (
 	added
 	// AlreadyAdded means that a task with this id exists, or existed within the deduplication window.
 	AlreadyAdded
+	// Elsewhere is set by the caller for a task that it adds to another partition.
+	Elsewhere
 )
 
 func (c *Partition) add(a *Add) {
 	if c.dropped {
 		c.answerNow(a, ErrDropped)
+		return
+	}
+	if a.Placement < c.placement {
+		c.answerNow(a, ErrOldPlacement)
 		return
 	}
 	n := 0

@@ -24,6 +24,8 @@ type AnyRequest interface{ Base() *Request }
 var (
 	// ErrDropped is the answer to an Add after a Drop.
 	ErrDropped = errors.New("matching: partition dropped")
+	// ErrOldPlacement is the answer to an Add after a Barrier with a newer placement.
+	ErrOldPlacement = errors.New("matching: the placement has changed")
 	// ErrTooManyPolls is the answer to a Poll when Limits.WaitingPolls polls are waiting.
 	ErrTooManyPolls = errors.New("matching: too many waiting polls")
 )

@@ -80,6 +80,7 @@ type Partition struct {
 	underWay     int      // reads and calls to other partitions that the runner has begun and that have not ended
 	closing      bool     // no task is handed out any more
 	dropped      bool     // no task is accepted either, because the rows are about to be deleted
+	placement    int64    // adds under an older placement are refused; see Barrier
 	failure      error    // why the partition has ended early; see failure.go
 	abandoned    bool     // it has panicked, so a change may have been made halfway
 

@@ -60,7 +60,11 @@ func (c *Partition) endLookup() {
 type EndLookup struct{}
 
 // Barrier is answered when everything done before is durable and visible to reads of the store.
-type Barrier struct{ Request }
+type Barrier struct {
+	Request
+	// Placement, if set, makes the partition refuse all further adds under older placements.
+	Placement int64
+}
 
 // Remove ends tasks in any state. They count as cancelled.
 type Remove struct {

@@ -111,6 +111,7 @@ func (c *Partition) handle(ev any) {
 	case *BeginLookup:
 		c.beginLookup(ev)
 	case *Barrier:
+		c.placement = max(c.placement, ev.Placement)
 		c.answerOnceDurable(ev)
 	case *Remove:
 		c.remove(ev)

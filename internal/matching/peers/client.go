@@ -140,6 +140,11 @@ func (c *Client) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartit
 	return change(ctx, CallTimeout, c.client.ConfigurePartition, req)
 }
 
+// ConfirmPlacement implements v1.MatchingServiceServer.
+func (c *Client) ConfirmPlacement(ctx context.Context, req *v1.ConfirmPlacementRequest) (*v1.ConfirmPlacementResponse, error) {
+	return call(ctx, CallTimeout, c.client.ConfirmPlacement, req)
+}
+
 // PublishCounts implements v1.MatchingServiceServer.
 func (c *Client) PublishCounts(ctx context.Context, req *v1.PublishCountsRequest) (*v1.PublishCountsResponse, error) {
 	return call(ctx, CallTimeout, c.client.PublishCounts, req)

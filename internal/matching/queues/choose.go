@@ -11,12 +11,7 @@ import (
 // This file chooses the partition for an add (writeTo) and for a poll (choosePoll). Package routing has the arithmetic.
 
 // writeTo is the partition to which a task goes.
-func (k *known) writeTo(id routing.TaskID) int32 {
-	if k.hasRoom {
-		return k.room.Choose(routing.TaskBits(id))
-	}
-	return WritePartition(id, k.counts.GetWrite())
-}
+func (k *known) writeTo(id routing.TaskID) int32 { return k.placement.Home(id) }
 
 // WritePartition is the partition, of n, to which a task goes.
 func WritePartition(id [16]byte, n int32) int32 { return routing.Uniform(n, routing.TaskBits(id)) }

@@ -12,7 +12,6 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
 )
 
 // QueueName is a queue's key in memory.
@@ -31,25 +30,26 @@ type known struct {
 	counts *v1.PartitionCounts
 	header *v1.PartitionCounts // as requests carry it
 	// backlogs are those of the partitions that are polled, nil when they are not known;
-	// polls and room are the weights that follow from them.
-	backlogs           []int64
-	polls, bare, room  routing.Weights
-	byBacklog, hasRoom bool
+	// polls and bare are the weights that follow from them.
+	backlogs    []int64
+	polls, bare routing.Weights
+	byBacklog   bool
+	// placement follows from the counts. If the queue has another one, partitions pass tasks on, and only they set
+	// placementVersion.
+	placement        routing.Placement
+	placementVersion int64
 }
 
 func knownCounts(c *v1.PartitionCounts) *known {
 	k := &known{counts: c, header: &v1.PartitionCounts{
 		Read: c.GetRead(), Write: c.GetWrite(), Version: c.GetVersion(), BacklogCap: c.GetBacklogCap(), BacklogVersion: c.GetBacklogVersion(),
 	}}
+	k.placement = routing.NewPlacement(c.GetWrite(), backlogsOf(c.GetBacklog()), c.GetBacklogCap())
 	if c.GetBacklogCap() <= 0 || len(c.GetBacklog()) < int(c.GetRead()) {
 		return k
 	}
-	k.backlogs = make([]int64, c.GetRead())
-	for p := range k.backlogs {
-		k.backlogs[p] = scaling.Backlog(c.GetBacklog()[p])
-	}
+	k.backlogs = backlogsOf(c.GetBacklog()[:c.GetRead()])
 	k.polls, k.bare, k.byBacklog = routing.PollWeights(c.GetRead(), k.backlogs, c.GetBacklogCap())
-	k.room, k.hasRoom = routing.RoomWeights(c.GetWrite(), k.backlogs, c.GetBacklogCap())
 	return k
 }
 

@@ -35,7 +35,7 @@ func TestCounts_a_client_goes_by_the_newest_that_it_heard_of(t *testing.T) {
 	short.Backlog = short.Backlog[:5]
 	e.learn(short)
 	k := e.known.Load()
-	require.False(t, k.byBacklog || k.hasRoom, "some backlogs are not known")
+	require.False(t, k.byBacklog || k.placement.Outline().Reach > 0, "some backlogs are not known")
 }
 
 func TestWeighted_adds_go_to_partitions_with_room(t *testing.T) {
@@ -49,5 +49,5 @@ func TestWeighted_adds_go_to_partitions_with_room(t *testing.T) {
 	require.Zero(t, got[0], "it is full")
 	require.Equal(t, 3000, got[1], "the only one with room that takes tasks")
 	full := knownCounts(&v1.PartitionCounts{Read: 2, Write: 2, Version: 1, BacklogCap: 32, Backlog: []byte{10, 10}})
-	require.False(t, full.hasRoom, "all are alike when all are full")
+	require.Zero(t, full.placement.Outline().Reach, "all are alike when all are full")
 }

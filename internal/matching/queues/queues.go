@@ -97,7 +97,7 @@ func public(row *v1.StoredQueue) *v1.Queue {
 // there at once; fewer are added to at once, and polled until the others are empty.
 func (q *Queues) setPartitions(row *v1.StoredQueue) {
 	if n := row.GetConfig().GetPartitions(); n > 0 && !Managed(row) {
-		SetWritePartitions(row, n, q.now())
+		SetPlacement(row, n, nil, 0, q.now())
 		row.ReadPartitions = max(n, row.GetReadPartitions())
 	}
 }

@@ -177,25 +177,6 @@ func queueKey(namespace, queue string) []byte {
 // namespaceHash decides the bucket of a namespace's queue rows.
 func namespaceHash(namespace string) uint32 { return shard.MPCRC32String(namespace) }
 
-// maxPast is the most previous counts of a queue that are remembered.
-const maxPast = 64
-
-// SetWritePartitions changes how many partitions take new tasks and remembers how many
-// there were.
-func SetWritePartitions(q *v1.StoredQueue, n int32, now int64) {
-	var keep []*v1.PastPartitions
-	for _, p := range q.GetPastPartitions() {
-		if p.GetUntil().AsTime().UnixNano()+rows.DedupWindow > now && p.GetWritePartitions() != q.GetWritePartitions() {
-			keep = append(keep, p)
-		}
-	}
-	if old := q.GetWritePartitions(); old > 0 && old != n {
-		keep = append(keep, &v1.PastPartitions{WritePartitions: old, Until: Timestamp(now)})
-	}
-	q.PastPartitions = keep[max(len(keep)-maxPast, 0):]
-	q.WritePartitions = n
-}
-
 // SetReadPartitions changes how many partitions are polled.
 func SetReadPartitions(q *v1.StoredQueue, n int32) {
 	if old := q.GetReadPartitions(); n < old {

@@ -104,8 +104,14 @@ func (q *Queues) addSplit(ctx context.Context, e *queueEntry, k *known, req *v1.
 			groups[at[i]] = append(groups[at[i]], i)
 		}
 	}
+	return q.addGroups(ctx, e, k, req, groups, results)
+}
+
+// addGroups adds to each partition the tasks whose indices groups has for it.
+func (q *Queues) addGroups(ctx context.Context, e *queueEntry, k *known, req *v1.AddTasksRequest, groups map[int32][]int, results []*v1.AddTasksResponse_Result) error {
+	id := routing.Root(req.GetNamespace(), req.GetQueue())
 	return split(groups, results, func(number int32, items []int) ([]*v1.AddTasksResponse_Result, error) {
-		part := &v1.AddTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Tasks: pick(tasks, items)}
+		part := &v1.AddTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Tasks: pick(req.GetTasks(), items)}
 		resp, err := q.addTo(ctx, e, k, id.Sibling(number), part)
 		return resp.GetResults(), err
 	})
@@ -141,6 +147,9 @@ func split[K comparable, R any](groups map[K][]int, out []R, send func(to K, ite
 // way is repeated: its id tells whether it arrived.
 func (q *Queues) addTo(ctx context.Context, e *queueEntry, k *known, id routing.Partition, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
 	preq := &v1.PartitionAddTasksRequest{Header: &v1.PartitionHeader{Partition: id.Number, StickyWorker: id.Sticky, Counts: k.asHeader()}, Request: req}
+	if k != nil {
+		preq.Placement = k.placementVersion
+	}
 	var resp *v1.AddTasksResponse
 	var unsure error // of an earlier try, which may have got through
 	tries := 0

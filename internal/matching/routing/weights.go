@@ -34,6 +34,7 @@ func RoomWeights(n int32, backlogs []int64, limit int64) (Weights, bool) {
 	if limit <= 0 || n < 1 || len(backlogs) < int(n) || slices.Min(backlogs[:n]) >= limit {
 		return Weights{}, false
 	}
+	limit = min(limit, 1<<48) // the sum over all partitions must not overflow
 	return weights(backlogs[:n], func(b int64) uint64 { return uint64(limit - min(max(b, 0), limit)) }), true
 }
 

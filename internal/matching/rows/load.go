@@ -53,11 +53,7 @@ func Load(v View, m Meta) (Loaded, error) {
 	}
 	// The partition takes an id above this one for new without looking it up. Ids are usually ordered by time, so that
 	// is nearly every id.
-	err = v.Scan(SpaceIDs, start[:8], end, true, func(key, _ []byte) bool {
-		copy(l.LastID[:], key[8:])
-		return false
-	})
-	if err != nil {
+	if l.LastID, err = HighestID(v, uid); err != nil {
 		return l, err
 	}
 	// Some of these rows are obsolete. The partition sorts them out, since that depends on the virtual time.
@@ -78,6 +74,15 @@ func Load(v View, m Meta) (Loaded, error) {
 		l.ScheduleEmpty = false
 		return false
 	})
+}
+
+// HighestID returns the highest task id that a partition has stored, or the zero id.
+func HighestID(v View, uid uint64) (id routing.TaskID, err error) {
+	err = v.Scan(SpaceIDs, binary.BigEndian.AppendUint64(nil, uid), UIDEnd(uid), true, func(key, _ []byte) bool {
+		copy(id[:], key[8:])
+		return false
+	})
+	return id, err
 }
 
 // StoredPass is a row of the space passes: how far a fairness key has advanced in one priority.

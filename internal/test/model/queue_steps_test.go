@@ -177,8 +177,11 @@ func (r *run) redrive() error {
 
 func (r *run) set(kind string) error {
 	name, c := "partitions", &v1.QueueConfig{Partitions: pick[int32](r.r, 1, 1, 3, 8)}
-	if kind == "set" {
+	switch kind {
+	case "set":
 		name, c = r.setting()
+	case "scaling":
+		name, c = kind, &v1.QueueConfig{Scaling: &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: 2, BacklogCap: 64}}
 	}
 	resp, err := call(r, r.node().UpdateQueue, &v1.UpdateQueueRequest{Queue: r.name, Config: c, UpdateMask: mask(name)})
 	if err != nil {
@@ -199,6 +202,9 @@ func (r *run) set(kind string) error {
 		r.q.config.RateLimit, r.q.granted = c.RateLimit, nil
 	case "retry":
 		r.q.config.Retry = c.GetRetry()
+	case "scaling":
+		r.q.config.Scaling = c.GetScaling()
+		r.q.most = max(r.q.most, c.GetScaling().GetFixedPartitions())
 	default:
 		r.q.config.Partitions = c.GetPartitions()
 		r.q.most = max(r.q.most, c.GetPartitions())

@@ -38,6 +38,7 @@ type operation struct {
 var operations = map[string]int{
 	"add": 22, "poll": 20, "wait": 5, "complete": 8, "fail": 12, "release": 6, "extend": 5, "cancel": 4, "get": 4, "pause": 2, "resume": 4,
 	"purge": 2, "dead": 3, "redrive": 8, "set": 6, "partitions": 4, "delete": 2, "create": 1, "count": 4, "sleep": 8, "restart": 1, "move": 1,
+	"race": 3, "crowd": 1,
 }
 
 // program makes a random program.
@@ -286,7 +287,7 @@ func (r *run) spec() *v1.TaskSpec {
 	}
 	id, _ := uuid.NewRandomFromReader(strings.NewReader(string(random)))
 	if r.r.IntN(3) > 0 { // ordered by time, as most ids are
-		ms := time.Now().UnixMilli()
+		ms := time.Now().Add(pick(r.r, 0, 0, 0, 0, 2*time.Minute, -time.Hour)).UnixMilli() // the clocks of some producers are wrong
 		for i := range 6 {
 			id[i] = byte(ms >> (40 - 8*i))
 		}

@@ -53,6 +53,10 @@ func (r *run) step(kind string) error {
 		return r.dead()
 	case "redrive":
 		return r.redrive()
+	case "race":
+		return r.race()
+	case "crowd":
+		return r.crowd()
 	case "set", "partitions":
 		return r.set(kind)
 	case "delete":
@@ -65,7 +69,6 @@ func (r *run) step(kind string) error {
 
 func (r *run) add() error {
 	var tasks []*v1.TaskSpec
-	now := time.Now()
 	for range pick(r.r, 1, 1, 2, 5) {
 		// Ids are remembered for ten minutes.
 		if young := r.q.young(); len(young) > 0 && r.r.IntN(5) == 0 {
@@ -77,6 +80,11 @@ func (r *run) add() error {
 	if r.r.IntN(5) == 0 {
 		tasks = append(tasks, tasks[0])
 	}
+	return r.addTasks(tasks)
+}
+
+func (r *run) addTasks(tasks []*v1.TaskSpec) error {
+	now := time.Now()
 	req := &v1.AddTasksRequest{Queue: r.name}
 	for _, s := range tasks {
 		req.Tasks = append(req.Tasks, proto.CloneOf(s))
@@ -85,8 +93,13 @@ func (r *run) add() error {
 	if err != nil {
 		return err
 	}
+	return r.added(tasks, resp.GetResults(), now)
+}
+
+// added judges the results of an add and takes over its tasks.
+func (r *run) added(tasks []*v1.TaskSpec, results []*v1.AddTasksResponse_Result, now time.Time) error {
 	r.q.exists = true
-	for i, got := range resp.GetResults() {
+	for i, got := range results {
 		s := tasks[i]
 		ttl := r.q.config.GetTimeToLive().AsDuration()
 		if s.GetTimeToLive() != nil {

@@ -1,7 +1,8 @@
 package matching
 
 import (
-	"encoding/binary"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -88,52 +90,118 @@ func TestRepeatedAdd_is_recognised_where_tasks_go_by_room(t *testing.T) {
 	f.setScaling("q", &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: 8, BacklogCap: 64})
 	f.describe("q")
 	await.True(t, "the counts are managed", func() bool { return f.hasPartitions("q", 8, true) })
-	for _, v7 := range []bool{true, false} {
-		tasks := someTasks(20, v7)
-		for _, task := range tasks {
-			if v7 { // they were made a while ago
-				id := uuid.MustParse(task.GetId())
-				ms := binary.BigEndian.Uint64(id[:8])>>16 - 60_000
-				binary.BigEndian.PutUint64(id[:8], ms<<16|uint64(id[6])<<8|uint64(id[7]))
-				task.Id = id.String()
-			}
-		}
-		// Wherever they are.
-		for i, task := range tasks {
-			f.addTo("q", int32(i%8), task)
-		}
-		require.Zero(t, f.addAgain("q", tasks))
-	}
+	tasks := append(someTasks(20, true), someTasks(20, false)...)
+	f.add("q", tasks...)
+	f.addTo("q", 0, someTasks(200, true)...)
+	await.True(t, "the root is known to be full", func() bool {
+		backlog := f.present(routing.Root("default", "q")).partitionCounts().GetBacklog()
+		return len(backlog) > 0 && backlog[0] > 2
+	})
+	full := f.describe("q").GetPartitions()[0].GetCounts().GetReady()
+	require.Zero(t, f.addAgain("q", tasks))
+	f.add("q", someTasks(80, true)...)
+	require.Equal(t, full, f.describe("q").GetPartitions()[0].GetCounts().GetReady(), "new tasks go where there is room")
 }
 
-func TestPast_is_as_long_as_ids_are_remembered(t *testing.T) {
-	q := &v1.StoredQueue{WritePartitions: 4}
-	at := int64(time.Hour)
-	queues.SetWritePartitions(q, 5, at)
-	queues.SetWritePartitions(q, 5, at)
-	require.Len(t, q.GetPastPartitions(), 1)
-	require.EqualValues(t, 4, q.GetPastPartitions()[0].GetWritePartitions())
-	queues.SetWritePartitions(q, 6, at+rows.DedupWindow-1)
-	require.Len(t, q.GetPastPartitions(), 2)
-	queues.SetWritePartitions(q, 7, at+rows.DedupWindow+1)
-	require.Len(t, q.GetPastPartitions(), 2)
-	require.EqualValues(t, 5, q.GetPastPartitions()[0].GetWritePartitions())
-	for i := range 100 {
-		queues.SetWritePartitions(q, int32(i+10), at+rows.DedupWindow+1)
+func TestRepeatedAdd_is_recognised_whatever_the_clock_of_its_producer_says(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", 2)
+	tasks := someTasks(40, true)
+	for _, task := range tasks {
+		task.Id = "03" + task.GetId()[2:] // decades ahead
 	}
-	require.Len(t, q.GetPastPartitions(), 64)
+	f.add("q", tasks...)
+	f.setPartitionCount("q", 5)
+	require.Zero(t, f.addAgain("q", tasks))
+}
 
-	o := &runner{id: routing.Partition{Number: 0}}
-	o.previous.Store(pastOf(&v1.StoredQueue{PastPartitions: []*v1.PastPartitions{{WritePartitions: 1000, Until: queues.Timestamp(at)}}}))
-	id := func(made int64) (id routing.TaskID) {
-		binary.BigEndian.PutUint64(id[:8], uint64(made/1e6)<<16)
-		id[6], id[15] = 0x70, 99
-		return id
+func TestRepeatedAdd_is_recognised_while_the_first_is_under_way_and_partitions_change(t *testing.T) {
+	_, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
+	fs[0].makeQueue("q", 2)
+	const rounds, each = 20, 20
+	var taken atomic.Int64
+	for round := range rounds {
+		tasks := someTasks(each, round%2 == 0)
+		var wg sync.WaitGroup
+		for _, f := range fs {
+			wg.Go(func() {
+				for _, r := range f.add("q", tasks...) {
+					if !r.GetAlreadyAdded() {
+						taken.Add(1)
+					}
+				}
+			})
+		}
+		fs[0].setPartitionCount("q", int32(2+(round*3+1)%7))
+		wg.Wait()
 	}
-	require.Len(t, o.elsewhere(id(at-1e9), at+1e9, nil), 1, "it may have been added before the change")
-	require.Empty(t, o.elsewhere(id(at+2*int64(clockSkew)), at+1e9, nil), "it was made after")
-	require.Empty(t, o.elsewhere(id(at-1e9), at+rows.DedupWindow, nil), "it would be forgotten")
-	require.Len(t, o.elsewhere(routing.TaskID{15: 99}, at+1e9, nil), 1, "it does not tell")
+	require.EqualValues(t, rounds*each, fs[0].describe("q").GetCounts().GetReady())
+	require.EqualValues(t, rounds*each, taken.Load())
+}
+
+func TestRepeatedAdd_is_recognised_by_a_node_that_has_missed_the_change(t *testing.T) {
+	// Both believe that they own all partitions, and tell each other nothing.
+	store := newStore(t, "")
+	old, fresh := newFixture(t, store, nil), newFixture(t, store, nil)
+	old.makeQueue("q", 2)
+	old.add("q", someTasks(40, true)...)
+	fresh.setPartitionCount("q", 8)
+	var tasks []*v1.TaskSpec
+	for _, task := range someTasks(40, true) {
+		if routing.NewPlacement(8, nil, 0).Home(routing.TaskID(uuid.MustParse(task.GetId()))) >= 2 {
+			tasks = append(tasks, task)
+		}
+	}
+	fresh.add("q", tasks...)
+	old.add("q", tasks...)
+	require.EqualValues(t, 40+len(tasks), fresh.describe("q").GetCounts().GetReady())
+}
+
+func TestPartition_refuses_an_add_that_a_confirmation_has_overtaken(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.add("q", spec("x"))
+	o := f.present(routing.Root("default", "q"))
+	late := &partition.Add{Placement: o.homes.Load().version}
+	f.setPartitionCount("q", 2)
+	_, err := f.Confirm(f.ctx, o.id, o.homes.Load().version)
+	require.NoError(t, err)
+	expect(late)
+	require.ErrorIs(t, o.do(f.ctx, late), partition.ErrOldPlacement)
+}
+
+func TestFormerHomes_are_asked_only_while_they_may_have_an_id(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", 1)
+	tasks := someTasks(60, true)
+	f.add("q", tasks...)
+	f.setPartitionCount("q", 2)
+	f.add("q", tasks...)
+	root := routing.Root("default", "q")
+	asks := func(task *v1.TaskSpec, after int64) bool {
+		items := []partition.AddItem{{ID: routing.TaskID(uuid.MustParse(task.GetId()))}}
+		return f.present(root.Sibling(1)).homes.Load().whomToAsk(1, items, f.now()+after) != nil
+	}
+	require.False(t, asks(spec("x"), 0), "it is above all that the former home has")
+	require.True(t, asks(tasks[0], rows.DedupWindow), "some partition may still go by the old placement")
+	require.NoError(t, f.EndPastPlacements(f.ctx, root))
+	require.True(t, asks(tasks[0], 0))
+	require.False(t, asks(tasks[0], rows.DedupWindow))
+}
+
+func TestRepeatedAdd_is_recognised_after_more_changes_than_a_row_lists(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", 100)
+	tasks := someTasks(6, true)
+	f.add("q", tasks...)
+	row, err := f.ChangeRow(f.ctx, "default", "q", func(q *v1.StoredQueue) error {
+		for n := int32(70); n > 0; n-- {
+			queues.SetPlacement(q, n, nil, 0, f.now())
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	require.LessOrEqual(t, len(row.GetPastPartitions()), 64)
+	require.Zero(t, f.addAgain("q", tasks))
 }
 
 // The ids of ended tasks outlive the partition that had them, for as long as they are needed.

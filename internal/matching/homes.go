@@ -1,0 +1,290 @@
+package matching
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// Only its home accepts an id, and only after its former homes have confirmed the placement and do not have it. "Where
+// an id lives" in docs/partitions.md explains why that recognises every repeated add.
+
+// homes is what a partition knows of its queue's placement.
+type homes struct {
+	routing.Placement
+	version int64
+	past    []*v1.PastPartitions
+	former  *sync.Map // of *formerHome by partition number, for this version
+}
+
+// formerHome is another partition that may have ids whose home is now here.
+type formerHome struct {
+	asking  chan struct{}                  // full while a call asks, so that the others wait for its answer
+	highest atomic.Pointer[routing.TaskID] // nil until it has confirmed the placement
+}
+
+// setHomes takes over the placement of a queue's row, unless a newer one was first.
+func (o *runner) setHomes(q *v1.StoredQueue) {
+	h := &homes{queues.PlacementOf(q), queues.PlacementVersion(q), q.GetPastPartitions(), &sync.Map{}}
+	if old := o.homes.Load(); old != nil && old.version > h.version {
+		return
+	} else if old != nil && old.version == h.version {
+		h.former = old.former
+	}
+	o.homes.Store(h)
+}
+
+// learnPlacement reads the queue's row if the partition's placement is older than a version.
+func (e *Engine) learnPlacement(ctx context.Context, o *runner, version int64) error {
+	if h := o.homes.Load(); h == nil || h.version >= version {
+		return nil
+	}
+	q, err := e.GetRow(ctx, o.id.Namespace, o.id.Queue)
+	if err != nil {
+		return err
+	}
+	if o.configure(q); o.homes.Load().version < version {
+		return queues.StaleCounts(queues.CountsOf(q), o.id, "has no placement %d", version)
+	}
+	return nil
+}
+
+// addAtHome adds the tasks whose home is this partition and passes the others on. It returns the results of the latter
+// at their indices, or nil if there are none.
+func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAddTasksRequest, a *partition.Add) (passed []*v1.AddTasksResponse_Result, err error) {
+	pinned := preq.GetHeader().GetCounts() == nil && preq.GetPlacement() == 0
+	for { // each round has a newer placement
+		a.Anew()
+		h := o.homes.Load()
+		if h == nil { // a sticky queue
+			return nil, e.addTo(ctx, o, a)
+		}
+		a.Placement = h.version
+		var away map[int32][]int
+		for i := range a.Items {
+			it := &a.Items[i]
+			if passed != nil && passed[i] != nil {
+				it.Result = partition.Elsewhere
+			} else if home := h.Home(it.ID); home != o.id.Number && !pinned {
+				it.Result, away = partition.Elsewhere, addIndex(away, home, i)
+			}
+		}
+		if err = e.askFormerHomes(ctx, o, h, a.Items); err == nil {
+			err = e.addTo(ctx, o, a)
+		}
+		if err == nil && away != nil {
+			if passed == nil {
+				passed = make([]*v1.AddTasksResponse_Result, len(a.Items))
+			}
+			err = e.PassOn(ctx, preq.GetRequest(), away, h.version, passed)
+		}
+		if err == nil || err != partition.ErrOldPlacement && reason.Of(err) != reason.StalePartitionCounts {
+			return passed, err
+		}
+		if err := e.learnPlacement(ctx, o, h.version+1); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// addIndex notes an item for a partition, unless it was the last one noted. Most adds never need the map.
+func addIndex(by map[int32][]int, number int32, i int) map[int32][]int {
+	if by == nil {
+		by = map[int32][]int{}
+	}
+	if items := by[number]; len(items) == 0 || items[len(items)-1] != i {
+		by[number] = append(items, i)
+	}
+	return by
+}
+
+// askFormerHomes marks the undecided items that another partition has accepted under a past placement.
+func (e *Engine) askFormerHomes(ctx context.Context, o *runner, h *homes, items []partition.AddItem) error {
+	if len(h.past) == 0 {
+		return nil
+	}
+	ask := h.whomToAsk(o.id.Number, items, e.early())
+	if ask == nil {
+		return nil
+	}
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(fanOut)
+	for n, indices := range ask {
+		g.Go(func() (err error) {
+			defer e.Catch(&err)
+			found, err := e.askFormerHome(ctx, o.id.Sibling(n), h, items, indices)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, i := range found {
+				items[i].Result = partition.AlreadyAdded
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// whomToAsk returns the indices of the undecided items by the partitions, other than self, that may have them.
+func (h *homes) whomToAsk(self int32, items []partition.AddItem, now int64) (ask map[int32][]int) {
+	for i := range items {
+		for _, p := range h.past {
+			if items[i].Result != partition.NeedsLookup || queues.Forgotten(p, now) {
+				continue
+			}
+			for n, last := queues.OutlineOf(p).Homes(items[i].ID); n <= last; n++ {
+				if n != self && h.formerHome(n).mayHave(items[i].ID) {
+					ask = addIndex(ask, n, i)
+				}
+			}
+		}
+	}
+	return ask
+}
+
+func (h *homes) formerHome(n int32) *formerHome {
+	f, ok := h.former.Load(n)
+	if !ok {
+		f, _ = h.former.LoadOrStore(n, &formerHome{asking: make(chan struct{}, 1)})
+	}
+	return f.(*formerHome)
+}
+
+func (f *formerHome) mayHave(id routing.TaskID) bool {
+	highest := f.highest.Load()
+	return highest == nil || string(id[:]) <= string(highest[:])
+}
+
+// awaitConfirmation returns once a former home has confirmed the placement.
+func (e *Engine) awaitConfirmation(ctx context.Context, id routing.Partition, h *homes) error {
+	f := h.formerHome(id.Number)
+	select {
+	case f.asking <- struct{}{}:
+		defer func() { <-f.asking }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if f.highest.Load() != nil {
+		return nil
+	}
+	highest, err := e.Confirm(ctx, id, h.version)
+	if err == nil {
+		f.highest.Store(&highest)
+	}
+	return err
+}
+
+// askFormerHome returns those of the indices whose items a partition has.
+func (e *Engine) askFormerHome(ctx context.Context, id routing.Partition, h *homes, items []partition.AddItem, indices []int) ([]int, error) {
+	if err := e.awaitConfirmation(ctx, id, h); err != nil {
+		return nil, err
+	}
+	now := e.early()
+	return viewStored(ctx, e, id, func(v *storage.View, uid uint64) (found []int, err error) {
+		for _, i := range indices {
+			if ok, err := storedID(v, uid, items[i].ID, now); err != nil {
+				return nil, err
+			} else if ok {
+				found = append(found, i)
+			}
+		}
+		return found, nil
+	})
+}
+
+// ConfirmPlacement implements v1.MatchingServiceServer. Later owners are bound by the answer too, because they read the
+// queue's row after they have taken the partition.
+func (e *Engine) ConfirmPlacement(ctx context.Context, req *v1.ConfirmPlacementRequest) (*v1.ConfirmPlacementResponse, error) {
+	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
+	if err := checkNumber(id.Number); err != nil {
+		return nil, err
+	}
+	if _, ok, err := e.StoredMeta(ctx, id); err != nil {
+		return nil, err
+	} else if !ok { // nobody can write to it
+		return &v1.ConfirmPlacementResponse{}, nil
+	}
+	// If the partition is not in memory here, loading it fences whoever still has it.
+	err := e.retryUnloaded(ctx, id, false, func(o *runner) error {
+		if err := e.learnPlacement(ctx, o, req.GetPlacement()); err != nil {
+			return err
+		}
+		b := &partition.Barrier{Placement: req.GetPlacement()}
+		expect(b)
+		if err := o.do(ctx, b); err != nil {
+			return err
+		}
+		return e.confirm(ctx, o)
+	})
+	// A partition that the queue has given up cannot be loaded, and has lost its owner already.
+	if err != nil && !givenUp(err, id) {
+		return nil, err
+	}
+	highest, err := viewStored(ctx, e, id, func(v *storage.View, uid uint64) (routing.TaskID, error) { return rows.HighestID(v, uid) })
+	if err != nil {
+		return nil, err
+	}
+	return &v1.ConfirmPlacementResponse{HighestId: highest[:]}, nil
+}
+
+// givenUp reports whether an error says that the queue no longer has a partition.
+func givenUp(err error, id routing.Partition) bool {
+	counts := queues.CountsFromError(err)
+	return counts != nil && id.Number >= counts.GetRead()
+}
+
+// storedID says whether a partition has or had a task so that another with its id is the
+// same.
+func storedID(v rows.View, uid uint64, id routing.TaskID, now int64) (bool, error) {
+	value, ok, err := v.Get(rows.SpaceIDs, rows.AppendIDKey(nil, uid, id))
+	if err != nil || !ok {
+		return false, err
+	}
+	var row rows.IDRow
+	if err := row.Decode(value); err != nil {
+		return false, err
+	}
+	return rows.IDKnown(v, uid, row, now)
+}
+
+// A partition that is not polled any more leaves its ids behind for as long as they may be
+// needed: a repeated add that comes to another partition is looked for there.
+
+// dropLeft deletes what is left of partitions that are not polled any more, once nobody can
+// need it.
+func (e *Engine) dropLeft(ctx context.Context, home routing.Partition, now int64) {
+	row, err := e.GetRow(ctx, home.Namespace, home.Queue)
+	if err != nil || row.GetLeftPartitions() == 0 {
+		return
+	}
+	for n := queues.CountsOf(row).GetRead(); n < row.GetLeftPartitions(); n++ {
+		m, ok, err := e.StoredMeta(ctx, home.Sibling(n))
+		if err != nil || ok && m.Young(now) {
+			return
+		}
+		if ok {
+			if tasks, err := e.Queues.DropPartition(ctx, home.Sibling(n), false); err != nil || tasks > 0 {
+				return
+			}
+		}
+	}
+	_, err = e.ChangeRow(ctx, home.Namespace, home.Queue, func(now *v1.StoredQueue) error {
+		if now.GetLeftPartitions() == row.GetLeftPartitions() && now.GetReadPartitions() == row.GetReadPartitions() { // else it was changed meanwhile
+			now.LeftPartitions = 0
+		}
+		return nil
+	})
+	if err != nil && ctx.Err() == nil {
+		e.log.Warn("cannot clear the previous partition counts of a queue", "queue", home.String(), "err", err)
+	}
+}

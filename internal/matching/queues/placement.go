@@ -1,0 +1,122 @@
+package queues
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/scaling"
+)
+
+// A queue's row says which partition is the home of an id, and which may have been before. "Where an id lives" in
+// docs/partitions.md has the rule.
+
+// maxPast is the most outlines of past placements that a row has.
+const maxPast = 64
+
+// PlacementOf returns the placement that a queue's row prescribes.
+func PlacementOf(q *v1.StoredQueue) routing.Placement {
+	n := min(max(q.GetWritePartitions(), 1), routing.MaxPartitions)
+	return routing.NewPlacement(n, backlogsOf(q.GetPlacement().GetBacklog()), q.GetPlacement().GetBacklogCap())
+}
+
+func backlogsOf(levels []byte) []int64 {
+	backlogs := make([]int64, len(levels))
+	for p, level := range levels {
+		backlogs[p] = scaling.Backlog(level)
+	}
+	return backlogs
+}
+
+// PlacementVersion returns the version of a row's placement. Versions are times, so that they keep growing when a queue
+// is deleted and created again.
+func PlacementVersion(q *v1.StoredQueue) int64 {
+	return cmp.Or(q.GetPlacement().GetVersion(), q.GetCreatedAt().AsTime().UnixNano())
+}
+
+// OutlineOf returns the outline of a past placement.
+func OutlineOf(p *v1.PastPartitions) routing.Outline {
+	return routing.Outline{Partitions: p.GetWritePartitions(), Reach: p.GetReach()}
+}
+
+// Forgotten reports whether all ids that were accepted under a past placement may be used again. now is in unix
+// nanoseconds.
+func Forgotten(p *v1.PastPartitions, now int64) bool {
+	return p.GetUntil() != nil && now-p.GetUntil().AsTime().UnixNano() >= rows.DedupWindow
+}
+
+// SetPlacement spreads new tasks over the first write partitions of a queue, by the backlogs if there is a cap (limit),
+// and remembers the placement before. It reports whether the row has changed.
+func SetPlacement(q *v1.StoredQueue, write int32, backlog []byte, limit, now int64) bool {
+	next := &v1.StoredPlacement{Version: max(now, PlacementVersion(q)+1)}
+	if routing.NewPlacement(write, backlogsOf(backlog), limit).Outline().Reach > 0 {
+		next.Backlog, next.BacklogCap = backlog[:write], limit
+	}
+	if p := q.GetPlacement(); write == q.GetWritePartitions() && next.BacklogCap == p.GetBacklogCap() && bytes.Equal(next.Backlog, p.GetBacklog()) {
+		return false
+	}
+	old := PlacementOf(q).Outline()
+	past := slices.DeleteFunc(q.GetPastPartitions(), func(p *v1.PastPartitions) bool { return Forgotten(p, now) || OutlineOf(p) == old })
+	if len(past) >= maxPast { // one outline that includes all partitions stands for them
+		for _, p := range past {
+			old.Partitions = max(old.Partitions, p.GetWritePartitions())
+		}
+		past, old.Reach = nil, old.Partitions
+	}
+	q.PastPartitions = append(past, &v1.PastPartitions{WritePartitions: old.Partitions, Reach: old.Reach})
+	q.WritePartitions, q.Placement = write, next
+	return true
+}
+
+// Confirm returns once a partition can store no more tasks under placements before the given version. No id that it has
+// stored until then is above highest.
+func (q *Queues) Confirm(ctx context.Context, id routing.Partition, version int64) (highest routing.TaskID, err error) {
+	err = q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {
+		resp, err := peer.ConfirmPlacement(ctx, &v1.ConfirmPlacementRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number, Placement: version})
+		copy(highest[:], resp.GetHighestId())
+		return err
+	})
+	return highest, err
+}
+
+// EndPastPlacements has all partitions confirm a queue's placement, and notes the time. Only from then on do past
+// placements age: a partition that had missed the change may have accepted tasks until now.
+func (q *Queues) EndPastPlacements(ctx context.Context, root routing.Partition) error {
+	row, err := q.GetRow(ctx, root.Namespace, root.Queue)
+	var partitions int32
+	for _, p := range row.GetPastPartitions() {
+		if p.GetUntil() == nil {
+			partitions = max(partitions, p.GetWritePartitions())
+		}
+	}
+	if partitions == 0 {
+		return err
+	}
+	version := PlacementVersion(row)
+	err = q.each(ctx, partitions, func(ctx context.Context, n int32) error {
+		_, err := q.Confirm(ctx, root.Sibling(n), version)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	_, err = q.ChangeRow(ctx, root.Namespace, root.Queue, func(row *v1.StoredQueue) error {
+		for _, p := range row.GetPastPartitions() {
+			if p.GetUntil() == nil && PlacementVersion(row) == version {
+				p.Until = Timestamp(q.now())
+			}
+		}
+		return nil
+	})
+	return err
+}
+
+// PassOn adds tasks of req at their homes under the placement with the given version. homes has their indices by
+// partition, and their results go to the same indices.
+func (q *Queues) PassOn(ctx context.Context, req *v1.AddTasksRequest, homes map[int32][]int, version int64, results []*v1.AddTasksResponse_Result) error {
+	return q.addGroups(ctx, nil, &known{placementVersion: version}, req, homes, results)
+}
