@@ -22,6 +22,15 @@ func (r *run) plainTasks(n int) (tasks []*v1.TaskSpec) {
 	return tasks
 }
 
+// repeat changes the number of partitions, and then adds recent tasks again.
+func (r *run) repeat() error {
+	tasks := r.plainTasks(1)
+	for _, t := range r.q.young() {
+		tasks = append(tasks, t.spec)
+	}
+	return errors.Join(r.set("partitions"), r.addTasks(some(r.r, tasks, 100)))
+}
+
 // race adds the same tasks three times at once, while the number of partitions changes.
 func (r *run) race() error {
 	req, now := &v1.AddTasksRequest{Queue: r.name, Tasks: r.plainTasks(8)}, time.Now()

@@ -38,7 +38,7 @@ type operation struct {
 var operations = map[string]int{
 	"add": 22, "poll": 20, "wait": 5, "complete": 8, "fail": 12, "release": 6, "extend": 5, "cancel": 4, "get": 4, "pause": 2, "resume": 4,
 	"purge": 2, "dead": 3, "redrive": 8, "set": 6, "partitions": 4, "delete": 2, "create": 1, "count": 4, "sleep": 8, "restart": 1, "move": 1,
-	"race": 3, "crowd": 1,
+	"repeat": 2, "race": 3, "crowd": 1,
 }
 
 // program makes a random program.
@@ -230,6 +230,11 @@ func (r *run) learn(now time.Time) (again bool, err error) {
 			got, err := r.state(t)
 			if err != nil {
 				return false, err
+			}
+			// A waiting poll may have got the task in the meantime, and the state is then that of another lease.
+			polls := len(r.polls)
+			if err := r.collect(); err != nil || len(r.polls) < polls {
+				return true, err
 			}
 			if late && got != v1.TaskState_TASK_STATE_LEASED {
 				r.q.runOut(t, time.Now())

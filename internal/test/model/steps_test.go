@@ -53,6 +53,8 @@ func (r *run) step(kind string) error {
 		return r.dead()
 	case "redrive":
 		return r.redrive()
+	case "repeat":
+		return r.repeat()
 	case "race":
 		return r.race()
 	case "crowd":
