@@ -124,7 +124,7 @@ func (n *member) yield(own engine.Claim, neighbours []neighbour) error {
 	if engine.Generation(own.Group) < engine.Generation(rival.claim.Group) {
 		what = "the replica set was recovered from another member, and this node has data from before that"
 	}
-	why := fmt.Errorf("replica set %[1]s: %[2]s (reported by %[3]s at %[4]s). Serving both would lose acknowledged tasks, so this node stops and keeps its data. "+
+	why := fmt.Errorf("replica set %[1]s: %[2]s (reported by %[3]s at %[4]s). Serving both would lose acknowledged tasks, so this node stops and keeps its data, which may include tasks that the others lack. "+
 		"To rejoin, move %[5]s away, start the node, and if it is not a member run: switchyard shard add-member %[1]s %[6]s. "+
 		"To use this data instead of theirs, stop all nodes of the replica set and run: switchyard recover %[5]s",
 		c.Cluster.ReplicaSet, what, rival.name, rival.address, c.DataDir, c.Node.Name)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
 
@@ -23,7 +24,8 @@ and the server removes it at startup. Any other damage is an error (exit code
 
 --repair cuts the log off where the damage begins. Everything that was
 acknowledged after that point is LOST. The removed part is kept in files that
-end in .bad. If you have a backup, restore it instead. Stop the server first.`,
+end in .bad. If you have a backup, restore it instead. Stop the server first.
+Nodes of a cluster cannot be repaired this way: the other members rebuild them.`,
 		Example: `  switchyard check ./switchyard-data
   switchyard check ./switchyard-data --repair`,
 		Args: exactArgs("DIR"),
@@ -32,7 +34,7 @@ end in .bad. If you have a backup, restore it instead. Stop the server first.`,
 			if err != nil {
 				return err
 			}
-			log, err := wal.Check(dir, nil)
+			log, err := raftengine.CheckLog(dir)
 			if err != nil {
 				return err
 			}
@@ -111,6 +113,9 @@ func (a *app) printCheck(r *checked) error {
 }
 
 func (a *app) repairLog(dir string, r *wal.Report, yes bool) error {
+	if err := raftengine.MayTruncateLog(dir); err != nil {
+		return &exitError{code: exitRefused, err: fmt.Errorf("%w; start the node as it is, and the other members will rebuild it; if they are lost, see: switchyard recover --help", err)}
+	}
 	question := fmt.Sprintf("%s\nCut the log off there? Everything that was acknowledged after that point is lost.", r.Damage)
 	if err := a.confirm(yes, question); err != nil {
 		return err

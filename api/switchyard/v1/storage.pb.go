@@ -1214,7 +1214,9 @@ type StorageInfoResponse struct {
 	RemovedReplicaSets []string `protobuf:"bytes,27,rep,name=removed_replica_sets,json=removedReplicaSets,proto3" json:"removed_replica_sets,omitempty"`
 	// The member has no intact copy of the rows: they are damaged, or it has not caught up since it
 	// began without data.
-	Incomplete    bool `protobuf:"varint,28,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete bool `protobuf:"varint,28,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// The Raft group whose data this member has.
+	Group         string `protobuf:"bytes,29,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1443,6 +1445,13 @@ func (x *StorageInfoResponse) GetIncomplete() bool {
 		return x.Incomplete
 	}
 	return false
+}
+
+func (x *StorageInfoResponse) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 type StorageAlert struct {
@@ -4488,7 +4497,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"\xc2\b\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"\xd8\b\n" +
 	"\x13StorageInfoResponse\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x1d\n" +
@@ -4525,7 +4534,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x14removed_replica_sets\x18\x1b \x03(\tR\x12removedReplicaSets\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x1c \x01(\bR\n" +
-	"incomplete\x1a:\n" +
+	"incomplete\x12\x14\n" +
+	"\x05group\x18\x1d \x01(\tR\x05group\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"L\n" +

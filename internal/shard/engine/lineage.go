@@ -61,8 +61,9 @@ func (c Claim) YieldsTo(other Claim) bool {
 	case !other.Serving || !Rivals(c.Group, other.Group):
 		return false
 	case !c.Serving:
-		// Clients are using the other group, so it has what was acknowledged most recently.
-		return true
+		// Clients are using the other group, so it has what was acknowledged most recently. But a
+		// completed recovery is final: its group goes on to elect a master, and then the former one yields.
+		return c.Alone || Generation(c.Group) <= Generation(other.Group)
 	case c.Alone != other.Alone:
 		// Either the majority was not lost after all, or the operator has completed the recovery.
 		return c.Alone

@@ -13,7 +13,7 @@ func TestClaim_neverDoBothYieldAndOfTwoThatServeOneDoes(t *testing.T) {
 	for _, a := range claims {
 		for _, b := range claims {
 			one, other := a.YieldsTo(b), b.YieldsTo(a)
-			if want := a.Group != b.Group && (a.Serving || b.Serving); one && other || (one || other) != want {
+			if both := a.Group != b.Group && a.Serving && b.Serving; one && other || both && !one && !other {
 				t.Errorf("%+v yields: %v; %+v yields: %v", a, one, b, other)
 			}
 		}
@@ -29,6 +29,7 @@ func TestClaim_whoYields(t *testing.T) {
 		"a recovered member that finds the majority alive": {Claim{recovered, true, true}, Claim{"g", true, false}, true},
 		"a former member that returns":                     {Claim{"g", false, false}, Claim{recovered, true, true}, true},
 		"former members after a completed recovery":        {Claim{"g", true, false}, Claim{recovered, true, false}, true},
+		"not a completed recovery that starts second":      {Claim{recovered, false, false}, Claim{"g", true, false}, false},
 		"not an empty member":                              {Claim{}, Claim{RecoveredGroup("", "x"), true, true}, false},
 		"not a member of an unrelated group":               {Claim{"h", false, false}, Claim{recovered, true, true}, false},
 	} {

@@ -87,6 +87,10 @@ func (i *inspector) members(f inspection) (answering int) {
 	counted, size := 0, 0 // of the group
 	var intact []string   // those that also have an intact copy of the rows
 	for _, m := range f.Members {
+		if f.Master != "" && m.Group != "" && m.Group != f.Status.Group && (m.State == engine.Replica || m.State == engine.Master) {
+			i.alert(Red, shard.StoreFailed, f.Name, "node %s has the data of another replica set of this name, which was bootstrapped or recovered without it. "+
+				"It may hold acknowledged tasks that exist nowhere else; %s", m.ID, WhatForgotten(m.ID))
+		}
 		if f.Belongs(m.ID) {
 			size++
 		} else if m.Err != nil {

@@ -35,3 +35,14 @@ func TestInfo_aMemberThatHoldsWhatTheOthersForgotIsNamedUntilItIsReplaced(t *tes
 		t.Errorf("%+v", i.info.Alerts)
 	}
 }
+
+func TestInfo_aNodeWithTheDataOfAnotherGroupIsARedAlert(t *testing.T) {
+	i := inspector{distance: func(Member) int { return 0 }}
+	i.members(inspection{ReplicaSetInfo: ReplicaSetInfo{
+		Name: "s1", Master: "a", Group: []*v1.StorageMember{{Id: "a"}}, Status: engine.Status{Group: "new"},
+		Members: []MemberInfo{{Member: Member{ID: "a"}, State: engine.Master, Group: "new"}, {Member: Member{ID: "b"}, State: engine.Replica, Group: "old"}},
+	}})
+	if !slices.ContainsFunc(i.info.Alerts, func(a Alert) bool { return a.Level == Red && strings.HasPrefix(a.Text, "node b has") }) {
+		t.Errorf("%+v", i.info.Alerts)
+	}
+}

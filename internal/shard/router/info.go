@@ -147,6 +147,8 @@ type MemberInfo struct {
 	Err error
 	// State is the state of its engine.
 	State engine.State
+	// Group is the id of the group whose data it has, or empty.
+	Group string
 	// Applied is the number of the last command that it has applied.
 	Applied uint64
 	// Incomplete means that it has no intact copy of the rows: they are damaged, or it is being filled.
@@ -260,6 +262,7 @@ func inspect(ctx context.Context, s *replicaSet) inspection {
 			continue
 		}
 		out.Members[i].State = engine.State(info.GetEngineState())
+		out.Members[i].Group = info.GetGroup()
 		out.Members[i].Applied = info.GetApplied()
 		out.Members[i].Incomplete = info.GetIncomplete()
 		out.Members[i].Warning, out.Members[i].Alerts = info.GetWarning(), info.GetAlerts()
@@ -348,7 +351,7 @@ func (m *member) inspect(ctx context.Context) (info *v1.StorageInfoResponse, ran
 
 func engineStatus(info *v1.StorageInfoResponse) engine.Status {
 	st := engine.Status{
-		State: engine.State(info.GetEngineState()), Warning: info.GetWarning(),
+		State: engine.State(info.GetEngineState()), Warning: info.GetWarning(), Group: info.GetGroup(),
 		Applied: info.GetApplied(), Logged: info.GetLogged(), InFlight: int(info.GetInFlight()), InFlightBytes: info.GetInFlightBytes(),
 		SnapshotAt: info.GetSnapshotAt(), LogBytes: info.GetLogBytes(), StateBytes: info.GetStateBytes(),
 	}

@@ -1,8 +1,10 @@
 package raftengine
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -46,7 +48,7 @@ func (e *Engine) openNote(dir string) error {
 		return err
 	}
 	e.note = note
-	w := decodeWritten(text)
+	w := decodeWritten(bytes.TrimPrefix(text, syncedMark))
 	s, ok := w.At(w.Applied)
 	if !ok {
 		return nil
@@ -95,7 +97,11 @@ func (e *Engine) noteCommitted() {
 			if s, ok := w.At(w.Applied); ok {
 				w.Stretches = []raftrpc.Stretch{s}
 			}
-			if err := e.note.Write(encodeWritten(w)); err != nil {
+			text := encodeWritten(w)
+			if e.opts.Durability == Fsync {
+				text = slices.Concat(syncedMark, text)
+			}
+			if err := e.note.Write(text); err != nil {
 				// The note is an extra safeguard that Raft does not depend on, so the engine keeps running without it.
 				e.opts.Logger.Warn("after a crash this member may not know which of its log entries were committed", "error", err)
 				return

@@ -314,11 +314,15 @@ func (e *Engine) openLog(dir string, at position) error {
 	if at.index <= e.meta.Load().Base {
 		mustHave = 0 // these rows came from another member, not from the log
 	}
+	synced, err := syncedUpTo(e.opts.logFS, dir, e.meta.Load().Base)
+	if err != nil {
+		return err
+	}
 	log, found, err := wal.Open(dir, wal.Options{
 		SegmentBytes: e.opts.segmentBytes,
 		Durability:   durability,
 		SyncInterval: e.opts.SyncInterval,
-		MustHave:     mustHave,
+		MustHave:     max(mustHave, synced),
 		FS:           e.opts.logFS,
 		Logger:       e.opts.Logger,
 		OnSync:       func(d time.Duration) { e.metrics.syncTime.observe(d.Seconds()) },

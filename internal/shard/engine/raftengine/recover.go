@@ -160,7 +160,8 @@ func (r *recovery) run(from string) error {
 	if err := r.repair(found); err != nil {
 		return fmt.Errorf("the damaged data cannot be set aside: %w", err)
 	}
-	for _, name := range r.opts.Others {
+	// The note may name entries that have just been given up.
+	for _, name := range append(slices.Clip(r.opts.Others), r.fs.PathJoin(logDir, noteName)) {
 		if err := r.fs.Remove(r.fs.PathJoin(r.home, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -62,7 +62,7 @@ func (r *recovery) survey(dir string) (s surveyed, err error) {
 			s.fromSnapshot, at = true, later
 		}
 	}
-	report, err := wal.Check(r.fs.PathJoin(dir, logDir), nil)
+	report, err := CheckLog(r.fs.PathJoin(dir, logDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		report, err = &wal.Report{OK: true}, nil
 	}

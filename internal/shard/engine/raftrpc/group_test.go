@@ -232,7 +232,7 @@ func TestServer_refusesWhatIsNotForIt(t *testing.T) {
 	for name, spoil := range map[string]func(*v1.RaftSender){
 		"another cluster":     func(s *v1.RaftSender) { s.ClusterId = "c2" },
 		"another replica set": func(s *v1.RaftSender) { s.ReplicaSet = "set-2" },
-		"share an address":      func(s *v1.RaftSender) { s.To = "x" },
+		"share an address":    func(s *v1.RaftSender) { s.To = "x" },
 		"the same name":       func(s *v1.RaftSender) { s.From = "b" },
 		"nobody":              func(s *v1.RaftSender) { s.From = "" },
 	} {

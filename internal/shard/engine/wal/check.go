@@ -152,6 +152,13 @@ func Repair(dir string, fs FS) (*Repaired, error) {
 		// The front is missing: cutting there leaves nothing.
 		return nil, fmt.Errorf("%w: %v", ErrNoRepair, c.damage)
 	}
+	if s := c.damaged; s.sealed && uint64(s.size) < min(s.header.size, MaxSegmentBytes+maxEntryBytes) {
+		// Only the unused end of the file is missing. Once that is back, the later segments can be read.
+		if err := cutBad(fs, c.damaged, out); err != nil {
+			return nil, fmt.Errorf("write-ahead log: repair: %w", err)
+		}
+		return Repair(dir, fs)
+	}
 	out.Damage, out.LostFrom, out.LostTo = c.damage.Error(), c.damage.NextIndex, c.damage.LastIndex
 	// From the end: should this be cut short, the log is still damaged and can be repaired again.
 	for i := len(files.segs) - 1; i >= 0 && files.segs[i].seq > c.damaged.seq; i-- {

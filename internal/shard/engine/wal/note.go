@@ -39,12 +39,35 @@ func OpenNote(fsys FS, dir, name string) (*Note, []byte, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("log note: %w", err)
 	}
+	text, err := n.read()
+	if err != nil {
+		return nil, nil, errors.Join(err, n.Close())
+	}
+	return n, text, nil
+}
+
+// ReadNote returns what OpenNote would, and changes nothing.
+func ReadNote(fsys FS, dir, name string) (text []byte, err error) {
+	if fsys == nil {
+		fsys = OS
+	}
+	n := &Note{path: filepath.Join(dir, name)}
+	if n.f, err = fsys.Open(n.path, false); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("log note: %w", err)
+	}
+	text, err = n.read()
+	return text, errors.Join(err, n.Close())
+}
+
+func (n *Note) read() ([]byte, error) {
 	b := make([]byte, 512)
 	got, err := n.f.ReadAt(b, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, nil, errors.Join(fmt.Errorf("log note: cannot read %s: %w", n.path, err), n.f.Close())
+		return nil, fmt.Errorf("log note: cannot read %s: %w", n.path, err)
 	}
-	return n, decodeNote(b[:got]), nil
+	return decodeNote(b[:got]), nil
 }
 
 // decodeNote returns nil for what is no note: magic, length, the text, and a checksum of all that.

@@ -320,8 +320,8 @@ func (c *chain) scan(s *scanned, f File, first bool) error {
 	}
 	// A file has its full length before it becomes a segment.
 	if s.size < MinSegmentBytes || s.headerErr == nil && uint64(s.size) < s.header.size {
-		c.corrupt(s, s.size, fmt.Sprintf("the file was truncated to %d bytes", s.size))
-		return nil
+		// The frames before the cut are read first, so that Repair keeps them.
+		defer c.corrupt(s, s.size, fmt.Sprintf("the file was truncated to %d bytes", s.size))
 	}
 	if s.headerErr != nil {
 		s.end, s.dirtyEnd = 0, 0

@@ -25,11 +25,11 @@ func (s *Server) Info() *v1.StorageInfoResponse { return s.info(s.storage) }
 
 func (s *Server) info(seen Storage) *v1.StorageInfoResponse {
 	st := s.storage.Status()
-	master, term, _ := s.role()
+	master, term, group := s.role()
 	on, version := s.storage.Rebalancing()
 	resp := &v1.StorageInfoResponse{
 		ReplicaSet: s.storage.ReplicaSet(), ClusterId: s.storage.ClusterID(), BucketCount: seen.BucketCount(),
-		Member: s.opts.Member, Master: master, Term: term,
+		Member: s.opts.Member, Master: master, Term: term, Group: group,
 		EngineState: uint32(st.State), Warning: st.Warning, Incomplete: st.Incomplete,
 		Applied: st.Applied, Logged: st.Logged, SnapshotAt: st.SnapshotAt,
 		LogBytes: st.LogBytes, StateBytes: max(s.storage.Size(), st.StateBytes),
