@@ -14,7 +14,7 @@ import (
 //	- RUN 0      it has ended
 //
 // A worker that is killed between the first two lines has a command whose group nobody knows. It is found by its
-// environment, which has the number as runVariable.
+// environment, which has the number as runVariable. So are processes that have left their command's group.
 
 const (
 	runVariable = "SWITCHYARD_RUN"

@@ -18,6 +18,7 @@ func (*Guard) Close() {}
 
 func (*Guard) begin(*exec.Cmd) uint64 { return 0 }
 func (*Guard) began(uint64, int)      {}
+func (*Guard) killStrays(uint64)      {}
 func (*Guard) end(uint64)             {}
 
 // KillLeft reads until the worker has ended.

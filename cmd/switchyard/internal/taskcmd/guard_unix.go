@@ -132,7 +132,7 @@ func (g *Guard) begin(cmd *exec.Cmd) (run uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.last++
-	cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", runVariable, g.last))
+	cmd.Env = append(cmd.Env, mark(g.last))
 	g.runs[g.last] = 0
 	g.tell('?', g.last, 0)
 	return g.last
@@ -182,22 +182,50 @@ func (g *Guard) Close() {
 // still run, with everything that they have started.
 func KillLeft(worker io.Reader) error {
 	runs, err := leftRuns(worker)
-	unknown := map[string]bool{}
+	marks := map[string]bool{}
 	for run, group := range runs {
-		if group == 0 {
-			unknown[fmt.Sprintf("%s=%d", runVariable, run)] = true
-		} else {
+		marks[mark(run)] = true
+		if group != 0 {
 			_ = syscall.Kill(-group, syscall.SIGKILL) // it may have ended by itself
 		}
 	}
-	if len(unknown) > 0 {
-		killMarked(unknown)
+	if len(marks) > 0 {
+		killMarked(marks)
 	}
 	return err
 }
 
-// killMarked kills the groups of all processes that were started with one of these variables. Only Linux shows them.
+// mark is the variable that all processes of a run inherit, whichever group or session they move to.
+func mark(run uint64) string { return fmt.Sprintf("%s=%d", runVariable, run) }
+
+// killStrays kills the processes of a run that have left its process group.
+func (g *Guard) killStrays(run uint64) {
+	if g != nil {
+		killMarked(map[string]bool{mark(run): true})
+	}
+}
+
+// maxSearches limits how often killMarked looks for processes.
+const maxSearches = 100
+
+// killMarked kills the groups of all processes that were started with one of these variables. They can start others
+// during a search, so it searches until it finds no new group.
 func killMarked(variables map[string]bool) {
+	killed := map[int]bool{}
+	for range maxSearches {
+		before := len(killed)
+		for _, group := range markedGroups(variables) {
+			_ = syscall.Kill(-group, syscall.SIGKILL)
+			killed[group] = true
+		}
+		if len(killed) == before {
+			return
+		}
+	}
+}
+
+// markedGroups returns the groups of all processes that were started with one of these variables. Only Linux shows them.
+func markedGroups(variables map[string]bool) (groups []int) {
 	files, _ := filepath.Glob("/proc/[0-9]*/environ") // the pattern is right
 	for _, file := range files {
 		environ, err := os.ReadFile(file)
@@ -210,8 +238,9 @@ func killMarked(variables map[string]bool) {
 			}
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 			if group, err := syscall.Getpgid(pid); err == nil && group > 1 {
-				_ = syscall.Kill(-group, syscall.SIGKILL)
+				groups = append(groups, group)
 			}
 		}
 	}
+	return groups
 }

@@ -46,6 +46,10 @@ func TestRun_endsAllThatItsCommandStartedWhenItIsKilled(t *testing.T) {
 	endsWithItsParent(t, `exec 3>"$`+pipeOf+`"; echo started >&3; sleep 1000; echo "the next step"`, guarded+"=yes")
 }
 
+func TestRun_endsWhatLeftItsCommandsGroupWhenItIsKilled(t *testing.T) {
+	endsWithItsParent(t, `exec 3>"$`+pipeOf+`"; setsid sh -c 'sleep 1000 & echo started >&3; wait' & wait`, guarded+"=yes")
+}
+
 // endsWithItsParent kills the parent of a command that has opened the pipe, and waits until nobody has it open.
 func endsWithItsParent(t *testing.T, script string, env ...string) {
 	pipe := filepath.Join(t.TempDir(), "pipe")

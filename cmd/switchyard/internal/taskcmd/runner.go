@@ -96,6 +96,7 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	cmd.Stdin = bytes.NewReader(t.Payload)
 	cmd.Stdout, cmd.Stderr = out, tail
 	newGroup(cmd)
+	run := r.Guard.begin(cmd)
 	ended := make(chan struct{})
 	var killer sync.WaitGroup
 	cmd.Cancel = func() error {
@@ -110,6 +111,7 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 			}
 			// The program may be gone and have left children behind.
 			killGroup(cmd.Process)
+			r.Guard.killStrays(run)
 		})
 		return nil
 	}
@@ -118,7 +120,6 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	cmd.WaitDelay = delay + time.Second
 
 	release := holdThread()
-	run := r.Guard.begin(cmd)
 	err := cmd.Start()
 	if err == nil {
 		r.Guard.began(run, cmd.Process.Pid)
