@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -34,7 +35,8 @@ type Node struct {
 
 // Options are the options of New.
 type Options struct {
-	// Nodes lists all matching nodes of the cluster. Required.
+	// Nodes lists the matching nodes of the cluster. Required. When calls fail,
+	// these nodes are asked for the current list.
 	Nodes []Node
 	// BatchSize is matching.spread.size of the nodes. 0 stands for its default,
 	// 8, and a negative number for basic routing, which is 0 there.
@@ -54,9 +56,10 @@ type Options struct {
 // implements grpc.ClientConnInterface, for generated clients and
 // switchyard.WithDirect. All methods are safe for concurrent use.
 type Conn struct {
-	nodes *peers.Static
-	front *frontend.Frontend
-	calls map[string]func(context.Context, any, any) error
+	nodes    *peers.Static
+	follower *follower
+	front    *frontend.Frontend
+	calls    map[string]func(context.Context, any, any) error
 }
 
 // New creates a Conn. Connections to nodes are established when they are first
@@ -67,11 +70,17 @@ func New(o Options) (*Conn, error) {
 		o.Logger = slog.Default()
 	}
 	size := max(cmp.Or(o.BatchSize, routing.DefaultBatchSize), 0)
+	if len(o.DialOptions) == 0 {
+		return nil, errors.New("direct: Options.DialOptions are missing; they must at least set the credentials")
+	}
+	c.follower = newFollower(o)
+	dial := append(slices.Clip(o.DialOptions), grpc.WithChainUnaryInterceptor(c.follower.intercept))
 	var err error
-	c.nodes, err = peers.NewStatic(peers.StaticOptions{Nodes: peerNodes(o.Nodes), DialOptions: o.DialOptions, BatchSize: size, Logger: o.Logger})
+	c.nodes, err = peers.NewStatic(peers.StaticOptions{Nodes: peerNodes(o.Nodes), DialOptions: dial, BatchSize: size, Logger: o.Logger})
 	if err != nil {
 		return nil, fmt.Errorf("direct: %w", err)
 	}
+	c.follower.start(c.nodes)
 	queues, err := queues.New(queues.Options{Peers: c.nodes, Logger: o.Logger})
 	if err == nil {
 		c.front, err = frontend.New(frontend.Options{Backend: queues, Limits: o.Limits, Logger: o.Logger, Registerer: o.Registerer})
@@ -98,7 +107,7 @@ func New(o Options) (*Conn, error) {
 // SetNodes replaces the list of nodes. Connections to removed nodes are closed
 // after a delay. If there is an error, nothing changes.
 func (c *Conn) SetNodes(nodes []Node) error {
-	return c.nodes.SetNodes(peerNodes(nodes))
+	return c.follower.give(nodes)
 }
 
 func peerNodes(nodes []Node) []peers.Node {
@@ -112,6 +121,7 @@ func peerNodes(nodes []Node) []peers.Node {
 // Close closes the connections to the nodes. Calls in progress fail. Close
 // clients first.
 func (c *Conn) Close() error {
+	c.follower.stop()
 	return c.nodes.Close()
 }
 

@@ -87,6 +87,7 @@ func cluster(t *testing.T, names ...string) ([]*matchingNode, []direct.Node) {
 			return next(ctx, req)
 		}))
 		peers.Register(server, n.engine, slog.New(slog.DiscardHandler))
+		v1.RegisterClusterServiceServer(server, nodeList{nodes: nodes})
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = server.Serve(listeners[i]) }) // ends with Stop
 		t.Cleanup(func() {
@@ -199,4 +200,31 @@ func TestDirect_a_list_without_nodes_is_refused_and_a_new_one_is_followed(t *tes
 	require.NoError(t, conn.SetNodes(addresses))
 	_, err = c.Add(ctx, "q", switchyard.Task{Kind: "k"})
 	require.NoError(t, err)
+}
+
+// nodeList tells which nodes a cluster has.
+type nodeList struct {
+	v1.UnimplementedClusterServiceServer
+	nodes []direct.Node
+}
+
+func (l nodeList) DescribeCluster(context.Context, *v1.DescribeClusterRequest) (*v1.DescribeClusterResponse, error) {
+	resp := &v1.DescribeClusterResponse{}
+	for _, n := range l.nodes {
+		resp.Nodes = append(resp.Nodes, &v1.ClusterNode{Name: n.Name, InternalAddress: n.Address, Roles: []string{"matching"}, State: "active"})
+	}
+	return resp, nil
+}
+
+func TestDirect_follows_nodes_that_die_or_join(t *testing.T) {
+	nodes, addresses := cluster(t, "a", "b")
+	_, err := nodes[0].engine.CreateQueue(t.Context(), &v1.CreateQueueRequest{Namespace: "default", Queue: "q"})
+	require.NoError(t, err)
+	for _, outdated := range [][]direct.Node{addresses[:1], append(addresses, direct.Node{Name: "dead", Address: "127.0.0.1:1"})} {
+		c, _ := client(t, outdated)
+		for range 40 {
+			_, err := c.Add(t.Context(), "q", switchyard.Task{Kind: "k"})
+			require.NoError(t, err)
+		}
+	}
 }
