@@ -38,10 +38,11 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 		call.recycle()
 		return AddResult{}, addError(ctx, queue, err)
 	}
+	var past pastTries
 	for try := 1; ; try++ {
 		err = a.add(ctx, call)
 		if errors.Is(err, errAbandoned) { // the call still belongs to its request
-			return AddResult{}, addError(ctx, queue, ctx.Err())
+			return AddResult{}, addError(ctx, queue, past.explain(ctx.Err()))
 		}
 		if err == nil {
 			err = call.outcomes[0].err
@@ -53,8 +54,9 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 		}
 		if !c.repeats(err, try) || !a.pauseCall(ctx, call, try) {
 			call.recycle()
-			return AddResult{}, addError(ctx, queue, err)
+			return AddResult{}, addError(ctx, queue, past.explain(err))
 		}
+		past.note(err)
 	}
 }
 
@@ -198,16 +200,18 @@ func (m *manyAdds) encode(call *addCall, i int) bool {
 
 // send sends the items of call, and again those that failed for a moment.
 func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
+	var past pastTries
 	for try := 1; ; try++ {
 		err := m.adder.add(ctx, call)
 		if errors.Is(err, errAbandoned) {
-			return ctx.Err()
+			return past.explain(ctx.Err())
 		}
 		if err != nil {
 			if !m.adder.client.repeats(err, try) || !m.adder.pauseCall(ctx, call, try) {
 				call.recycle()
-				return err
+				return past.explain(err)
 			}
+			past.note(err)
 			continue
 		}
 		again := items[:0:0]

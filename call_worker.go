@@ -58,6 +58,7 @@ type CallWorker struct {
 	handler CallHandler
 	opts    CallWorkerOptions
 	log     eventLog
+	seen    queueSeen
 }
 
 // NewCallWorker returns a CallWorker for a queue. It does nothing until Run is
@@ -161,7 +162,9 @@ func (w *CallWorker) poll(ctx context.Context, n int) ([]*callWithDeadline, erro
 	defer cancel()
 	response, err := w.client.calls.PollCalls(ctx, &v1.PollCallsRequest{
 		Namespace: w.client.opts.namespace, Queue: w.queue, Identity: w.opts.Identity, MaxCalls: int32(n), Wait: durationpb.New(w.opts.PollWait),
+		QueueMustExist: w.seen.Load(),
 	})
+	w.seen.polled(err)
 	if err != nil {
 		return nil, err
 	}

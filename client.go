@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,7 +19,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/resolver"
 
-	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	_ "github.com/switchyard-dev/switchyard/balance/grpcbalance" // several addresses are balanced with it
 	"github.com/switchyard-dev/switchyard/internal/link"
@@ -44,8 +44,8 @@ type Client struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	flights group
-	// lossLogged is when the loss of a majority was last logged, in unix nanoseconds.
-	lossLogged atomic.Int64
+	// outageLogged is when an outage was last logged, in unix nanoseconds.
+	outageLogged atomic.Int64
 
 	mu     sync.RWMutex
 	closed bool
@@ -103,7 +103,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		return nil, errors.New(`switchyard: the target is empty; set the address of the server, such as "127.0.0.1:7480"`)
 	}
 	for _, t := range splitTargets(target) {
-		if scheme, rest, ok := strings.Cut(t, "://"); ok && (scheme == "http" || scheme == "https") {
+		if scheme, rest, ok := strings.Cut(t, "://"); ok && slices.Contains(urlSchemes, scheme) && resolver.Get(scheme) == nil {
 			host, _, _ := strings.Cut(rest, "/")
 			return nil, fmt.Errorf("switchyard: the target %q is a URL; use its host and port: %s", t, host)
 		}
@@ -136,6 +136,10 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	}
 	return c, nil
 }
+
+// urlSchemes are what people put before an address by habit. Other schemes may
+// belong to a resolver that is passed with WithGRPC.
+var urlSchemes = []string{"http", "https", "grpc", "grpcs", "tcp", "tls", "switchyard"}
 
 // Close closes the connection. Calls in progress fail with ErrClientClosed or a
 // Canceled error. Stop the workers of the client first, because they cannot
@@ -187,6 +191,7 @@ func (c *Client) bounded(ctx context.Context) (context.Context, context.CancelFu
 func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.Context, repeated bool) error) error {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
+	var past pastTries
 	for try := 1; ; try++ {
 		err := call(ctx, try > 1)
 		if err == nil {
@@ -196,32 +201,11 @@ func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.
 			return ErrClientClosed
 		}
 		if !c.repeats(err, try) || !c.pause(ctx, try) {
-			return callError(ctx, op, what, err)
+			return callError(ctx, op, what, past.explain(err))
 		}
+		past.note(err)
 	}
 }
-
-// repeats returns whether a call whose given try, counted from 1, ended with err is made again. After the loss of a majority it
-// succeeds only when somebody has started the missing nodes, so the log says at once what calls wait for.
-func (c *Client) repeats(err error, try int) bool {
-	if !transient(err) || try >= fullDiskTries && fullDisk(err) {
-		return false
-	}
-	if reason.Of(err) == reason.NoMajority {
-		now := time.Now().UnixNano()
-		if last := c.lossLogged.Load(); now-last > int64(lossLogEvery) && c.lossLogged.CompareAndSwap(last, now) {
-			c.opts.logger.Warn("the servers cannot store anything; retrying calls until their contexts end", "err", err)
-		}
-	}
-	return true
-}
-
-// fullDiskTries is how often an add is tried while the disks are full. Another member with space may take
-// over within a second. Anything else takes minutes, or somebody who makes room, so the caller has to know.
-const fullDiskTries = 7
-
-// lossLogEvery is how often the loss of a majority is logged.
-const lossLogEvery = 10 * time.Second
 
 // pause waits between two tries. It returns false if the context ends before the
 // wait is over.

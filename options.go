@@ -67,6 +67,8 @@ type dialOptions struct {
 	direct     grpc.ClientConnInterface
 	backoff    retry.Backoff
 	grpc       []grpc.DialOption
+
+	failOnOutage bool
 }
 
 func defaultDialOptions() dialOptions {
@@ -177,3 +179,8 @@ func defaultIdentity() string {
 	}
 	return fmt.Sprintf("%s:%d", host, os.Getpid())
 }
+
+// WithFailOnOutage makes calls return NO_MAJORITY and WRITES_BLOCKED at once.
+// By default they are logged, and the call is retried until an operator has
+// acted or its context ends. Workers keep polling either way.
+func WithFailOnOutage() DialOption { return func(o *dialOptions) { o.failOnOutage = true } }

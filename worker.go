@@ -158,6 +158,7 @@ type Worker struct {
 	optsErr error
 	log     eventLog
 	started atomic.Bool
+	seen    queueSeen
 
 	jobs    dispatch
 	seats   []seat

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
@@ -85,6 +87,19 @@ const pollGrace = 10 * time.Second
 // run out. Over gRPC, which drops such answers, they do wait.
 var lastAnswer = []grpc.CallOption{link.AwaitAnswer{Limit: time.Second}}
 
+// queueSeen is set once a worker has found its queue. If the queue is missing after that, somebody
+// has deleted it, and polls must not create it again.
+type queueSeen struct{ atomic.Bool }
+
+// polled takes the outcome of a poll.
+func (s *queueSeen) polled(err error) {
+	if err == nil {
+		s.Store(true)
+	} else if r := reason.From(err).Reason(); r == reason.NotReady || r == reason.ShuttingDown {
+		s.Store(false) // a server that keeps its queues in memory comes back without them
+	}
+}
+
 // fetch makes one poll.
 func (w *Worker) fetch(ctx context.Context, n int) ([]Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.opts.PollWait+pollGrace)
@@ -97,11 +112,13 @@ func (w *Worker) fetch(ctx context.Context, n int) ([]Job, error) {
 		Wait:      durationpb.New(w.opts.PollWait),
 		LeaseTime: durationProto(w.opts.LeaseTime),
 
-		StickyWorker: w.opts.Sticky,
+		StickyWorker:   w.opts.Sticky,
+		QueueMustExist: w.seen.Load(),
 	}
 	response := pollResponse{now: time.Now}
 	start := time.Now()
 	err := w.client.hot.Invoke(ctx, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
+	w.seen.polled(err)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,10 @@ import (
 	"time"
 )
 
+// MaxFairnessKeys is the number of fairness keys for which a queue can have
+// settings.
+const MaxFairnessKeys = 1000
+
 // Limits limits requests, and the work in progress on a node or on a frontend
 // in another process. The yaml names are the names of the settings.
 type Limits struct {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api"
@@ -219,8 +220,8 @@ func DefaultConfig() Config {
 
 // Validate returns an error that names the first invalid setting, or nil.
 func (c Config) Validate() error {
-	if _, _, err := net.SplitHostPort(c.Listen); err != nil {
-		return fmt.Errorf("listen: %q is not host:port: %w", c.Listen, err)
+	if err := checkAddress(c.Listen); err != nil {
+		return fmt.Errorf("listen: %w", err)
 	}
 	for _, r := range c.Roles {
 		switch r {
@@ -310,4 +311,16 @@ func (c LogConfig) level() (slog.Level, error) {
 		return slog.LevelError, nil
 	}
 	return 0, fmt.Errorf("%q is unknown; use debug, info, warn or error", c.Level)
+}
+
+// checkAddress returns an error unless address is host:port.
+func checkAddress(address string) error {
+	if _, rest, ok := strings.Cut(address, "://"); ok {
+		host, _, _ := strings.Cut(rest, "/")
+		return fmt.Errorf("%q is a URL; use its host and port: %s", address, host)
+	}
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		return fmt.Errorf("%q is not host:port, such as 127.0.0.1:7480 or [::1]:7480", address)
+	}
+	return nil
 }

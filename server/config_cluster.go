@@ -169,8 +169,8 @@ func (c Config) validateCluster() error {
 		return errors.New("rebalancer: threshold must be more than 0, max_sending, max_receiving and max_sending_bytes at least 1, and busy_share more than 0 and at most 1")
 	}
 	if c.Advertise != "" {
-		if _, _, err := net.SplitHostPort(c.Advertise); err != nil {
-			return fmt.Errorf("advertise: %q is not host:port: %w", c.Advertise, err)
+		if err := checkAddress(c.Advertise); err != nil {
+			return fmt.Errorf("advertise: %w", err)
 		}
 	}
 	// Nothing else would take the roles that a single node lacks, so it must have all of them. The
@@ -248,8 +248,8 @@ func (cl ClusterConfig) validateAddresses() error {
 		if a.value == "" && !a.needed {
 			continue
 		}
-		if _, _, err := net.SplitHostPort(a.value); err != nil {
-			return fmt.Errorf("%s: %q is not host:port: %w", a.name, a.value, err)
+		if err := checkAddress(a.value); err != nil {
+			return fmt.Errorf("%s: %w", a.name, err)
 		}
 		if len(a.value) > membership.MaxAddress {
 			return fmt.Errorf("%s: it has %d bytes, but at most %d are allowed", a.name, len(a.value), membership.MaxAddress)
@@ -264,8 +264,8 @@ func (cl ClusterConfig) validateAddresses() error {
 		return fmt.Errorf("cluster.gossip_advertise: it is empty; set the address at which other nodes reach this one, because they cannot connect to %q", cl.Gossip)
 	}
 	for _, s := range cl.Seeds {
-		if _, _, err := net.SplitHostPort(s); err != nil {
-			return fmt.Errorf("cluster.seeds: %q is not host:port: %w", s, err)
+		if err := checkAddress(s); err != nil {
+			return fmt.Errorf("cluster.seeds: %w", err)
 		}
 	}
 	return nil

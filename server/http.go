@@ -55,7 +55,10 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 		runtime.WithMiddlewares(func(next runtime.HandlerFunc) runtime.HandlerFunc { return useAll(next, o.logger) }),
 		// Otherwise a POST to a path that has only a GET is taken for that.
 		runtime.WithDisablePathLengthFallback(),
-		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
+		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
+			if b, ok := r.Body.(*requestBody); ok && b.refused != nil {
+				err = b.refused
+			}
 			writeError(w, o.logger, err)
 		}),
 		runtime.WithRoutingErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int) {
@@ -227,8 +230,8 @@ func (j jsonMarshaler) NewDecoder(r io.Reader) runtime.Decoder {
 			return err
 		}
 		if b, ok := r.(*requestBody); ok {
-			if wrong := b.complete(v, data); wrong != nil {
-				return wrong
+			if b.refused = b.complete(v, data); b.refused != nil {
+				return b.refused
 			}
 		}
 		return err

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -34,8 +35,14 @@ func useAll(next runtime.HandlerFunc, logger *slog.Logger) runtime.HandlerFunc {
 			writeError(w, logger, unusable("query", "the URL's parameters cannot be read: %v", err))
 			return
 		}
+		for name := range query {
+			if _, twice := path[name]; twice {
+				writeError(w, logger, unusable(name, "%s is in the URL's path, so it cannot be a parameter too", name))
+				return
+			}
+		}
 		if r.Method == http.MethodPost || r.Method == http.MethodPatch {
-			r.Body = &requestBody{r.Body, query, path}
+			r.Body = &requestBody{ReadCloser: r.Body, query: query, path: path}
 			next(w, r, path)
 			return
 		}
@@ -93,31 +100,68 @@ type strictQuery struct{ runtime.DefaultQueryParser }
 
 func (q strictQuery) Parse(m proto.Message, values url.Values, filter *utilities.DoubleArray) error {
 	defer clear(values) // see answerOfQuery
-	for name := range values {
-		fields := m.ProtoReflect().Descriptor().Fields()
-		for _, part := range strings.Split(name, ".") {
-			var field protoreflect.FieldDescriptor
-			if fields != nil {
-				if field = fields.ByJSONName(part); field == nil {
-					field = fields.ByTextName(part)
-				}
-			}
-			if field == nil {
-				return unusable(name, "the method has no parameter %.100q", name)
-			}
-			fields = nil
-			if field.Message() != nil && !field.IsList() {
-				fields = field.Message().Fields()
-			}
-			// The gateway takes the paths of a mask as they are, unlike in a body, where they are written as in JSON.
-			if field.Message() != nil && field.Message().FullName() == "google.protobuf.FieldMask" {
-				for i, mask := range values[name] {
-					values[name][i] = upperCase.ReplaceAllStringFunc(mask, func(s string) string { return "_" + strings.ToLower(s) })
-				}
-			}
+	if _, err := q.read(m, values, filter); err != nil {
+		return errors.New(reason.From(err).Message()) // the gateway would make the reason a part of the text
+	}
+	return nil
+}
+
+// read sets the fields that the parameters name, and returns their paths.
+func (q strictQuery) read(m proto.Message, values url.Values, filter *utilities.DoubleArray) (paths []string, err error) {
+	for name, texts := range values {
+		field, path := fieldAt(m.ProtoReflect().Descriptor(), name)
+		if field == nil {
+			return nil, unusable(name, "the method has no parameter %.100q", name)
+		}
+		if slices.Contains(paths, path) || len(texts) > 1 && !field.IsList() {
+			return nil, unusable(name, "%s is in the URL twice", name)
+		}
+		paths = append(paths, path)
+		// The gateway takes the paths of a mask as they are, unlike in a body, where they are written as in JSON.
+		if field.Message() != nil && field.Message().FullName() == "google.protobuf.FieldMask" {
+			texts[0] = upperCase.ReplaceAllStringFunc(texts[0], func(s string) string { return "_" + strings.ToLower(s) })
+		}
+		if q.DefaultQueryParser.Parse(m, url.Values{name: texts}, filter) != nil {
+			return nil, unusable(name, "%s is %.100q; it must be %s", name, strings.Join(texts, ","), expected(field))
 		}
 	}
-	return q.DefaultQueryParser.Parse(m, values, filter)
+	return paths, nil
+}
+
+// fieldAt returns the field that a name such as config.maxAttempts leads to, or nil, and its path as masks spell it.
+func fieldAt(m protoreflect.MessageDescriptor, name string) (protoreflect.FieldDescriptor, string) {
+	first, rest, nested := strings.Cut(name, ".")
+	f := fieldOf(m, first)
+	switch {
+	case f == nil, nested && (f.Message() == nil || f.IsList()):
+		return nil, ""
+	case nested:
+		inner, path := fieldAt(f.Message(), rest)
+		return inner, f.TextName() + "." + path
+	}
+	return f, f.TextName()
+}
+
+// expected says what the parameter for a field must be.
+func expected(f protoreflect.FieldDescriptor) string {
+	switch f.Kind() {
+	case protoreflect.BoolKind:
+		return "true or false"
+	case protoreflect.Int32Kind:
+		return "a whole number of at most 2147483647"
+	case protoreflect.Int64Kind:
+		return "a whole number"
+	case protoreflect.DoubleKind:
+		return "a number"
+	case protoreflect.BytesKind:
+		return "base64"
+	case protoreflect.MessageKind:
+		if f.Message().FullName() == "google.protobuf.Duration" {
+			return "a duration such as 30s"
+		}
+		return "sent in the body"
+	}
+	return "a value that /openapi.json allows"
 }
 
 // requestBody is the body of a request together with what else the request says.
@@ -125,6 +169,8 @@ type requestBody struct {
 	io.ReadCloser
 	query url.Values        // the URL's parameters
 	path  map[string]string // the variables in its path
+	// refused is the error of complete, of which the gateway keeps only the text.
+	refused error
 }
 
 // complete adds the parameters of the URL to the message that the body, data, has been decoded into. A field that is
@@ -141,32 +187,33 @@ func (b *requestBody) complete(v any, data []byte) error {
 			return unusable(name, "%s is %.100q in the URL, but %.100q in the body", name, value, m.ProtoReflect().Get(f).String())
 		}
 	}
+	var inURL []string
 	if len(b.query) > 0 {
-		parameters := m.ProtoReflect().New()
-		if err := (strictQuery{}).Parse(parameters.Interface(), b.query, utilities.NewDoubleArray(nil)); err != nil {
+		var err error
+		if inURL, err = (strictQuery{}).read(m, b.query, utilities.NewDoubleArray(nil)); err != nil {
 			return err
 		}
-		var twice error
-		parameters.Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
-			if _, inPath := b.path[string(f.Name())]; inPath || m.ProtoReflect().Has(f) {
-				twice = unusable(f.JSONName(), "%s is in the URL twice, or in the URL and in the body", f.JSONName())
+		// Names are compared, because a message does not tell false or 0 from a field that is not there.
+		inBody, _ := membersOf(data) // it has been decoded, or is empty
+		for _, member := range inBody {
+			f := fieldOf(m.ProtoReflect().Descriptor(), member.key)
+			if f != nil && slices.ContainsFunc(inURL, func(path string) bool { return covers(f.TextName(), path) }) {
+				return unusable(f.JSONName(), "%s is both in the URL and in the body", f.JSONName())
 			}
-			return twice == nil
-		})
-		if twice != nil {
-			return twice
 		}
-		proto.Merge(m, parameters.Interface())
 	}
 	if update, ok := v.(*v1.UpdateQueueRequest); ok {
-		return maskByBody(update, data)
+		return maskByNames(update, data, inURL)
 	}
 	return nil
 }
 
-// maskByBody makes an update change the settings that its body names, and no others. A setting that the body names and
-// the update mask does not is an error.
-func maskByBody(update *v1.UpdateQueueRequest, data []byte) error {
+// covers reports whether a path is that of a field, or of something within it.
+func covers(field, path string) bool { return path == field || strings.HasPrefix(path, field+".") }
+
+// maskByNames makes an update change the settings that its body or its URL names, and no others. A setting that they
+// name and the update mask does not is an error.
+func maskByNames(update *v1.UpdateQueueRequest, data []byte, inURL []string) error {
 	// The message does not tell a setting that is 0 or null, and so to return to its default, from one that is not there.
 	var body struct {
 		Config map[string]json.RawMessage `json:"config"`
@@ -177,16 +224,24 @@ func maskByBody(update *v1.UpdateQueueRequest, data []byte) error {
 		}
 	}
 	named := settingsNamed(update.GetConfig().ProtoReflect().Descriptor(), "", body.Config)
+	for _, path := range inURL {
+		if setting, ok := strings.CutPrefix(path, "config."); ok {
+			named = append(named, setting)
+		}
+	}
 	mask := update.GetUpdateMask().GetPaths()
 	if len(mask) == 0 {
 		if len(named) == 0 {
 			return reason.New(codes.InvalidArgument, reason.InvalidUpdateMask, nil, "the request changes no settings; put them in config")
 		}
 		update.UpdateMask = &fieldmaskpb.FieldMask{Paths: named}
+		if len(update.GetConfig().GetFairnessKeys()) > 0 {
+			update.MergeFairnessKeys = true
+		}
 		return nil
 	}
 	for _, name := range named {
-		if !slices.ContainsFunc(mask, func(path string) bool { return name == path || strings.HasPrefix(name, path+".") }) {
+		if !slices.ContainsFunc(mask, func(path string) bool { return covers(path, name) }) {
 			return reason.New(codes.InvalidArgument, reason.InvalidUpdateMask, map[string]string{"path": name},
 				"config has %s, but updateMask does not; add it there, or leave updateMask out", name)
 		}
@@ -195,20 +250,17 @@ func maskByBody(update *v1.UpdateQueueRequest, data []byte) error {
 }
 
 // settingsNamed returns the paths of the fields in a JSON object. Of our own messages within it, the fields are named one
-// by one.
+// by one, so {} names nothing, while null names the whole message.
 func settingsNamed(m protoreflect.MessageDescriptor, prefix string, object map[string]json.RawMessage) (paths []string) {
 	for name, value := range object {
-		f := m.Fields().ByJSONName(name)
-		if f == nil {
-			f = m.Fields().ByTextName(name)
-		}
+		f := fieldOf(m, name)
 		if f == nil {
 			continue // protojson has refused it
 		}
 		path := prefix + string(f.Name())
 		if f.Message() != nil && !f.IsList() && f.Message().ParentFile().Package() == m.ParentFile().Package() {
 			var inner map[string]json.RawMessage
-			if json.Unmarshal(value, &inner) == nil && len(inner) > 0 {
+			if json.Unmarshal(value, &inner) == nil && inner != nil {
 				paths = append(paths, settingsNamed(f.Message(), path+".", inner)...)
 				continue
 			}

@@ -190,14 +190,13 @@ func TestHTTP_parametersOfTheURLCount(t *testing.T) {
 		limit       int64
 		fails       bool
 	}{
-		"in the URL":           {"ids=a&ids=b&limit=5", "", []string{"a", "b"}, 5, false},
-		"in the body":          {"", `{"ids":["a"]}`, []string{"a"}, 0, false},
-		"in both, each once":   {"limit=5", `{"ids":["a"]}`, []string{"a"}, 5, false},
-		"twice":                {"ids=b", `{"ids":["a"]}`, nil, 0, true},
-		"one that is unknown":  {"id=a", "", nil, 0, true},
-		"one that is the path": {"queue=p", "", nil, 0, true},
-		"another queue":        {"", `{"queue":"p","ids":["a"]}`, nil, 0, true},
-		"the same queue":       {"", `{"queue":"q","ids":["a"]}`, []string{"a"}, 0, false},
+		"in the URL":          {"ids=a&ids=b&limit=5", "", []string{"a", "b"}, 5, false},
+		"in the body":         {"", `{"ids":["a"]}`, []string{"a"}, 0, false},
+		"in both, each once":  {"limit=5", `{"ids":["a"]}`, []string{"a"}, 5, false},
+		"twice":               {"ids=b", `{"ids":["a"]}`, nil, 0, true},
+		"one that is unknown": {"id=a", "", nil, 0, true},
+		"another queue":       {"", `{"queue":"p","ids":["a"]}`, nil, 0, true},
+		"the same queue":      {"", `{"queue":"q","ids":["a"]}`, []string{"a"}, 0, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			query, err := url.ParseQuery(c.query)
@@ -205,7 +204,7 @@ func TestHTTP_parametersOfTheURLCount(t *testing.T) {
 				t.Fatal(err)
 			}
 			var m v1.RedriveDeadTasksRequest
-			err = jsonMarshaler{}.NewDecoder(&requestBody{io.NopCloser(strings.NewReader(c.body)), query, map[string]string{"queue": "q"}}).Decode(&m)
+			err = jsonMarshaler{}.NewDecoder(&requestBody{ReadCloser: io.NopCloser(strings.NewReader(c.body)), query: query, path: map[string]string{"queue": "q"}}).Decode(&m)
 			if failed := err != nil && err != io.EOF; failed != c.fails {
 				t.Fatalf("error %v", err)
 			}
@@ -246,6 +245,24 @@ func TestHTTP_whatAMethodDoesNotUseIsAnError(t *testing.T) {
 	}
 }
 
+func TestHTTP_wrongParametersAreRefusedInPlainWords(t *testing.T) {
+	s := start(t, newTinyCore(), nil)
+	for _, c := range []struct{ method, path, body, want string }{
+		{"POST", "/dead:redrive?all=true", `{"all":false}`, `all is both in the URL and in the body"`},
+		{"POST", "/dead:redrive?all=false", `{"all":true}`, `all is both in the URL and in the body"`},
+		{"POST", "/dead:redrive?queue=other", "", "queue is in the URL's path"},
+		{"DELETE", "?queue=other", "", "queue is in the URL's path"},
+		{"DELETE", "?force=maybe", "", `it must be true or false"`},
+		{"GET", "/dead?pageSize=x", "", "it must be a whole number"},
+		{"GET", "/dead?pageSize=1&page_size=2", "", "is in the URL twice"},
+		{"PATCH", "", `{"config":{"retry":{}}}`, `"reason":"INVALID_UPDATE_MASK"`},
+	} {
+		if code, body := do(t, s, c.method, queuePath+c.path, c.body); code != 400 || !strings.Contains(body, c.want) {
+			t.Errorf("%s %s %s: %d %s", c.method, c.path, c.body, code, body)
+		}
+	}
+}
+
 func TestHTTP_patchChangesWhatItNamesAndNothingElse(t *testing.T) {
 	for name, c := range map[string]struct {
 		query, body string
@@ -254,14 +271,15 @@ func TestHTTP_patchChangesWhatItNamesAndNothingElse(t *testing.T) {
 		"one setting":                {"", `{"config":{"maxAttempts":7}}`, []string{"max_attempts"}},
 		"back to the default":        {"", `{"config":{"max_attempts":0,"leaseTime":null}}`, []string{"lease_time", "max_attempts"}},
 		"a part of a setting":        {"", `{"config":{"retry":{"maxBackoff":"5s"}}}`, []string{"retry.max_backoff"}},
-		"an empty setting":           {"", `{"config":{"retry":{},"fairnessKeys":[{"key":"a"}]}}`, []string{"fairness_keys", "retry"}},
+		"an empty setting":           {"", `{"config":{"retry":{},"fairnessKeys":[{"key":"a"}]}}`, []string{"fairness_keys"}},
+		"a whole setting reset":      {"", `{"config":{"retry":null}}`, []string{"retry"}},
 		"with a mask":                {"", `{"config":{"maxAttempts":7},"updateMask":"maxAttempts,leaseTime"}`, []string{"max_attempts", "lease_time"}},
 		"with a mask in the URL":     {"updateMask=retry", `{"config":{"retry":{"maxBackoff":"5s"}}}`, []string{"retry"}},
 		"more than the mask":         {"updateMask=maxAttempts", `{"config":{"maxAttempts":7,"leaseTime":"5s"}}`, nil},
 		"nothing":                    {"", `{"config":{}}`, nil},
 		"nothing at all":             {"", ``, nil},
 		"a setting it has not":       {"", `{"config":{"maxAttempt":7}}`, nil},
-		"a setting in the URL alone": {"config.maxAttempts=7", ``, nil},
+		"a setting in the URL alone": {"config.maxAttempts=7", ``, []string{"max_attempts"}},
 		"settings in both places":    {"config.maxAttempts=7", `{"config":{"leaseTime":"5s"}}`, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -270,7 +288,7 @@ func TestHTTP_patchChangesWhatItNamesAndNothingElse(t *testing.T) {
 				t.Fatal(err)
 			}
 			var m v1.UpdateQueueRequest
-			err = jsonMarshaler{}.NewDecoder(&requestBody{io.NopCloser(strings.NewReader(c.body)), query, nil}).Decode(&m)
+			err = jsonMarshaler{}.NewDecoder(&requestBody{ReadCloser: io.NopCloser(strings.NewReader(c.body)), query: query}).Decode(&m)
 			if failed := err != nil && err != io.EOF; failed != (c.mask == nil) {
 				t.Fatalf("error %v", err)
 			}

@@ -158,6 +158,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	look, stop := context.WithCancel(context.Background())
 	n.stopLooking = stop
 	n.looking.Go(func() { n.lookAround(look) })
+	n.looking.Go(func() { n.watchMajorities(look) })
 	if n.storage != nil {
 		n.looking.Go(func() { n.watchNamesake(look) })
 		n.looking.Go(func() { n.watchRivals(look) })

@@ -2,12 +2,14 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
@@ -156,4 +158,19 @@ func (a *absence) missing(now time.Time, is bool) bool {
 		a.since = now
 	}
 	return is && now.Sub(a.since) >= electionTime
+}
+
+// majorityCheckEvery is how often a node looks for replica sets without a master.
+const majorityCheckEvery = 100 * time.Millisecond
+
+// watchMajorities ends the calls that wait for frozen nodes when a replica set has lost its majority
+// with them. Their callers would otherwise hear nothing until their deadlines.
+func (n *member) watchMajorities(ctx context.Context) {
+	var told []string
+	for backoff.Sleep(ctx, majorityCheckEvery) {
+		if silent := n.router.SilentMembers(); !slices.Equal(silent, told) {
+			n.peers.SetSilent(silent)
+			told = silent
+		}
+	}
 }

@@ -95,6 +95,13 @@ func From(err error) *Error {
 	return &Error{code: s.Code(), reason: ofCode(s.Code()), message: s.Message()}
 }
 
+// Uncertain turns a refusal into OUTCOME_UNKNOWN, for a request of which an
+// earlier try may have taken effect. The message keeps the refusal.
+func Uncertain(refusal error) error {
+	e := From(refusal)
+	return New(codes.Unavailable, OutcomeUnknown, e.meta, "%v; an earlier try may have taken effect", e)
+}
+
 // ofCode is the reason of a status that carries none: gRPC made it itself.
 func ofCode(c codes.Code) string {
 	switch c {

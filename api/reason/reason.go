@@ -164,6 +164,9 @@ const (
 	// NoMajority: a replica set of the store has too few running members to
 	// accept writes. Nothing was changed. Somebody has to start the others.
 	NoMajority = "NO_MAJORITY"
+	// WritesBlocked: an operator has made a bucket that the request needs
+	// read-only.
+	WritesBlocked = "WRITES_BLOCKED"
 	// DeadlineExceeded: the deadline of the request passed. The request may
 	// have taken effect.
 	DeadlineExceeded = "DEADLINE_EXCEEDED"
@@ -233,6 +236,7 @@ var table = []struct {
 	{InvalidForward, codes.InvalidArgument},
 	{StorageFailed, codes.Unavailable},
 	{NoMajority, codes.Unavailable},
+	{WritesBlocked, codes.Unavailable},
 	{DeadlineExceeded, codes.DeadlineExceeded},
 	{RequestCancelled, codes.Canceled},
 	{Internal, codes.Internal},

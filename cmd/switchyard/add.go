@@ -188,7 +188,7 @@ type addedView struct {
 }
 
 func (a *app) addOne(parent context.Context, queue string, task switchyard.Task) error {
-	client, err := a.dial()
+	client, err := a.dial(switchyard.WithFailOnOutage())
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ type addSummaryView struct {
 
 // addStream adds a task like the given one for every item of the stream.
 func (a *app) addStream(parent context.Context, queue string, task switchyard.Task, src bulkadd.Source, f *addFlags) error {
-	client, err := a.dial(switchyard.WithAddBatching(switchyard.AddBatching{MaxTasks: f.batch, MaxRequests: f.inFlight}))
+	client, err := a.dial(switchyard.WithFailOnOutage(), switchyard.WithAddBatching(switchyard.AddBatching{MaxTasks: f.batch, MaxRequests: f.inFlight}))
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ The exit code is 5 if no worker takes the call or answers it within --wait, and
 				}
 				call.Headers[name] = value
 			}
-			client, err := a.dial()
+			client, err := a.dial(switchyard.WithFailOnOutage())
 			if err != nil {
 				return err
 			}

@@ -87,6 +87,9 @@ master, replica, none (not added yet), starting, failed or unreachable.`,
 }
 
 func (a *app) printNodes(resp *v1.DescribeClusterResponse) error {
+	for _, text := range resp.GetWarnings() {
+		fmt.Fprintln(a.stderr, "Warning: "+printable(text, 1000))
+	}
 	if a.json() {
 		nodes := []nodeView{}
 		for _, n := range resp.GetNodes() {

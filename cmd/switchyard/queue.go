@@ -420,12 +420,14 @@ default. Tasks that are already in the queue keep their settings.`,
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 				resp, err := conn.queues.UpdateQueue(ctx, &v1.UpdateQueueRequest{
 					Namespace: a.namespace, Queue: args[0], Config: cfg, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths},
+					MergeFairnessKeys: len(cfg.FairnessKeys) > 0,
 				})
 				return a.queueDone(resp.GetQueue(), err, "updated queue %s")
 			})
 		},
 	}
 	flags.add(c)
+	c.Flags().StringArrayVar(&flags.fairness.cleared, "fairness-clear", nil, "remove the weight and the limit of `KEY`; can be repeated")
 	return c
 }
 

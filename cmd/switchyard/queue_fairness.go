@@ -13,8 +13,8 @@ import (
 
 // fairnessFlags are a queue's rate limits and fairness keys as flags.
 type fairnessFlags struct {
-	rateLimit, keyRateLimit string
-	weights, limits         []string
+	rateLimit, keyRateLimit  string
+	weights, limits, cleared []string
 }
 
 // none is the value of a flag that takes a setting away.
@@ -27,8 +27,7 @@ func (f *fairnessFlags) add(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.limits, "fairness-limit", nil, "`KEY=RATE` overrides --key-rate-limit; can be repeated")
 }
 
-// config fills in the settings that were given and returns their paths. The settings
-// of keys replace those that were there.
+// config fills in the settings that were given and returns their paths.
 func (f *fairnessFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []string, err error) {
 	rate := func(flag, value, path string, to **float64) {
 		if err != nil || !c.Flags().Changed(flag) {
@@ -45,7 +44,7 @@ func (f *fairnessFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []s
 	}
 	rate("rate-limit", f.rateLimit, "rate_limit", &cfg.RateLimit)
 	rate("key-rate-limit", f.keyRateLimit, "key_rate_limit", &cfg.KeyRateLimit)
-	if err != nil || len(f.weights)+len(f.limits) == 0 {
+	if err != nil || len(f.weights)+len(f.limits)+len(f.cleared) == 0 {
 		return paths, err
 	}
 	paths = append(paths, "fairness_keys")
@@ -83,6 +82,9 @@ func (f *fairnessFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []s
 			return nil, err
 		}
 		k.RateLimit = &n
+	}
+	for _, name := range f.cleared {
+		cfg.FairnessKeys = append(cfg.FairnessKeys, &v1.FairnessKey{Key: name})
 	}
 	return paths, nil
 }

@@ -54,15 +54,15 @@ func (f *scalingFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []st
 	case "shadow":
 		s.Mode = v1.QueueScaling_MODE_SHADOW
 	case "":
-		return nil, usageOf(c, fmt.Errorf("add --scaling on, off or shadow: the scaling flags are one setting"))
+		return nil, fmt.Errorf("add --scaling on, off or shadow: the scaling flags are one setting")
 	default:
-		return nil, usageOf(c, fmt.Errorf("--scaling must be on, off or shadow, not %q", f.mode))
+		return nil, fmt.Errorf("--scaling must be on, off or shadow, not %q", f.mode)
 	}
 	if s.Up, err = scalingRules("scale-up", f.up); err == nil {
 		s.Down, err = scalingRules("scale-down", f.down)
 	}
 	if err != nil {
-		return nil, usageOf(c, err)
+		return nil, err
 	}
 	cfg.Scaling = s
 	return []string{"scaling"}, nil

@@ -62,8 +62,8 @@ func newShardReadOnlyCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "readonly on|off BUCKETS",
 		Short: "Block writes to buckets, or allow them again",
-		Long: `Make buckets read-only, or writable again. Writes to a read-only bucket wait and
-fail when they time out. If one of the buckets cannot be changed, none is.`,
+		Long: `Make buckets read-only, or writable again. Writes to a read-only bucket fail
+with WRITES_BLOCKED. If one of the buckets cannot be changed, none is.`,
 		Example: `  switchyard shard readonly on 7
   switchyard shard readonly off 1-3000`,
 		Args:              exactArgs("on|off", "BUCKETS"),

@@ -65,8 +65,30 @@ func part(set *router.ReplicaSetInfo) bool {
 // DescribeStore implements v1.ClusterService.
 func (s *Service) DescribeStore(ctx context.Context, _ *v1.DescribeStoreRequest) (*v1.DescribeStoreResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeStoreResponse, error) {
-		return s.describeStore(s.router.Info(ctx)), nil
+		info := s.router.Info(ctx)
+		for _, text := range disagreements(s.nodes(), time.Now()) {
+			info.Level = router.Red
+			info.Alerts = slices.Insert(info.Alerts, 0, router.Alert{Level: router.Red, Code: shard.InvalidConfig, Text: text})
+		}
+		return s.describeStore(info), nil
 	})
+}
+
+// disagreements describes the settings that must be the same on all nodes and are not.
+func disagreements(nodes []membership.Node, now time.Time) []string {
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n membership.Node) bool {
+		return !n.Spread.Known || n.Roles&(membership.Frontend|membership.Matching) == 0
+	})
+	var sizes []string
+	for i, n := range nodes {
+		if i == 0 || !n.Spread.Agrees(nodes[0].Spread, now) {
+			sizes = append(sizes, n.Spread.String()+" on "+n.Name)
+		}
+	}
+	if len(sizes) < 2 {
+		return nil
+	}
+	return []string{"matching.spread.size differs (" + strings.Join(sizes, "; ") + "), so some partitions cannot be reached; set the same on all nodes"}
 }
 
 func (s *Service) describeStore(info router.Info) *v1.DescribeStoreResponse {
@@ -178,7 +200,7 @@ func targetCounts(info router.Info) map[string]int {
 // DescribeCluster implements v1.ClusterService.
 func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequest) (*v1.DescribeClusterResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeClusterResponse, error) {
-		resp := &v1.DescribeClusterResponse{ClusterId: s.clusterID, BucketCount: s.router.BucketCount()}
+		resp := &v1.DescribeClusterResponse{ClusterId: s.clusterID, BucketCount: s.router.BucketCount(), Warnings: disagreements(s.nodes(), time.Now())}
 		if s.members != nil {
 			resp.Self = s.members.Self().Name
 		}

@@ -29,6 +29,8 @@ func codeOf(e *shard.Error) codes.Code {
 		return codes.FailedPrecondition
 	case shard.Overloaded, shard.TooManyReceiving:
 		return codes.ResourceExhausted
+	case shard.WritesBlocked:
+		return codes.Unavailable
 	case shard.OutcomeUnknown:
 		return codes.Unknown
 	case shard.BucketIsCorrupted:

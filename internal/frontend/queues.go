@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"context"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -25,6 +26,9 @@ func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) 
 		}
 		if err := f.limits.checkConfig(req.Config); err != nil {
 			return err
+		}
+		if req.MergeFairnessKeys && !slices.Contains(req.UpdateMask.GetPaths(), "fairness_keys") {
+			return invalid(reason.InvalidUpdateMask, "update_mask", "merge_fairness_keys is set, but update_mask does not have fairness_keys; add it there")
 		}
 		return checkMask(req.UpdateMask.GetPaths())
 	})

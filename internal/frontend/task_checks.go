@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -90,7 +91,7 @@ func checkFormat(f v1.PayloadFormat, payload []byte) error {
 // them in a queue's configuration.
 const (
 	maxFairnessKey  = 64
-	maxFairnessKeys = 1000
+	maxFairnessKeys = api.MaxFairnessKeys
 )
 
 // maxRate is the highest rate limit, tasks per second, and maxWeight the highest weight.
@@ -101,7 +102,7 @@ const (
 
 // checkShare checks what says when a task's turn is.
 func checkShare(t *v1.TaskSpec) error {
-	if t.Priority < 0 {
+	if t.Priority < 0 || t.Priority > 5 {
 		return invalid(reason.InvalidPriority, "priority", "priority is %d; it must be between 1 and 5, or 0 for the default", t.Priority)
 	}
 	if err := checkFairnessKey("fairness_key", t.FairnessKey); err != nil {

@@ -92,7 +92,7 @@ func TestCheckTask_priorityAndFairness(t *testing.T) {
 	}{
 		"none":               {func(*v1.TaskSpec) {}, ""},
 		"all":                {func(s *v1.TaskSpec) { s.Priority, s.FairnessKey, s.FairnessWeight = 1, strings.Repeat("k", 64), 0.5 }, ""},
-		"priority above 5":   {func(s *v1.TaskSpec) { s.Priority = 9 }, ""},
+		"priority above 5":   {func(s *v1.TaskSpec) { s.Priority = 6 }, reason.InvalidPriority},
 		"negative priority":  {func(s *v1.TaskSpec) { s.Priority = -1 }, reason.InvalidPriority},
 		"long key":           {func(s *v1.TaskSpec) { s.FairnessKey = strings.Repeat("k", 65) }, reason.InvalidFairness},
 		"negative weight":    {func(s *v1.TaskSpec) { s.FairnessWeight = -1 }, reason.InvalidFairness},

@@ -31,7 +31,11 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	p.NoWait = wait <= 0
 	p.Until = e.monotonic() + int64(wait)
 	var o *runner
-	counts, err := e.enter(ctx, h, id, opRead, func(to *runner) error {
+	op := opRead
+	if id.Sticky != "" && req.GetQueueMustExist() {
+		op = opEnd // for a sticky queue, the only difference is that this creates nothing
+	}
+	counts, err := e.enter(ctx, h, id, op, func(to *runner) error {
 		o = to
 		if err := e.polls.begin(preq.GetPollId(), o, p); err != nil {
 			return err

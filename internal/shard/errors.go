@@ -114,6 +114,8 @@ const (
 	// NoMajority: the replica set has no master and cannot elect one, because too few of its
 	// members answer and have their data. Nothing was done; somebody has to start the others.
 	NoMajority Code = 110
+	// WritesBlocked: an operator has made the bucket READONLY. Nothing was done.
+	WritesBlocked Code = 111
 )
 
 // codeInfo is the name of a code, the reason it carries to users, and what it means in words.
@@ -167,6 +169,7 @@ var codeTable = map[Code]codeInfo{
 	TransferIsOver:    {"TRANSFER_IS_OVER", reason.Internal, "that transfer of the bucket has ended"},
 	SplitIsInProgress: {"SPLIT_IS_IN_PROGRESS", reason.NotReady, "bucket_count is being doubled"},
 	NoMajority:        {"NO_MAJORITY", reason.NoMajority, "the replica set has lost its majority"},
+	WritesBlocked:     {"WRITES_BLOCKED", reason.WritesBlocked, "an operator has blocked writes; allow them again with: switchyard shard readonly off BUCKETS"},
 }
 
 // Codes returns every code, in no particular order.
@@ -264,7 +267,7 @@ func (e *Error) As(target any) bool {
 		return false
 	}
 	r := e.UserReason()
-	meta, text := map[string]string{"store": e.Code.String()}, e.Error()
+	meta, text := map[string]string{"store": e.Code.String()}, strings.TrimSuffix(e.Error(), " ("+r+")")
 	if e.Code == NoMajority {
 		// Users can do something about it, so they get no more than what they need for that.
 		meta["replica_set"] = e.ReplicaSet

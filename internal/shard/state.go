@@ -54,7 +54,7 @@ func (s State) CanMove() bool { return s == Active || s == ReadOnly }
 // Passing reports whether the state is one of a move in progress, so that a caller
 // who was refused should ask again soon.
 func (s State) Passing() bool {
-	return s == ReadOnly || s == Sending || s == Receiving
+	return s == Sending || s == Receiving
 }
 
 // transitions says which states may follow which, apart from repairs by force and moves that the
@@ -106,6 +106,9 @@ func (s State) CheckRead(bucket BucketID, destination string) error {
 }
 
 func (s State) refuse(bucket BucketID, destination string) error {
+	if s == ReadOnly {
+		return &Error{Code: WritesBlocked, Bucket: bucket, Destination: destination}
+	}
 	code := WrongBucket
 	if s.Passing() {
 		code = TransferIsInProgress

@@ -16,7 +16,7 @@ func TestState_whatEachAllows(t *testing.T) {
 		{Absent, "ABSENT", false, false, false, WrongBucket},
 		{Active, "ACTIVE", true, true, true, 0},
 		{Pinned, "PINNED", true, true, false, 0},
-		{ReadOnly, "READONLY", true, false, true, TransferIsInProgress},
+		{ReadOnly, "READONLY", true, false, true, WritesBlocked},
 		{Sending, "SENDING", true, false, false, TransferIsInProgress},
 		{Receiving, "RECEIVING", false, false, false, TransferIsInProgress},
 		{Sent, "SENT", false, false, false, WrongBucket},

@@ -199,6 +199,8 @@ type PollCallsRequest struct {
 	Identity string `protobuf:"bytes,3,opt,name=identity,proto3" json:"identity,omitempty"`
 	// 0 means 1.
 	MaxCalls int32 `protobuf:"varint,4,opt,name=max_calls,json=maxCalls,proto3" json:"max_calls,omitempty"`
+	// Fails with QUEUE_NOT_FOUND instead of creating the queue, as in PollTasksRequest.
+	QueueMustExist bool `protobuf:"varint,6,opt,name=queue_must_exist,json=queueMustExist,proto3" json:"queue_must_exist,omitempty"`
 	// How long to wait for a call, at most 60 s. Empty means 20 s. Zero does not wait.
 	Wait          *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -261,6 +263,13 @@ func (x *PollCallsRequest) GetMaxCalls() int32 {
 		return x.MaxCalls
 	}
 	return 0
+}
+
+func (x *PollCallsRequest) GetQueueMustExist() bool {
+	if x != nil {
+		return x.QueueMustExist
+	}
+	return false
 }
 
 func (x *PollCallsRequest) GetWait() *durationpb.Duration {
@@ -625,12 +634,13 @@ const file_switchyard_v1_call_proto_rawDesc = "" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\x12H\n" +
 	"\x0epayload_format\x18\x04 \x01(\x0e2\x1c.switchyard.v1.PayloadFormatH\x00R\rpayloadFormat\x88\x01\x01B\x11\n" +
-	"\x0f_payload_format\"\xae\x01\n" +
+	"\x0f_payload_format\"\xd8\x01\n" +
 	"\x10PollCallsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\x12\x1b\n" +
-	"\tmax_calls\x18\x04 \x01(\x05R\bmaxCalls\x12-\n" +
+	"\tmax_calls\x18\x04 \x01(\x05R\bmaxCalls\x12(\n" +
+	"\x10queue_must_exist\x18\x06 \x01(\bR\x0equeueMustExist\x12-\n" +
 	"\x04wait\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xee\x02\n" +
 	"\vWaitingCall\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +

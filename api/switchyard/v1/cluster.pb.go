@@ -311,7 +311,9 @@ type DescribeClusterResponse struct {
 	// Ordered by name.
 	Nodes []*ClusterNode `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// Node that answered.
-	Self          string `protobuf:"bytes,4,opt,name=self,proto3" json:"self,omitempty"`
+	Self string `protobuf:"bytes,4,opt,name=self,proto3" json:"self,omitempty"`
+	// Settings that must be the same on all nodes and are not.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -372,6 +374,13 @@ func (x *DescribeClusterResponse) GetSelf() string {
 		return x.Self
 	}
 	return ""
+}
+
+func (x *DescribeClusterResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // PlannedReplicaSet describes a replica set that BootstrapCluster creates.
@@ -3919,13 +3928,14 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fmember_state\x18\b \x01(\tR\vmemberState\x120\n" +
 	"\x05start\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12.\n" +
 	"\x04stop\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x04stop\"\xa1\x01\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x04stop\"\xbd\x01\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
 	"\fbucket_count\x18\x02 \x01(\rR\vbucketCount\x120\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x1a.switchyard.v1.ClusterNodeR\x05nodes\x12\x12\n" +
-	"\x04self\x18\x04 \x01(\tR\x04self\"\xe3\x01\n" +
+	"\x04self\x18\x04 \x01(\tR\x04self\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\xe3\x01\n" +
 	"\x11PlannedReplicaSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x01R\x06weight\x126\n" +

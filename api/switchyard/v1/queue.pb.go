@@ -680,9 +680,13 @@ type UpdateQueueRequest struct {
 	Config    *QueueConfig           `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`
 	// Paths within config, such as "lease_time" or "retry.jitter". If it is empty, the whole
 	// configuration is replaced; a PATCH over HTTP changes only the settings that config names.
-	UpdateMask    *fieldmaskpb.FieldMask `protobuf:"bytes,4,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,4,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
+	// Makes the path "fairness_keys" change only the keys that config lists, and of these only
+	// the settings that are set. A key that is listed without settings is removed. A PATCH over
+	// HTTP that lists keys and has no update_mask always merges.
+	MergeFairnessKeys bool `protobuf:"varint,5,opt,name=merge_fairness_keys,json=mergeFairnessKeys,proto3" json:"merge_fairness_keys,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *UpdateQueueRequest) Reset() {
@@ -741,6 +745,13 @@ func (x *UpdateQueueRequest) GetUpdateMask() *fieldmaskpb.FieldMask {
 		return x.UpdateMask
 	}
 	return nil
+}
+
+func (x *UpdateQueueRequest) GetMergeFairnessKeys() bool {
+	if x != nil {
+		return x.MergeFairnessKeys
+	}
+	return false
 }
 
 type UpdateQueueResponse struct {
@@ -2421,13 +2432,14 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x122\n" +
 	"\x06config\x18\x03 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\"A\n" +
 	"\x13CreateQueueResponse\x12*\n" +
-	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\xb9\x01\n" +
+	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\xe9\x01\n" +
 	"\x12UpdateQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x122\n" +
 	"\x06config\x18\x03 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\x12;\n" +
 	"\vupdate_mask\x18\x04 \x01(\v2\x1a.google.protobuf.FieldMaskR\n" +
-	"updateMask\"A\n" +
+	"updateMask\x12.\n" +
+	"\x13merge_fairness_keys\x18\x05 \x01(\bR\x11mergeFairnessKeys\"A\n" +
 	"\x13UpdateQueueResponse\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"^\n" +
 	"\x12DeleteQueueRequest\x12\x1c\n" +

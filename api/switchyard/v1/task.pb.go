@@ -255,7 +255,7 @@ type TaskSpec struct {
 	Retry       *RetryPolicy `protobuf:"bytes,8,opt,name=retry,proto3" json:"retry,omitempty"`
 	// Lease time, unless the poll sets one. Empty: the queue's setting, by default 30 s.
 	LeaseTime *durationpb.Duration `protobuf:"bytes,9,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
-	// 1 (first) to 5; larger values count as 5. 0: the default, 3.
+	// 1 (first) to 5. 0: the default, 3.
 	Priority int32 `protobuf:"varint,10,opt,name=priority,proto3" json:"priority,omitempty"`
 	// Tasks with the same priority but different keys take turns, so a key with many tasks does not
 	// delay the others. At most 64 bytes. All tasks without a key are treated as having the same one.
@@ -586,6 +586,9 @@ type PollTasksRequest struct {
 	Identity string `protobuf:"bytes,3,opt,name=identity,proto3" json:"identity,omitempty"`
 	// 0 means 1.
 	MaxTasks int32 `protobuf:"varint,4,opt,name=max_tasks,json=maxTasks,proto3" json:"max_tasks,omitempty"`
+	// Fails with QUEUE_NOT_FOUND instead of creating the queue. Workers set it after their first
+	// poll, so that they do not bring back a queue that was deleted.
+	QueueMustExist bool `protobuf:"varint,8,opt,name=queue_must_exist,json=queueMustExist,proto3" json:"queue_must_exist,omitempty"`
 	// How long to wait for a task, at most 60 s. Empty means 20 s. Zero does not wait.
 	Wait *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	// Lease time of the tasks. Empty: the lease time of each task.
@@ -652,6 +655,13 @@ func (x *PollTasksRequest) GetMaxTasks() int32 {
 		return x.MaxTasks
 	}
 	return 0
+}
+
+func (x *PollTasksRequest) GetQueueMustExist() bool {
+	if x != nil {
+		return x.QueueMustExist
+	}
+	return false
 }
 
 func (x *PollTasksRequest) GetWait() *durationpb.Duration {
@@ -2100,12 +2110,13 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06Result\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\ralready_added\x18\x02 \x01(\bR\falreadyAdded\x12.\n" +
-	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\x8d\x02\n" +
+	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xb7\x02\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\x12\x1b\n" +
-	"\tmax_tasks\x18\x04 \x01(\x05R\bmaxTasks\x12-\n" +
+	"\tmax_tasks\x18\x04 \x01(\x05R\bmaxTasks\x12(\n" +
+	"\x10queue_must_exist\x18\b \x01(\bR\x0equeueMustExist\x12-\n" +
 	"\x04wait\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x128\n" +
 	"\n" +
 	"lease_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12#\n" +

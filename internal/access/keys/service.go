@@ -271,8 +271,8 @@ func (s *Service) write(ctx context.Context, fn string, args []byte) error {
 
 // userError gives the errors of the store a reason.
 func userError(err error) error {
-	if err == nil || reason.Of(err) != "" {
-		return err
+	if reason.Of(err) != "" {
+		return reason.From(err) // gRPC does not find the reason in an error of the store
 	}
 	return reason.New(codes.Unavailable, reason.StorageFailed, nil, "the API keys cannot be reached: %v", err)
 }

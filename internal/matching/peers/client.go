@@ -42,9 +42,18 @@ func call[Req, Resp any](ctx context.Context, timeout time.Duration, fn func(con
 	resp, err = fn(ctx, req)
 	if err != nil {
 		var none Resp
-		return none, reason.From(err)
+		return none, reason.From(closedAsLost(ctx, err))
 	}
 	return resp, nil
+}
+
+// closedAsLost makes a connection that this node has closed look like one that was lost. gRPC reports it
+// as a cancellation, which the caller has not asked for.
+func closedAsLost(ctx context.Context, err error) error {
+	if status.Code(err) == codes.Canceled && ctx.Err() == nil && reason.Of(err) == "" {
+		return status.Error(codes.Unavailable, "the node does not answer")
+	}
+	return err
 }
 
 // change is call for a method that changes something. When the connection is lost after the request went
@@ -53,7 +62,7 @@ func change[Req, Resp any](ctx context.Context, timeout time.Duration, fn func(c
 	var to peer.Peer // stays empty when there was no connection to send the request on
 	return call(ctx, timeout, func(ctx context.Context, req Req, opts ...grpc.CallOption) (Resp, error) {
 		resp, err := fn(ctx, req, append(opts, grpc.Peer(&to))...)
-		if s := status.Convert(err); s.Code() == codes.Unavailable && len(s.Details()) == 0 && to.Addr != nil {
+		if s := status.Convert(closedAsLost(ctx, err)); s.Code() == codes.Unavailable && len(s.Details()) == 0 && to.Addr != nil {
 			err = reason.New(codes.Unavailable, reason.OutcomeUnknown, nil, "the connection to the owner of the partition was lost: %s", s.Message())
 		}
 		return resp, err

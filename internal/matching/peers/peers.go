@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,6 +61,9 @@ type Peers struct {
 	disagreeing atomic.Int64                 // see Disagreeing
 	told        map[string]membership.Spread // of nodes that disagree; of the goroutine only
 
+	silent    []string // see SetSilent; of the goroutine only
+	setSilent chan []string
+
 	links map[string]*link // by address; of the goroutine only
 	stop  chan struct{}
 	done  chan struct{}
@@ -70,9 +74,10 @@ var _ queues.Peers = (*Peers)(nil)
 
 // snapshot is what an owner is found with. It never changes.
 type snapshot struct {
-	ready bool // this node knows the cluster
-	ring  *ring.Ring
-	links map[string]*link // by the names of nodes; not of this one
+	ready  bool // this node knows the cluster
+	ring   *ring.Ring
+	links  map[string]*link // by the names of nodes; not of this one
+	silent []string
 }
 
 // link is a connection to a node.
@@ -104,7 +109,7 @@ func New(o Options) (*Peers, error) {
 	}
 	p := &Peers{
 		o: o, self: o.Members.Self().Name, log: o.Logger,
-		links: map[string]*link{}, stop: make(chan struct{}), done: make(chan struct{}),
+		links: map[string]*link{}, setSilent: make(chan []string), stop: make(chan struct{}), done: make(chan struct{}),
 	}
 	sub := o.Members.Subscribe(membership.Matching)
 	<-sub.C() // for what is seen now
@@ -127,6 +132,16 @@ func (p *Peers) Close() error {
 	return nil
 }
 
+// SetSilent names the nodes that are known not to answer, although gossip may still list them. Calls
+// that wait for them fail, and so do new ones until SetSilent no longer names them. Partitions keep
+// their owners.
+func (p *Peers) SetSilent(names []string) {
+	select {
+	case p.setSilent <- names:
+	case <-p.stop:
+	}
+}
+
 // Owner implements matching.Peers.
 func (p *Peers) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, error) {
 	s := p.now.Load()
@@ -142,6 +157,9 @@ func (p *Peers) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, err
 	}
 	if l, ok := s.links[name]; ok {
 		return l.client, false, nil
+	}
+	if slices.Contains(s.silent, name) {
+		return nil, false, notReady(id, fmt.Sprintf("its owner %q does not answer", name))
 	}
 	return nil, false, notReady(id, fmt.Sprintf("its owner %q does not publish an address for other nodes", name))
 }
@@ -194,6 +212,9 @@ func (p *Peers) run(sub *membership.Subscription) {
 		case <-joined:
 			joined = nil
 			p.refresh(time.Now())
+		case p.silent = <-p.setSilent:
+			p.refresh(time.Now())
+			continue
 		case <-closing.C:
 			continue
 		case <-settling.C:
@@ -220,7 +241,7 @@ func (p *Peers) untilSettling(now time.Time) time.Duration {
 // refresh makes the snapshot anew.
 func (p *Peers) refresh(now time.Time) {
 	nodes := p.o.Members.View().Active(membership.Matching)
-	s := &snapshot{links: make(map[string]*link, len(nodes))}
+	s := &snapshot{links: make(map[string]*link, len(nodes)), silent: p.silent}
 	select {
 	case <-p.o.Members.Joined():
 		s.ready = true
@@ -232,6 +253,12 @@ func (p *Peers) refresh(now time.Time) {
 	for _, n := range nodes {
 		names = append(names, n.Name)
 		if n.Name == p.self || n.InternalAddress == "" {
+			continue
+		}
+		if slices.Contains(p.silent, n.Name) {
+			if l := p.links[n.InternalAddress]; l != nil {
+				p.close(n.InternalAddress, l)
+			}
 			continue
 		}
 		l, err := p.link(n.InternalAddress)

@@ -29,6 +29,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 const patience = 60 * time.Second
@@ -337,4 +338,25 @@ func TestPeers_nodes_that_place_partitions_differently_are_counted(t *testing.T)
 	changing := membership.Spread{Known: true, Size: 16, From: 8, Start: now - 10, End: now + 3600}
 	require.True(t, changing.Agrees(changing, time.Now()))
 	require.False(t, changing.Agrees(eight, time.Now()))
+}
+
+func TestSetSilent_ends_calls_to_a_frozen_node_until_it_is_back(t *testing.T) {
+	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer frozen.Close()
+	p := newPeers(t, Options{}, node("1", func(n *membership.Node) { n.Roles = membership.Frontend }),
+		node("2", func(n *membership.Node) { n.InternalAddress = frozen.Addr().String() }))
+	id := routing.Root("default", "q")
+	owner, _, err := p.Owner(id)
+	require.NoError(t, err)
+	ended := make(chan error)
+	go func() {
+		_, err := owner.PartitionAddTasks(t.Context(), &v1.PartitionAddTasksRequest{})
+		ended <- err
+	}()
+	p.SetSilent([]string{"2"})
+	require.Equal(t, reason.NotReady, reason.Of(<-ended))
+	await.True(t, "it is not called", func() bool { _, _, err := p.Owner(id); return err != nil })
+	p.SetSilent(nil)
+	await.NoError(t, "it is called again", func() error { _, _, err := p.Owner(id); return err })
 }

@@ -36,7 +36,7 @@ func (q *Queues) Call(ctx context.Context, req *v1.CallRequest) (*v1.CallRespons
 func (q *Queues) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (*v1.PollCallsResponse, error) {
 	var resp *v1.PollCallsResponse
 	wait := newPollWait(req.GetWait().AsDuration())
-	err := q.withCounts(ctx, req.GetNamespace(), req.GetQueue(), true, func(e *queueEntry, k *known) error {
+	err := q.withCounts(ctx, req.GetNamespace(), req.GetQueue(), !req.GetQueueMustExist(), func(e *queueEntry, k *known) error {
 		n := e.callPolls.begin(k.counts.GetRead())
 		defer e.callPolls.end(n)
 		id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: n}

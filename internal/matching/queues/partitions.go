@@ -56,6 +56,12 @@ func (q *Queues) callOwner(ctx context.Context, id routing.Partition, fn func(v1
 				return err
 			}
 		}
+		// No owner can do anything for a partition whose rows cannot be reached.
+		if q.router != nil {
+			if lost := q.router.CheckMajority(q.BucketOf(id)); lost != nil {
+				return lost
+			}
+		}
 		if giveUp.IsZero() {
 			giveUp = time.Now().Add(searchTime)
 		} else if time.Now().After(giveUp) {
@@ -93,8 +99,10 @@ func orUnsure(err, unsure error) error {
 		return err
 	}
 	switch reason.Of(err) {
-	case reason.NotReady, reason.ShuttingDown, reason.PartitionMoved, reason.Overloaded, reason.NoMajority:
+	case reason.NotReady, reason.ShuttingDown, reason.PartitionMoved, reason.Overloaded:
 		return unsure
+	case reason.NoMajority, reason.WritesBlocked:
+		return reason.Uncertain(err)
 	case reason.StalePartitionCounts:
 		return &unsureError{err, unsure}
 	}

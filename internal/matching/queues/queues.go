@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -139,7 +141,13 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 			row.Config = &v1.QueueConfig{}
 		}
 		for _, path := range req.GetUpdateMask().GetPaths() {
-			if err := updatePath(row.Config.ProtoReflect(), c.ProtoReflect(), path); err != nil {
+			var err error
+			if path == "fairness_keys" && req.GetMergeFairnessKeys() {
+				err = mergeFairnessKeys(row.Config, c.GetFairnessKeys())
+			} else {
+				err = updatePath(row.Config.ProtoReflect(), c.ProtoReflect(), path)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -150,6 +158,26 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		return nil, err
 	}
 	return &v1.UpdateQueueResponse{Queue: public(row)}, nil
+}
+
+// mergeFairnessKeys sets what the changes set, and removes the keys for which they set nothing.
+func mergeFairnessKeys(c *v1.QueueConfig, changes []*v1.FairnessKey) error {
+	for _, change := range changes {
+		same := func(k *v1.FairnessKey) bool { return k.GetKey() == change.GetKey() }
+		switch i := slices.IndexFunc(c.FairnessKeys, same); {
+		case change.GetWeight() == 0 && change.RateLimit == nil:
+			c.FairnessKeys = slices.DeleteFunc(c.FairnessKeys, same)
+		case i < 0:
+			c.FairnessKeys = append(c.FairnessKeys, proto.CloneOf(change))
+		default:
+			proto.Merge(c.FairnessKeys[i], change)
+		}
+	}
+	if n := len(c.FairnessKeys); n > api.MaxFairnessKeys {
+		return reason.New(codes.InvalidArgument, reason.InvalidFairness, map[string]string{"field": "fairness_keys"},
+			"the queue would have settings for %d fairness keys, but at most %d are allowed", n, api.MaxFairnessKeys)
+	}
+	return nil
 }
 
 // updatePath copies the field that a path of an update mask names, such as "retry.max_backoff".

@@ -217,7 +217,7 @@ func (q *Queues) pollInTurns(ctx context.Context, req *v1.PollTasksRequest) (*v1
 	var turns pollTurns
 	left := req.GetWait().AsDuration()
 	for first := true; ; first = false {
-		resp, again, err := q.pollTurn(ctx, req, &turns, left, first)
+		resp, again, err := q.pollTurn(ctx, req, &turns, left, first && !req.GetQueueMustExist())
 		if err != nil && !first && ctx.Err() == nil {
 			switch reason.Of(err) {
 			case reason.NotReady, reason.ShuttingDown, reason.WorkerCancelled, reason.PartitionMoved: // it has waited in vain, no more
@@ -277,7 +277,8 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 	err := q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {
 		if left, again := wait.next(); again {
 			preq.Request = &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(),
-				Identity: req.GetIdentity(), MaxTasks: req.GetMaxTasks(), Wait: durationpb.New(left), LeaseTime: req.GetLeaseTime()}
+				Identity: req.GetIdentity(), MaxTasks: req.GetMaxTasks(), Wait: durationpb.New(left), LeaseTime: req.GetLeaseTime(),
+				QueueMustExist: req.GetQueueMustExist()}
 		}
 		r, err := peer.PartitionPollTasks(ctx, preq)
 		if err != nil {

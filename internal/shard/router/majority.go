@@ -2,8 +2,11 @@ package router
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -20,8 +23,13 @@ const (
 	electionTime = time.Second
 	// verdictTime limits how long the members may take to answer. verdictAge is how long the result is
 	// used, for all calls together.
-	verdictTime = 500 * time.Millisecond
+	verdictTime = 300 * time.Millisecond
 	verdictAge  = 500 * time.Millisecond
+	// lossAge is how long a loss is believed while the members that did not answer remain silent.
+	lossAge = 3 * verdictAge
+	// quietTime is how long a member must not have reported before it may be frozen or cut off: two
+	// heartbeats of its discovery stream.
+	quietTime = time.Second
 )
 
 // majorityVerdict is the latest answer to whether a replica set can elect a master.
@@ -29,30 +37,84 @@ type majorityVerdict struct {
 	mu  sync.Mutex
 	at  time.Time
 	seq uint64 // of the replica set, at the time of the question
-	err *shard.Error
+	// loss is nil if it can. It is read without mu, which is held while the members are asked.
+	loss atomic.Pointer[majorityLoss]
+}
+
+// majorityLoss is the finding that a replica set cannot elect a master.
+type majorityLoss struct {
+	at     time.Time
+	why    string
+	silent []*member // those that could not be reached
+}
+
+// holds reports whether asking again would only mean waiting for the same silent members.
+func (l *majorityLoss) holds() bool {
+	return l != nil && len(l.silent) > 0 && time.Since(l.at) < lossAge &&
+		!slices.ContainsFunc(l.silent, func(m *member) bool { return m.lastHeard().After(l.at) })
+}
+
+// CheckMajority returns NO_MAJORITY if the replica set of a bucket is known to have lost its majority,
+// and nil otherwise. It is for callers that wait for something else which depends on the bucket.
+func (r *Router) CheckMajority(b shard.BucketID) error {
+	if r.check(b) == nil {
+		if s := r.routes[b].Load(); s != nil {
+			return s.noMajority(b)
+		}
+	}
+	return nil
+}
+
+// SilentMembers returns the members that do not answer, of the replica sets that have lost their
+// majority. It asks nobody while all replica sets have a master.
+func (r *Router) SilentMembers() (ids []string) {
+	for _, s := range r.all() {
+		if !s.lacksMaster() {
+			continue
+		}
+		if loss := s.judgeMajority(); loss != nil {
+			for _, m := range loss.silent {
+				ids = append(ids, m.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// lacksMaster reports whether there has been no sign of a master for longer than an election takes.
+func (s *replicaSet) lacksMaster() bool {
+	m := s.master.Load()
+	return s.local == nil && (s.masterless(time.Now()) >= electionTime || m != nil && m.quiet())
 }
 
 // noMajority returns an error if the replica set has no master and cannot elect one, because too few of
 // its members have their data and answer. It returns nil if that is not certain. It can take
 // verdictTime.
 func (s *replicaSet) noMajority(b shard.BucketID) error {
-	if s.local != nil || s.masterless(time.Now()) < electionTime {
+	if !s.lacksMaster() {
 		return nil
 	}
+	loss := s.verdict.loss.Load()
+	if !loss.holds() {
+		loss = s.judgeMajority()
+	}
+	// A master may have been found while the members were asked.
+	if loss == nil || !s.lacksMaster() {
+		return nil
+	}
+	return &shard.Error{Code: shard.NoMajority, Bucket: b, ReplicaSet: s.name, Reason: loss.why}
+}
+
+// judgeMajority asks the members, unless that has just been done.
+func (s *replicaSet) judgeMajority() *majorityLoss {
 	v := &s.verdict
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if seq := s.seq.Load(); v.at.IsZero() || time.Since(v.at) > verdictAge || v.seq != seq {
-		v.err = s.askForMajority()
+		v.loss.Store(s.askForMajority())
 		v.at, v.seq = time.Now(), seq
 	}
-	// A master may have been found while the members were asked.
-	if v.err == nil || s.masterless(time.Now()) == 0 {
-		return nil
-	}
-	e := *v.err
-	e.Bucket = b
-	return &e
+	return v.loss.Load()
 }
 
 // untilVerdict returns how long a call can wait before noMajority may have something to say, or 0 if
@@ -64,7 +126,8 @@ func (s *replicaSet) untilVerdict() time.Duration {
 	return 0
 }
 
-func (s *replicaSet) askForMajority() *shard.Error {
+func (s *replicaSet) askForMajority() *majorityLoss {
+	loss := &majorityLoss{at: time.Now()}
 	// The result is for all callers, so none of their contexts applies.
 	ctx, cancel := context.WithTimeout(context.Background(), verdictTime)
 	defer cancel()
@@ -81,25 +144,25 @@ func (s *replicaSet) askForMajority() *shard.Error {
 	}
 	wg.Wait()
 	said := map[string]*v1.StorageInfoResponse{}
+	// Silence alone may be due to a pause of this process. A member that has lost its master confirms it.
+	confirmed := slices.ContainsFunc(infos, func(i *v1.StorageInfoResponse) bool { return i != nil && i.GetMaster() == "" })
 	for i, m := range members {
-		// A member that is merely slow may well vote.
-		if up, _ := m.isUp(); up && errs[i] != nil {
-			return nil
-		}
-		if errs[i] == nil {
+		switch up, why := m.isUp(); {
+		case errs[i] == nil:
 			said[m.ID] = infos[i]
+		case up && !(confirmed && m.quiet()):
+			return nil // a member that is merely slow may well vote
+		case !errors.Is(why, shard.InvalidConfig):
+			loss.silent = append(loss.silent, m)
 		}
 	}
-	r := RemainsOf(said)
-	switch {
+	switch r := RemainsOf(said); {
 	case len(said) == 0:
-		return s.majorityLost(fmt.Sprintf("none of its %d members answers", len(members)))
+		loss.why = fmt.Sprintf("none of its %d members answers", len(members))
 	case r.Voters == 0 && len(r.Damaged) == 0, r.Electable():
 		return nil // it is not part of the store yet, or about to elect a master
+	default:
+		loss.why = r.String()
 	}
-	return s.majorityLost(r.String())
-}
-
-func (s *replicaSet) majorityLost(why string) *shard.Error {
-	return &shard.Error{Code: shard.NoMajority, ReplicaSet: s.name, Reason: why}
+	return loss
 }

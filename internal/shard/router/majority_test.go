@@ -5,7 +5,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -81,4 +84,47 @@ func TestCall_waitsAsLongAsAMajorityCanElectAMaster(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
+}
+
+// stillMember is a member that has lost its master or, without info, one that is frozen.
+type stillMember struct {
+	memberConn
+	v1.StorageServiceClient
+	info *v1.StorageInfoResponse
+}
+
+func (m stillMember) admin(ctx context.Context, call func(context.Context, v1.StorageServiceClient) error) error {
+	return call(ctx, m)
+}
+
+func (m stillMember) StorageInfo(ctx context.Context, _ *v1.StorageInfoRequest, _ ...grpc.CallOption) (*v1.StorageInfoResponse, error) {
+	if m.info == nil {
+		<-ctx.Done()
+	}
+	return m.info, ctx.Err()
+}
+
+func TestMajority_frozenMembersAreMissedBeforeTheirStreamsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		info := &v1.StorageInfoResponse{Master: "1"}
+		var members []*member
+		for id, conn := range map[string]stillMember{"1": {}, "2": {}, "3": {info: info}} {
+			info.Members = append(info.Members, &v1.StorageMember{Id: id, Voter: true})
+			members = append(members, &member{Member: Member{ID: id}, conn: conn, up: true, heard: time.Now()})
+		}
+		s := &replicaSet{name: "a"}
+		s.members.Store(&members)
+		s.master.Store(s.member("1"))
+		time.Sleep(quietTime)
+		if err := s.noMajority(1); err != nil {
+			t.Errorf("while the third member still hears the master: %v", err)
+		}
+		info.Master = ""
+		time.Sleep(2 * verdictAge)
+		wantError(t, s.noMajority(1), shard.NoMajority)
+		s.member("1").setUp(true, nil)
+		if err := s.noMajority(1); err != nil {
+			t.Errorf("after the master is back: %v", err)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/balance"
@@ -126,8 +127,9 @@ type member struct {
 	local storagerpc.Storage
 
 	mu    sync.Mutex
-	up    bool  // its discovery stream works
-	down  error // why it does not
+	up    bool      // its discovery stream works
+	down  error     // why it does not
+	heard time.Time // of its last report
 	nodes []*balance.Node
 }
 
@@ -137,6 +139,9 @@ func (m *member) setUp(up bool, why error) bool {
 	defer m.mu.Unlock()
 	was := m.up
 	m.up, m.down = up, why
+	if up {
+		m.heard = time.Now()
+	}
 	if was == up {
 		return false
 	}
@@ -180,6 +185,18 @@ func (m *member) isUp() (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.up, m.down
+}
+
+func (m *member) lastHeard() time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.heard
+}
+
+// quiet reports whether the member's reports have ceased, even if its stream has not been given up yet.
+func (m *member) quiet() bool {
+	heard := m.lastHeard()
+	return !heard.IsZero() && time.Since(heard) >= quietTime
 }
 
 // unreachable reports whether err means that the member could not be called or did not answer, and
