@@ -255,6 +255,11 @@ func (r *results) young(q *resultQueue, acks []ack, err error) (young []ack) {
 
 // lost counts a result that the server will not take.
 func (r *results) lost(q *resultQueue, a ack, err error) {
+	// Releasing a task after the end of its lease was only worth a try; see Worker.late.
+	if q == &r.releases && time.Until(a.job.deadline) <= 0 {
+		r.worker.leasesLost.Add(1)
+		return
+	}
 	r.errors.Add(1)
 	if errors.Is(err, ErrLeaseLost) {
 		r.worker.leasesLost.Add(1)

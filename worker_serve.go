@@ -101,11 +101,6 @@ func (w *Worker) interrupted(err error) bool {
 	return w.jobsCtx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, ErrWorkerStopped))
 }
 
-// late is called for a task that waited too long to start.
-func (w *Worker) late(job *Job) {
-	if time.Until(job.deadline) > 0 {
-		w.results.release(job)
-		return
-	}
-	w.leasesLost.Add(1)
-}
+// late releases a task that waited too long to start. It does so even if the lease seems to be over: the worker's
+// deadline is a cautious estimate, and a lease that is left to expire costs the task an attempt.
+func (w *Worker) late(job *Job) { w.results.release(job) }

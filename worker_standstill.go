@@ -42,10 +42,8 @@ func (p *pulse) stoodStill(start, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.note(now.Round(0)) // this goroutine may be running again before the keeper
-	if p.to.After(start.Round(0)) {
-		return p.to.Sub(p.from)
-	}
-	return 0
+	// The end of a standstill is noticed a little late, so a request that was sent after it may seem to lie within it.
+	return max(min(p.to.Sub(p.from), p.to.Sub(start.Round(0))), 0)
 }
 
 // leaseLeft is how long a lease lasts at least. The clock that measures durations stands still while the machine sleeps,

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // leasing answers each poll at once with a task. The worker gets the answer after a delay.
@@ -68,6 +69,35 @@ func TestWorker_frozenDuringAPollStartsNoTaskWhoseLeaseIsOver(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestPulse_aPollFromAfterAStandstillIsNotOld(t *testing.T) {
+	var p pulse
+	frozen := time.Now()
+	p.beat(frozen, time.Second)
+	sent := frozen.Add(time.Minute) // before the keeper runs again
+	if old := p.stoodStill(sent, sent.Add(time.Millisecond)); old > time.Millisecond {
+		t.Errorf("the answer counts as %v old", old)
+	}
+}
+
+func TestWorker_releasesATaskWhoseLeaseOnlySeemsToBeOver(t *testing.T) {
+	client := dialFake(t, startFake(t))
+	addTasks(t, client, 1)
+	w := NewWorker(client, "q", NewMux(), WorkerOptions{Logger: quiet()})
+	defer w.results.start(t.Context())()
+	jobs, err := w.fetch(t.Context(), 1)
+	if err != nil || len(jobs) != 1 {
+		t.Fatalf("%d tasks, error %v", len(jobs), err)
+	}
+	jobs[0].deadline = time.Now().Add(-time.Minute)
+	w.late(&jobs[0])
+	await.True(t, "it is released", func() bool { return w.Stats().Released == 1 })
+	w.late(&jobs[0]) // now the lease is really over
+	await.True(t, "the lease is lost", func() bool { return w.Stats().LeasesLost == 1 })
+	if n := w.Stats().Errors; n != 0 {
+		t.Errorf("%d errors", n)
 	}
 }
 
