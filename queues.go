@@ -402,8 +402,8 @@ type Redrive struct {
 	IDs []string
 	// All selects all dead tasks. It cannot be combined with IDs.
 	All bool
-	// Limit is the maximum number of tasks. 0 means no limit. With All, the tasks
-	// that have been dead longest are redriven.
+	// Limit is the maximum number of tasks. 0 means no limit. The tasks that have
+	// been dead longest are redriven.
 	Limit int64
 }
 

@@ -180,7 +180,7 @@ func newQueueRedriveCommand(a *app) *cobra.Command {
 		Use:   "redrive QUEUE (ID... | --all)",
 		Short: "Make dead tasks ready again",
 		Long: `Make dead tasks ready again, with a fresh set of attempts. If one of the IDs is
-not that of a dead task, none is redriven. With --all and --limit, the tasks
+not that of a dead task, none is redriven. With --limit, the tasks
 that have been dead longest are redriven.
 
 Without IDs and without --all, nothing is redriven, so a script can pass a list

@@ -165,13 +165,15 @@ func New(o Options) (*Engine, error) {
 	}
 	e.polls.init(rand.Uint64())
 	e.forwards, e.endForwards = context.WithCancel(context.Background())
+	m := depth.New(depth.Options{
+		Router: e.router, Logger: e.log, Queues: o.MetricQueues, Chosen: func() bool { return e.owns(counted) }, Load: e.LoadPartitions,
+	})
 	if o.Registerer != nil {
-		m := depth.New(depth.Options{Router: e.router, Logger: e.log, Queues: o.MetricQueues, Chosen: func() bool { return e.owns(counted) }})
 		if err := o.Registerer.Register(m); err != nil {
 			return nil, fmt.Errorf("matching: metrics: %w", err)
 		}
-		e.background(m.Run)
 	}
+	e.background(m.Run)
 	go e.janitor()
 	return e, nil
 }

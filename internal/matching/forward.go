@@ -70,10 +70,11 @@ type forwardedCall struct {
 }
 
 // pollIsBack tells the partition of a poll that was at another partition.
-func (o *runner) pollIsBack(b partition.PollReturned, resp *v1.PollTasksResponse) {
-	if b.Tasks = len(resp.GetTasks()); b.Tasks > 0 {
-		callerOf(b.P).elsewhere = resp
+func (o *runner) pollIsBack(b partition.PollReturned, resp *v1.PartitionPollTasksResponse) {
+	if b.Tasks = len(resp.GetResponse().GetTasks()); b.Tasks > 0 {
+		callerOf(b.P).elsewhere = resp.GetResponse()
 	}
+	b.Stale = resp.GetStale()
 	o.internal(b)
 }
 
@@ -84,25 +85,25 @@ func (o *runner) forwardPoll(ctx context.Context, p *partition.Poll, l *forwarde
 	defer cancel()
 	to, _ := o.id.Parent()
 	resp, local, err := o.pollAt(ctx, to, v1.Forward_FORWARD_TO_PARENT, p, wait, l.id)
-	o.engine.metrics.forward("poll_parent", len(resp.GetTasks()) > 0, err)
+	o.engine.metrics.forward("poll_parent", len(resp.GetResponse().GetTasks()) > 0, err)
 	o.pollIsBack(partition.PollReturned{P: p, Local: local, Err: err}, resp)
 }
 
 // pollAt polls another partition in p's place.
-func (o *runner) pollAt(ctx context.Context, to routing.Partition, direction v1.Forward, p *partition.Poll, wait time.Duration, id string) (*v1.PollTasksResponse, bool, error) {
+func (o *runner) pollAt(ctx context.Context, to routing.Partition, direction v1.Forward, p *partition.Poll, wait time.Duration, id string) (*v1.PartitionPollTasksResponse, bool, error) {
 	peer, local, err := o.engine.peers.Owner(to)
 	if err != nil {
 		return nil, local, err
 	}
 	resp, err := peer.PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{
 		Header: &v1.PartitionHeader{Partition: to.Number, Forward: direction, Source: o.id.Number},
-		PollId: id,
+		PollId: id, Waited: int64(p.Waited),
 		Request: &v1.PollTasksRequest{
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max),
 			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime),
 		},
 	})
-	return resp.GetResponse(), local, err
+	return resp, local, err
 }
 
 func leaseTimeProto(d time.Duration) *durationpb.Duration {
@@ -132,7 +133,7 @@ func (o *runner) pollChild(p *partition.Poll, offer *partition.Offer) {
 	ctx, cancel := context.WithTimeout(o.forwards, childPollTime)
 	defer cancel()
 	resp, _, err := o.pollAt(ctx, o.id.Sibling(offer.Source), v1.Forward_FORWARD_TO_CHILD, p, 0, "")
-	o.engine.metrics.forward("poll_child", len(resp.GetTasks()) > 0, err)
+	o.engine.metrics.forward("poll_child", len(resp.GetResponse().GetTasks()) > 0, err)
 	o.pollIsBack(partition.PollReturned{P: p, Offer: offer, Err: err}, resp)
 }
 

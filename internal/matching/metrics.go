@@ -131,6 +131,7 @@ func (m *metrics) update(o *runner, now partition.Observation) {
 	}
 	o.waiting.Store(int64(now.Polls + now.Away))
 	o.working.Store(now.Working)
+	o.leased.Store(now.Counts.Leased > 0)
 	o.backlog.Store(now.Counts.Ready)
 	o.added.Store(now.Events[partition.StatAdded])
 	m.waiting(o, now.Polls)

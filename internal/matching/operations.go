@@ -290,6 +290,7 @@ type chunk struct {
 	before uint64
 	next   uint64   // where to look for more
 	absent []string // ids that were asked for and are not there
+	deadAt []int64  // of tasks that were asked for by id
 }
 
 // withTasks finds tasks of a partition, hands them to its owner by the call that do makes, and
@@ -427,7 +428,10 @@ func (e *Engine) lookForDead(ctx context.Context, id routing.Partition, ids []ro
 	resp := &v1.RedrivePartitionResponse{}
 	if len(ids) > 0 {
 		found, err := viewDurable(ctx, e, id, func(v *storage.View, o *runner) (chunk, error) { return deadByID(v, o.uid, ids) })
-		resp.NotFound = found.absent
+		resp.NotFound, resp.DeadAt = found.absent, found.deadAt
+		for _, t := range found.tasks {
+			resp.Found = append(resp.Found, t.ID.String())
+		}
 		return resp, err
 	}
 	longest, err := e.longestDead(ctx, id, limit)
@@ -456,7 +460,7 @@ func deadByID(v rows.View, uid uint64, ids []routing.TaskID) (c chunk, err error
 		case f.Gone || f.State != rows.StoredDead:
 			return c, reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"task": id.String()}, "task %s is not dead; only dead tasks can be redriven", id)
 		default:
-			c.tasks = append(c.tasks, f.StoredTask)
+			c.tasks, c.deadAt = append(c.tasks, f.StoredTask), append(c.deadAt, f.DeadAt)
 		}
 	}
 	return c, nil

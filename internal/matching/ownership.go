@@ -411,7 +411,8 @@ func (e *Engine) unloadIdle() {
 	before := e.monotonic() - int64(e.options.IdleTime)
 	for _, o := range e.inMemory() {
 		o.mu.Lock()
-		idle := o.lastUsed < before && o.waiting.Load() == 0
+		// Leases expire only while the partition is in memory.
+		idle := o.lastUsed < before && o.waiting.Load() == 0 && !o.leased.Load()
 		o.mu.Unlock()
 		if idle {
 			o.unload()

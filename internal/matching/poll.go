@@ -27,6 +27,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	call := newPoll(partition.Poll{Max: int(req.GetMaxTasks()), Identity: req.GetIdentity(), LeaseTime: req.GetLeaseTime().AsDuration()})
 	p := &call.Poll
 	p.Origin, p.Source = originOf(h.GetForward()), h.GetSource()
+	p.Waited = time.Duration(max(preq.GetWaited(), 0))
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend
 	p.NoWait = wait <= 0
 	p.Until = e.monotonic() + int64(wait)
@@ -82,6 +83,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 			return nil, err
 		}
 	}
+	stale := p.Stale
 	reuse(p)
 	if err := ctx.Err(); err != nil {
 		tasks := resp.GetTasks()
@@ -97,7 +99,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		}
 		return nil, err
 	}
-	return &v1.PartitionPollTasksResponse{Response: resp, Counts: counts}, nil
+	return &v1.PartitionPollTasksResponse{Response: resp, Counts: counts, Stale: stale}, nil
 }
 
 // originOf is the partition's word for the way that a poll came; checkOrigin has refused unknown ones.

@@ -3,6 +3,8 @@ package matching
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,4 +94,38 @@ func TestSettings_a_lone_node_hears_of_a_change_that_nobody_told_it(t *testing.T
 		o.keep()
 		return o.settings.Load().Paused
 	})
+}
+
+func TestPoll_of_a_frozen_worker_gets_no_expired_task_wherever_it_waits(t *testing.T) {
+	_, nodes := newCluster(t, 2, func(id routing.Partition) int { return int(id.Number) % 2 }, nil)
+	f := nodes[0]
+	for queue, at := range map[string]int32{"root": 0, "child": 3} {
+		f.makeQueue(queue, 4)
+		var polls sync.WaitGroup
+		var got atomic.Int64
+		for range 8 {
+			polls.Go(func() { got.Add(int64(len(f.poll(queue, 1, 30*time.Second, 100*time.Millisecond)))) })
+		}
+		await.True(t, "all polls wait", func() bool {
+			pollers := f.describe(queue).GetPollers()
+			return len(pollers) == 1 && pollers[0].GetWaiting() == 8
+		})
+		nodes[at%2].addTo(queue, at, spec("x"))
+		polls.Wait()
+		require.EqualValues(t, 1, got.Load())
+		again := f.poll(queue, 1, 30*time.Second, 0)
+		require.Len(t, again, 1, "a new poll shows that the worker is alive")
+		require.EqualValues(t, 2, again[0].GetAttempt())
+	}
+}
+
+func TestPoll_without_a_wait_finds_the_first_task_of_a_queue_with_a_limit(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	limit := 1000.0
+	_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: 2, RateLimit: &limit}})
+	require.NoError(t, err)
+	f.addTo("q", 1, spec("x")) // it asks for an allowance in vain, because the root is not loaded
+	resp, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: 1}, Request: pollRequest("q", 1, 0)})
+	require.NoError(t, err)
+	require.Len(t, resp.GetResponse().GetTasks(), 1)
 }

@@ -85,3 +85,15 @@ func TestRedrive_of_an_empty_list_redrives_nothing(t *testing.T) {
 	}
 	require.EqualValues(t, 2, f.describe("q").GetCounts().GetDead())
 }
+
+func TestRedrive_of_ids_with_a_limit_takes_those_that_have_been_dead_longest(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", 4)
+	ids := f.kill("q", 8)
+	n, err := f.redrive(&v1.RedriveDeadTasksRequest{Ids: append(ids[:6:6], ids[5]), Limit: 2})
+	require.NoError(t, err)
+	require.EqualValues(t, 2, n)
+	for i, id := range ids {
+		require.Equal(t, i == 4 || i == 5, f.get("q", id).GetState() == v1.TaskState_TASK_STATE_READY, "task %d", i)
+	}
+}

@@ -62,6 +62,7 @@ type runner struct {
 	countsAt     atomic.Int64
 	waiting      atomic.Int64 // polls that wait, here or elsewhere
 	working      atomic.Bool  // there are tasks that are not dead
+	leased       atomic.Bool  // there are leases
 	backlog      atomic.Int64 // tasks that are ready
 	added        atomic.Int64 // tasks taken since the partition was loaded
 	polledAt     atomic.Int64 // when a poll last came or went; monotonic clock

@@ -370,7 +370,9 @@ type PartitionPollTasksRequest struct {
 	Header  *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Request *PollTasksRequest      `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
 	// For CancelPoll; unique in the cluster. Optional.
-	PollId        string `protobuf:"bytes,3,opt,name=poll_id,json=pollId,proto3" json:"poll_id,omitempty"`
+	PollId string `protobuf:"bytes,3,opt,name=poll_id,json=pollId,proto3" json:"poll_id,omitempty"`
+	// How long the worker's poll has already waited, at any partition, in nanoseconds.
+	Waited        int64 `protobuf:"varint,4,opt,name=waited,proto3" json:"waited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -426,10 +428,20 @@ func (x *PartitionPollTasksRequest) GetPollId() string {
 	return ""
 }
 
+func (x *PartitionPollTasksRequest) GetWaited() int64 {
+	if x != nil {
+		return x.Waited
+	}
+	return 0
+}
+
 type PartitionPollTasksResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Response      *PollTasksResponse     `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
-	Counts        *PartitionCounts       `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Response *PollTasksResponse     `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	Counts   *PartitionCounts       `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
+	// A lease of the worker has expired since it sent the poll. It may be frozen, so the poll must
+	// not go on waiting elsewhere.
+	Stale         bool `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -476,6 +488,13 @@ func (x *PartitionPollTasksResponse) GetCounts() *PartitionCounts {
 		return x.Counts
 	}
 	return nil
+}
+
+func (x *PartitionPollTasksResponse) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
 }
 
 type PartitionCompleteTasksRequest struct {
@@ -2876,8 +2895,8 @@ type RedrivePartitionRequest struct {
 	state     protoimpl.MessageState   `protogen:"open.v1"`
 	Partition int32                    `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
 	Request   *RedriveDeadTasksRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
-	// Nothing is redriven. The response has what the request would find: not_found for ids, dead_at
-	// for all.
+	// Nothing is redriven. The response has what the request would find: dead_at, and for ids also
+	// found and not_found.
 	Look          bool `protobuf:"varint,3,opt,name=look,proto3" json:"look,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2940,8 +2959,11 @@ type RedrivePartitionResponse struct {
 	// Ids of the request that this partition does not have.
 	NotFound []string `protobuf:"bytes,2,rep,name=not_found,json=notFound,proto3" json:"not_found,omitempty"`
 	// When the tasks died that have been dead longest, in ascending order, in Unix nanoseconds. There
-	// are as many as the limit of the request, but at most 100,000.
-	DeadAt        []int64 `protobuf:"varint,3,rep,packed,name=dead_at,json=deadAt,proto3" json:"dead_at,omitempty"`
+	// are as many as the limit of the request, but at most 100,000. For a request with ids, these are
+	// the times of the tasks in found instead.
+	DeadAt []int64 `protobuf:"varint,3,rep,packed,name=dead_at,json=deadAt,proto3" json:"dead_at,omitempty"`
+	// Ids of the request that are dead in this partition.
+	Found         []string `protobuf:"bytes,4,rep,name=found,proto3" json:"found,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2993,6 +3015,13 @@ func (x *RedrivePartitionResponse) GetNotFound() []string {
 func (x *RedrivePartitionResponse) GetDeadAt() []int64 {
 	if x != nil {
 		return x.DeadAt
+	}
+	return nil
+}
+
+func (x *RedrivePartitionResponse) GetFound() []string {
+	if x != nil {
+		return x.Found
 	}
 	return nil
 }
@@ -3608,14 +3637,16 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\tplacement\x18\x03 \x01(\x03R\tplacement\"\x90\x01\n" +
 	"\x19PartitionAddTasksResponse\x12;\n" +
 	"\bresponse\x18\x01 \x01(\v2\x1f.switchyard.v1.AddTasksResponseR\bresponse\x126\n" +
-	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\"\xa7\x01\n" +
+	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\"\xbf\x01\n" +
 	"\x19PartitionPollTasksRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x129\n" +
 	"\arequest\x18\x02 \x01(\v2\x1f.switchyard.v1.PollTasksRequestR\arequest\x12\x17\n" +
-	"\apoll_id\x18\x03 \x01(\tR\x06pollId\"\x92\x01\n" +
+	"\apoll_id\x18\x03 \x01(\tR\x06pollId\x12\x16\n" +
+	"\x06waited\x18\x04 \x01(\x03R\x06waited\"\xa8\x01\n" +
 	"\x1aPartitionPollTasksResponse\x12<\n" +
 	"\bresponse\x18\x01 \x01(\v2 .switchyard.v1.PollTasksResponseR\bresponse\x126\n" +
-	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\"\x96\x01\n" +
+	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\x12\x14\n" +
+	"\x05stale\x18\x03 \x01(\bR\x05stale\"\x96\x01\n" +
 	"\x1dPartitionCompleteTasksRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12=\n" +
 	"\arequest\x18\x02 \x01(\v2#.switchyard.v1.CompleteTasksRequestR\arequest\"b\n" +
@@ -3776,11 +3807,12 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x17RedrivePartitionRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12@\n" +
 	"\arequest\x18\x02 \x01(\v2&.switchyard.v1.RedriveDeadTasksRequestR\arequest\x12\x12\n" +
-	"\x04look\x18\x03 \x01(\bR\x04look\"l\n" +
+	"\x04look\x18\x03 \x01(\bR\x04look\"\x82\x01\n" +
 	"\x18RedrivePartitionResponse\x12\x1a\n" +
 	"\bredriven\x18\x01 \x01(\x03R\bredriven\x12\x1b\n" +
 	"\tnot_found\x18\x02 \x03(\tR\bnotFound\x12\x17\n" +
-	"\adead_at\x18\x03 \x03(\x03R\x06deadAt\"\x84\x01\n" +
+	"\adead_at\x18\x03 \x03(\x03R\x06deadAt\x12\x14\n" +
+	"\x05found\x18\x04 \x03(\tR\x05found\"\x84\x01\n" +
 	"\x14PartitionCallRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x124\n" +
 	"\arequest\x18\x02 \x01(\v2\x1a.switchyard.v1.CallRequestR\arequest\"\x88\x01\n" +

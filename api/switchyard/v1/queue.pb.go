@@ -2032,8 +2032,7 @@ type RedriveDeadTasksRequest struct {
 	// The tasks to redrive. If one of them is not dead, the call fails and redrives none. Without IDs
 	// and without all, nothing is redriven.
 	Ids []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
-	// Maximum number of tasks; 0 means no limit. With all, those that have been dead longest are
-	// redriven.
+	// Maximum number of tasks; 0 means no limit. Those that have been dead longest are redriven.
 	Limit int64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// All dead tasks. Cannot be combined with ids.
 	All           bool `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`

@@ -92,8 +92,9 @@ func (h *Holder) Wake(want int, polls bool) int64 {
 		at = max(h.tellAt, h.askAtAfterError())
 	}
 	if want > 0 && h.Left() == 0 {
-		// With polls, the partition gets a place in line, and what others do not use is taken back for it.
-		if polls && !h.polls && h.pause == firstPause {
+		// With polls, the partition gets a place in line, and what others do not use is taken back for it. Such a
+		// question also loads the root, so it is worth asking even if one without polls has just failed.
+		if polls && !h.polls {
 			return math.MinInt64
 		}
 		at = min(at, h.askAt)

@@ -233,6 +233,10 @@ func (l *Ledger) Ask(now int64, partition int32, q Ask) (answer Answer, changed 
 	n, wait := l.free(now, partition)
 	if n = min(n, q.Want, max(int(l.rate/grantsPerSecond), 1)); n <= 0 {
 		if q.Polls {
+			// What others hold may come back at any moment, and nobody can have it before the first in line has asked.
+			if l.held > 0 && l.ahead(now, partition) == 0 {
+				wait = min(wait, time.Duration(recallPause))
+			}
 			l.join(now, partition, wait)
 		}
 		l.missedAt = now
@@ -261,7 +265,7 @@ func (l *Ledger) report(a *account, r Report, granted uint64) (changed bool) {
 }
 
 // Recall names a partition that should be asked to return what it does not use, since others want it. all says that polls
-// wait elsewhere. Otherwise a partition may keep what it needs for tasks that it has offered. Its answer goes to Returned,
+// wait elsewhere. Otherwise a partition may keep what it needs for its ready tasks. Its answer goes to Returned,
 // or to Forget.
 func (l *Ledger) Recall(now int64) (partition int32, all, ok bool) {
 	all = len(l.line) > 0

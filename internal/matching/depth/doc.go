@@ -4,6 +4,9 @@
 // workers are gone, or a whole cluster after a restart, shows what waits. Adding and completing tasks costs nothing
 // more, because each write of a partition contains its counts anyway.
 //
+// Only an owner can tell when a lease ends and what becomes of its task. So partitions that are found with leases and
+// without an owner are loaded.
+//
 //	read.go      the function that reads the partitions and queues of one bucket, in pages
 //	summary.go   adds partitions up to queues, and decides which queues are shown by name
 //	monitor.go   reads all buckets again and again, at a limited rate, on one node of the cluster

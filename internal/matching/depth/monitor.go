@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/backoff"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
@@ -18,6 +19,8 @@ type Options struct {
 	Router *router.Router
 	// Chosen says whether this node is the one that measures. It must be quick. Required.
 	Chosen func() bool
+	// Load is called after a measurement that found partitions with leases and without an owner. Required.
+	Load func(context.Context, []routing.Partition)
 	// Queues is how many queues are shown by name. The others, those with the fewest tasks, are summed up.
 	Queues int
 	// Pause is the time between two measurements, shorter at first. Default 30 seconds.
@@ -79,6 +82,9 @@ func (m *Monitor) Run(ctx context.Context) {
 		began := time.Now()
 		if c, err := m.measure(ctx, began); err == nil {
 			m.last.Store(&measurement{c.summary(m.o.Queues), began})
+			if len(c.ownerless) > 0 {
+				m.o.Load(ctx, c.ownerless)
+			}
 		} else if ctx.Err() == nil {
 			// The last measurement stays, and the metrics show that it is old.
 			m.o.Logger.Debug("cannot count the tasks of all queues", "err", err)

@@ -14,7 +14,7 @@ import (
 //	arguments   version 1 | wall clock in unix nanoseconds 8 | highest cost 4 | start
 //	result      version 1 | cost 4 | length of next 2 | next | items
 //	item        length of key 2 | key | flags 1, for a queue
-//	            length of key 2 | key | ready 8 | delayed 8 | leased 8 | dead 8 | oldest 8, for a partition
+//	            length of key 2 | key | flags 1 | ready 8 | delayed 8 | leased 8 | dead 8 | oldest 8, for a partition
 //
 // start is where the page begins: a space and a key, or nothing for the beginning of the bucket. next is where the next
 // page does, or nothing if this is the last one. The cost is about how many rows were read. Partitions without tasks are
@@ -23,9 +23,12 @@ const fnRead = "matching.depth"
 
 // readVersion is that of arguments and result. Nodes of another version are refused; they are there only during an
 // upgrade.
-const readVersion = 1
+const readVersion = 2
 
-const flagPaused = 1
+const (
+	flagPaused     = 1 // of a queue
+	flagNeedsOwner = 2 // of a partition; see rows.Tally
+)
 
 // RegisterFunctions adds the functions of this package to a store's registry.
 func RegisterFunctions(reg *storage.Registry) {
@@ -157,7 +160,11 @@ func (p *pager) partitions(from []byte) error {
 				return err
 			}
 			p.cost += t.Cost
-			p.items = appendKey(p.items, batch[i].key)
+			var flags byte
+			if t.NeedsOwner {
+				flags = flagNeedsOwner
+			}
+			p.items = append(appendKey(p.items, batch[i].key), flags)
 			for _, n := range [...]int64{t.Ready, t.Delayed, t.Leased, t.Dead, t.Oldest} {
 				p.items = binary.BigEndian.AppendUint64(p.items, uint64(n))
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -35,9 +36,13 @@ func (q *queue) add(o *queue) {
 
 // census adds up what the pages say. The zero value is empty.
 type census struct {
-	queues map[string]*queue // by the key of the queue's row
-	key    []byte            // scratch
+	queues    map[string]*queue   // by the key of the queue's row
+	key       []byte              // scratch
+	ownerless []routing.Partition // those that need an owner
 }
+
+// maxOwnerless bounds how many partitions one measurement has loaded. The next one finds the others.
+const maxOwnerless = 1000
 
 // page adds a result of fnRead. It returns what that has cost, and where the bucket's next page begins: empty if there is
 // none.
@@ -55,16 +60,19 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 			q.exists, q.paused = true, r.Byte()&flagPaused != 0
 			continue
 		}
+		needsOwner := r.Byte()&flagNeedsOwner != 0
 		part := queue{ready: int64(r.U64()), delayed: int64(r.U64()), leased: int64(r.U64()), dead: int64(r.U64()), oldest: int64(r.U64())}
-		// See routing.Partition.Key. A sticky queue belongs to one worker, and is not part of what the queue's other
-		// workers and DescribeQueue see.
-		namespace, rest, _ := strings.Cut(string(key), ":")
-		name, partition, ok := strings.Cut(rest, ":")
+		id, ok := routing.ParseKey(string(key))
 		if !ok {
 			return 0, nil, rows.Corrupt("key of a partition")
 		}
-		if !strings.Contains(partition, "@") {
-			c.of(namespace, name).add(&part)
+		// A sticky queue belongs to one worker, and is not part of what the queue's other workers and DescribeQueue see.
+		if id.Sticky != "" {
+			continue
+		}
+		c.of(id.Namespace, id.Queue).add(&part)
+		if needsOwner && len(c.ownerless) < maxOwnerless {
+			c.ownerless = append(c.ownerless, id)
 		}
 	}
 	if r.Bad {

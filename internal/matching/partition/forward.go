@@ -171,6 +171,7 @@ type (
 		P     *Poll
 		Offer *Offer // as in PollChild; nil for a forwarded poll
 		Local bool   // the other partition is in this process
+		Stale bool   // see Poll.Stale
 		Tasks int
 		Err   error
 	}
@@ -303,6 +304,9 @@ func (c *Partition) sendAway(p *Poll) {
 	c.pollers.remove(p)
 	c.fwd.away.insert(p, nil)
 	p.waiting, p.gone = false, true // waiting means here
+	if !p.NoWait {
+		p.Waited = time.Duration(c.now - p.sent)
+	}
 }
 
 // forward turns to the parent with what match has left over: polls without a task, or tasks without a poll.
@@ -345,9 +349,8 @@ func (c *Partition) forward() {
 
 // forwardPoll sends a poll to the parent, unless a task for it is about to be read from the store here.
 func (c *Partition) forwardPoll() {
-	// With a limit of the whole queue, the poll would get nothing elsewhere either. Here it is a reason for the root to
-	// grant this partition the next task.
-	if c.now < c.fwd.forwardAt || c.loading() || c.backlogIsOld() || c.limited() {
+	// The poll goes even if tasks here wait for the limit of the queue, because another partition may have the allowance.
+	if c.now < c.fwd.forwardAt || c.loading() || c.backlogIsOld() {
 		return
 	}
 	for p := c.pollers.first; p != nil; p = p.next {
@@ -374,7 +377,8 @@ func (c *Partition) back(b PollReturned) {
 	} else {
 		c.forwardedBack(b)
 	}
-	if b.Tasks == 0 && !p.cancelled && !c.closing {
+	p.Stale = p.Stale || b.Stale
+	if b.Tasks == 0 && !p.Stale && !p.cancelled && !c.closing {
 		// It was first in line when it left, so it is again.
 		c.pollers.insert(p, nil)
 		if p.NoWait {
@@ -393,7 +397,7 @@ func (c *Partition) forwardedBack(b PollReturned) {
 	switch {
 	case b.Err != nil:
 		f.forwardAt, f.forwardWait = c.now+f.forwardWait, min(2*f.forwardWait, maxNeighbourPause)
-	case b.Tasks > 0 || f.cancelled:
+	case b.Tasks > 0 || b.Stale || f.cancelled:
 		// The parent had tasks, or was not given the time to find any, so there is no reason for a pause.
 		f.forwardWait = neighbourPause
 	default:

@@ -29,10 +29,11 @@ type Limits struct {
 	// RecentIDs is how many of the latest task ids are kept in memory, so that a repeated add is recognised without
 	// reading the store. Default 131,072.
 	RecentIDs int
-	// Pollers is the maximum number of pollers in the history that Describe returns. Default 1000.
+	// Pollers is the maximum number of pollers in the history that Describe returns, and of workers whose expired
+	// leases are remembered. Default 1000.
 	Pollers int
 	// FairnessKeys is the number of fairness keys whose passes are remembered exactly. Those of further keys are
-	// estimated. Default 10,000.
+	// estimated. It also bounds the keys of which it is stored that they have used up their limits. Default 10,000.
 	FairnessKeys int
 }
 

@@ -134,6 +134,9 @@ func (c *Partition) lease(t *task, p *Poll) {
 	// There is no grace: this partition has measured the whole lease itself. See loadLeases.
 	l.ends = l.Deadline
 	b.PutRow(rows.SpaceLeases, c.m.UID, t.seq, &l.Lease)
+	if t.queue.bucket != nil {
+		c.storeUsedUp(b, t.queue)
+	}
 	c.leaveReady(b, t)
 	c.m.Counts.Leased++
 	c.leases.add(l)

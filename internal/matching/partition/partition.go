@@ -30,6 +30,8 @@ type Partition struct {
 	pollers pollList
 	noWaits []*Poll // polls that do not wait, until it is certain that there is nothing for them
 	leases  leaseTable
+	// expiredAt is when a lease of each worker last expired, on the monotonic clock; see stale_polls.go.
+	expiredAt map[string]int64
 	// limit is nil until the queue has a limit for the first time. limitStored is what the store had then.
 	limit       *queueLimit
 	limitStored rows.Allowances
@@ -107,6 +109,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.nonce = c.m.RangeID << 32
 	c.limitStored = from.Limit
 	c.ready.init(now)
+	c.ready.usedUp = usedUpKeys{from.Limit.Keys, c.ahead}
 	for i := range c.m.Priorities {
 		c.ready.lanes[i].base = c.m.Priorities[i].Base
 	}

@@ -8,14 +8,18 @@ type Poll struct {
 	Max       int           // tasks
 	LeaseTime time.Duration // 0: each task's own, or else the queue's
 	Identity  string        // of the worker
-	// NoWait ends the poll as soon as it is certain that there is nothing for it. A poll that waits ends by CancelPoll.
-	NoWait bool
+	// Waited is how long the poll has waited before it came here. The partition updates it when it sends the poll on.
+	Waited time.Duration
 	// Granted is the result. The partition keeps no reference to it once the poll is answered.
 	Granted []grant
+	// NoWait ends the poll as soon as it is certain that there is nothing for it. A poll that waits ends by CancelPoll.
+	NoWait bool
+	// Stale is a result: the poll must not go on waiting anywhere. See stale_polls.go.
+	Stale bool
 
 	waiting    bool  // in the list of waiting polls
 	sync       bool  // it was waiting at the end of an earlier turn, so what it gets counts as a sync match
-	came       int64 // when it came here, on the clock that does not jump
+	sent       int64 // when the worker sent it, on the monotonic clock
 	prev, next *Poll
 	pollRoute
 }
@@ -84,7 +88,7 @@ func (l *pollList) remove(p *Poll) {
 
 // poll puts a poll in line. match serves it at the end of the turn.
 func (c *Partition) poll(p *Poll) {
-	p.came = c.now
+	p.sent = c.now - int64(p.Waited)
 	// An empty answer makes the client poll again, and it then finds the next owner.
 	if c.closing {
 		c.answerNow(p, nil)
@@ -96,7 +100,10 @@ func (c *Partition) poll(p *Poll) {
 	}
 	c.pollBegan(p)
 	c.pollers.push(p)
-	if p.NoWait {
+	if at, ok := c.expiredAt[p.Identity]; ok {
+		c.endIfStale(p, at)
+	}
+	if p.NoWait && p.waiting {
 		c.noWaits = append(c.noWaits, p)
 	}
 }
@@ -124,26 +131,6 @@ type CancelWorker struct {
 	Request
 	Identity string
 	N        int // result: the number of polls that the worker had here
-}
-
-// endPollsOf ends the polls of a worker that came before a time, also those that are away.
-func (c *Partition) endPollsOf(identity string, before int64) {
-	// Without identities, all workers look the same, and most of them are alive.
-	if identity == "" {
-		return
-	}
-	for p := c.pollers.first; p != nil; {
-		next := p.next // cancelPoll takes p out of the list
-		if p.Identity == identity && p.came < before {
-			c.cancelPoll(p)
-		}
-		p = next
-	}
-	for p := c.fwd.away.first; p != nil; p = p.next {
-		if p.Identity == identity && p.came < before {
-			c.cancelAway(p)
-		}
-	}
 }
 
 func (c *Partition) cancelWorker(w *CancelWorker) {
@@ -195,6 +182,7 @@ func (c *Partition) pollEnded(p *Poll) {
 	if p.Origin == FromWorker {
 		c.history.ended(p.Identity, c.now)
 	}
-	// Only the polls that the parent sends show that an offer was worth it.
-	c.fwd.offerServed = c.fwd.offerServed || p.Origin == FromParent && len(p.Granted) > 0
+	// Only the polls that the parent sends show that an offer was worth it. Ending a stale one counts, because
+	// the polls of healthy workers may be in line behind it.
+	c.fwd.offerServed = c.fwd.offerServed || p.Origin == FromParent && (len(p.Granted) > 0 || p.Stale)
 }

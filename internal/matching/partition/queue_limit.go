@@ -21,7 +21,7 @@ type TakeAllowance struct {
 // ReturnAllowance makes a partition return what it does not use. It is answered when that is durable.
 type ReturnAllowance struct {
 	Request
-	All    bool             // also what it has for tasks that wait for polls
+	All    bool             // also what it has for tasks that wait for polls, unless it has offered them
 	Report allowance.Report // result
 }
 
@@ -141,7 +141,7 @@ func (c *Partition) seekAllowance() {
 		}
 		return
 	}
-	if ask, ok := l.holder.Next(c.now, c.allowanceWanted(), c.pollers.n > 0); ok {
+	if ask, ok := l.holder.Next(c.now, c.allowanceWanted(), c.pollsWait()); ok {
 		c.fwd.forwards = append(c.fwd.forwards, AskAllowance{ask})
 	}
 }
@@ -161,14 +161,8 @@ func (c *Partition) awaitsAllowance() bool {
 	return l != nil && l.holder != nil && c.allowanceWanted() > 0 && l.holder.Asking()
 }
 
-// limited reports whether the tasks here wait for the limit of the queue.
-func (c *Partition) limited() bool {
-	if c.ready.limit == nil || c.ready.next() == nil {
-		return false
-	}
-	ok, _ := c.ready.limit.ready(c.now)
-	return !ok
-}
+// pollsWait reports whether a poll would take a task here. One that is at the parent would be called back for it.
+func (c *Partition) pollsWait() bool { return c.pollers.n > 0 || c.fwd.forwarded != nil }
 
 // allowanceWake returns when seekAllowance has something to ask without an event, on the monotonic clock.
 func (c *Partition) allowanceWake() int64 {
@@ -176,7 +170,7 @@ func (c *Partition) allowanceWake() int64 {
 	if l == nil || l.holder == nil || c.queue.Paused || c.closing {
 		return math.MaxInt64
 	}
-	return l.holder.Wake(c.allowanceWanted(), c.pollers.n > 0)
+	return l.holder.Wake(c.allowanceWanted(), c.pollsWait())
 }
 
 // storeLimit adds to a batch what has changed of the limit since the last one.
@@ -228,7 +222,9 @@ func (c *Partition) returnAllowance(r *ReturnAllowance) {
 		c.limit = c.newQueueLimit(0, c.limitStored)
 	}
 	if l := c.limit; l.holder != nil {
-		if r.All || c.ready.len() == 0 {
+		// Polls that wait elsewhere reach an offer sooner than the allowance would reach them.
+		offered := c.fwd.offering && c.servable()
+		if r.All && !offered || c.ready.len() == 0 {
 			l.holder.Return()
 		}
 		r.Report = l.holder.Report()

@@ -201,3 +201,51 @@ func TestRateLimit_holds_from_the_moment_that_all_partitions_have_heard_of_it(t 
 		}
 	}
 }
+
+func TestRateLimit_is_used_in_full_by_a_single_worker(t *testing.T) {
+	for _, c := range []struct{ wait, busy time.Duration }{{2 * time.Second, 0}, {20 * time.Second, 0}, {2 * time.Second, 7 * time.Second}} {
+		q := partitiontest.New(partitiontest.Options{Partitions: []int32{0, 1, 2, 3}, Seed: 1, Settings: partition.Settings{
+			LeaseTime: time.Hour, MaxAttempts: 1, Fairness: partition.Fairness{Limit: ptr(0.2)},
+		}})
+		for _, r := range q.All() {
+			r.Add(nil, make([]rows.Body, 50)...)
+		}
+		got, from := 0, map[int32]bool{}
+		var poll func(n int32)
+		poll = func(n int32) {
+			q.At(n%4).Poll(1, c.wait, func(tasks []partitiontest.Task) {
+				pause := 100 * time.Millisecond
+				for _, task := range tasks {
+					got, from[task.Partition], pause = got+1, true, c.busy
+				}
+				q.Clock.After(pause, func() { poll(n + 1) })
+			})
+		}
+		poll(0)
+		const length = 200 * time.Second
+		q.Pass(length)
+		require.InDelta(t, int(length/max(c.busy, 5*time.Second)), got, 1, "%+v", c)
+		require.Len(t, from, 4, "%+v", c)
+	}
+}
+
+func TestRateLimit_of_a_key_grants_no_task_for_a_load(t *testing.T) {
+	for _, rate := range []float64{0.001, 2} {
+		r := newRig(t, partition.Limits{})
+		r.setLimits(partition.Fairness{KeyLimit: &rate})
+		r.addShares(repeat(50, taskShare{key: "a"})...)
+		total := 0
+		for range 35 {
+			r.Load()
+			total += len(r.work(10))
+			r.pass(time.Duration(0.1 / rate * 1e9))
+		}
+		require.Equal(t, 4, total)
+		r.pass(time.Hour)
+		m, err := r.Queue.Store.Meta(r.ID)
+		require.NoError(t, err)
+		stored, err := rows.Load(r.Queue.Store, m)
+		require.NoError(t, err)
+		require.Empty(t, stored.Limit.Keys, "a key that has a token again needs no row")
+	}
+}

@@ -76,8 +76,8 @@ func (q *readyQueue) bucketOf(k *keyQueue) *tokenBucket {
 			q.buckets = map[string]*tokenBucket{}
 		}
 		// The key had no limit until now, or has not used it for so long that its full bucket was dropped. So it gets
-		// what has flowed in since the partition was loaded.
-		k.bucket = newTokenBucket(rate, q.since, q.now)
+		// what it had when the partition was loaded, and what has flowed in since.
+		k.bucket = newTokenBucket(rate, q.usedUp.tokens(k.key, rate, q.since), q.since, q.now)
 		q.buckets[k.key] = k.bucket
 	}
 	k.bucket.setRate(rate, q.now)

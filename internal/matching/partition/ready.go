@@ -49,7 +49,8 @@ type readyQueue struct {
 	rates   rates
 	limit   *queueLimit             // nil: none
 	buckets map[string]*tokenBucket // of keys; the priorities of a key share one
-	due     map[uint64]*task        // the tasks that came due, by sequence number
+	usedUp  usedUpKeys
+	due     map[uint64]*task // the tasks that came due, by sequence number
 	// gaps has the keys of which some tasks are only in the store, and wantsRefill those of them that could use more
 	// than are here.
 	gaps, wantsRefill map[*keyQueue]struct{}

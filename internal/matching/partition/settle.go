@@ -194,9 +194,7 @@ func (c *Partition) expireLeases() {
 			return
 		}
 		l := c.leases.heap[0]
-		// The worker may be frozen. Then its waiting polls would take the task right away, and all further attempts. A
-		// worker that is alive polls again at once, and polls from after the lease's end show that it is.
-		c.endPollsOf(l.Identity, d-c.ahead)
+		c.endStalePolls(l.Identity, d-c.ahead)
 		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration))
 		b := c.open()
 		c.endLease(b, l)

@@ -176,7 +176,9 @@ func (c *Partition) tick() {
 		c.nextSweep = c.now + sweepEvery
 		c.startSweep()
 		c.sweepPasses()
+		c.sweepUsedUp()
 		c.history.prune(c.now)
+		c.forgetExpired()
 	}
 }
 

@@ -10,10 +10,9 @@ type tokenBucket struct {
 	at     int64 // when tokens was computed
 }
 
-// newTokenBucket returns a bucket with one token and what has flowed in since an earlier time. It does not start full:
-// when a partition has just been loaded, its previous owner may have used up the rate a moment ago.
-func newTokenBucket(rate float64, since, now int64) *tokenBucket {
-	b := &tokenBucket{rate: rate, tokens: 1, at: since}
+// newTokenBucket returns a bucket with the tokens that it had at an earlier time, and what has flowed in since.
+func newTokenBucket(rate, tokens float64, since, now int64) *tokenBucket {
+	b := &tokenBucket{rate: rate, tokens: tokens, at: since}
 	b.fill(now)
 	return b
 }

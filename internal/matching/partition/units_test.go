@@ -64,7 +64,7 @@ func TestPollerHistory_is_bounded_and_forgets(t *testing.T) {
 
 func TestBucket(t *testing.T) {
 	second := int64(time.Second)
-	b := newTokenBucket(10, 0, 0)
+	b := newTokenBucket(10, 1, 0, 0)
 	take := func(now int64) (n int) {
 		for {
 			ok, at := b.ready(now)

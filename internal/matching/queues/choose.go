@@ -39,10 +39,12 @@ func (e *queueEntry) choosePoll(k *known, t *pollTurns, left time.Duration) (int
 	return e.polls.begin(k.counts.GetRead()), left
 }
 
-// pollTurns counts how often a poll has waited at partitions with backlog and without.
+// pollTurns is what a poll carries from one turn to the next.
 type pollTurns struct {
-	empty, backlog int
-	wasEmpty       bool // the last one
+	empty, backlog int           // how often it has waited at partitions without backlog and with it
+	wasEmpty       bool          // the last one
+	waited         time.Duration // before this turn
+	stale          bool          // see PartitionPollTasksResponse
 }
 
 // pollCounts are the outstanding polls of this process by partition.

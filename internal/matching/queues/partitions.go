@@ -146,6 +146,23 @@ func (q *Queues) configure(ctx context.Context, row *v1.StoredQueue) {
 	})
 }
 
+// LoadPartitions has partitions loaded by their owners. It passes over those that cannot be loaded now.
+func (q *Queues) LoadPartitions(ctx context.Context, ids []routing.Partition) {
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	defer cancel()
+	_ = q.each(ctx, int32(len(ids)), func(ctx context.Context, i int32) error {
+		id := ids[i]
+		peer, _, err := q.peers.Owner(id)
+		if err == nil {
+			_, err = peer.DescribePartition(ctx, &v1.DescribePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number})
+		}
+		if err != nil {
+			q.log.Debug("cannot load a partition", "partition", id.String(), "err", err)
+		}
+		return nil // the others are loaded all the same
+	})
+}
+
 // PurgeQueue removes waiting tasks that were there when it began; see
 // QueueService. It works in chunks: cut short, it has removed a part.
 func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {

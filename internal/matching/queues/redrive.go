@@ -62,13 +62,23 @@ func (r *redrive) call(ctx context.Context, n int32, part *v1.RedriveDeadTasksRe
 	return resp, err
 }
 
+// death is a dead task that a partition has found.
+type death struct {
+	at        int64
+	partition int32
+	id        string // only if the caller has named it
+}
+
+// earliest sorts deaths by their time, and returns the first n.
+func earliest(all []death, n int64) []death {
+	slices.SortFunc(all, func(a, b death) int { return cmp.Compare(a.at, b.at) })
+	return all[:min(int64(len(all)), n)]
+}
+
 // byID redrives the tasks that a caller has named. It looks for all of them before it redrives the first, since a
 // caller who is told that one is not dead takes it that nothing was done.
 func (r *redrive) byID(ctx context.Context, ids []string, limit int64) error {
-	if limit > 0 && int64(len(ids)) > limit {
-		ids = ids[:limit]
-	}
-	here := make([][]string, r.partitions)
+	var all []death
 	for n := range r.partitions {
 		if len(ids) == 0 {
 			break
@@ -77,15 +87,23 @@ func (r *redrive) byID(ctx context.Context, ids []string, limit int64) error {
 		if err != nil {
 			return err
 		}
-		absent := resp.GetNotFound()
 		if resp == nil { // the partition is gone
-			absent = ids
+			continue
 		}
-		here[n] = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(absent, id) })
-		ids = absent
+		for i, id := range resp.GetFound() {
+			all = append(all, death{resp.GetDeadAt()[i], n, id})
+		}
+		ids = resp.GetNotFound()
 	}
 	if len(ids) > 0 {
 		return TaskNotFound(r.id.Queue, ids[0])
+	}
+	if limit > 0 {
+		all = earliest(all, limit)
+	}
+	here := make([][]string, r.partitions)
+	for _, d := range all {
+		here[d.partition] = append(here[d.partition], d.id)
 	}
 	for n, ids := range here {
 		if len(ids) > 0 {
@@ -108,10 +126,6 @@ func (r *redrive) all(ctx context.Context) error {
 // longest redrives the tasks that have been dead longest. Each partition says when its own died, and then each is told
 // how many of them are among the first.
 func (r *redrive) longest(ctx context.Context, limit int64) error {
-	type death struct {
-		at        int64
-		partition int32
-	}
 	for r.redriven < limit {
 		before := r.redriven
 		var mu sync.Mutex
@@ -121,16 +135,15 @@ func (r *redrive) longest(ctx context.Context, limit int64) error {
 			mu.Lock()
 			defer mu.Unlock()
 			for _, at := range resp.GetDeadAt() {
-				all = append(all, death{at, n})
+				all = append(all, death{at: at, partition: n})
 			}
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		slices.SortFunc(all, func(a, b death) int { return cmp.Compare(a.at, b.at) })
 		shares := make([]int64, r.partitions)
-		for _, d := range all[:min(int64(len(all)), limit-before)] {
+		for _, d := range earliest(all, limit-before) {
 			shares[d.partition]++
 		}
 		err = r.q.each(ctx, r.partitions, func(ctx context.Context, n int32) error {

@@ -39,6 +39,21 @@ func (p Partition) Key() string {
 	return b.String()
 }
 
+// ParseKey is the inverse of Key.
+func ParseKey(key string) (p Partition, ok bool) {
+	p.Namespace, key, _ = strings.Cut(key, ":")
+	if p.Queue, key, ok = strings.Cut(key, ":task"); !ok || key == "" {
+		return p, ok
+	}
+	if key[0] == '@' {
+		p.Sticky = key[1:]
+		return p, true
+	}
+	n, err := strconv.ParseInt(key[1:], 10, 32)
+	p.Number = int32(n)
+	return p, key[0] == '/' && err == nil
+}
+
 // IsRoot says whether it is the root of a tree.
 func (p Partition) IsRoot() bool { return p.Number == 0 && p.Sticky == "" }
 

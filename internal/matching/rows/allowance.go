@@ -7,22 +7,32 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/allowance"
 )
 
-// Allowances are the rows that the limit of a queue needs; package allowance has their meaning. They are in the space
+// Allowances are the rows that rate limits need; package allowance explains the first three. They are in the space
 // clock, behind the partition's time, and only partitions of queues with a limit have any:
 //
 //	uid | 1              what this partition has used and returned
 //	uid | 2              of a root: the state of its ledger
 //	uid | 3 | partition  of a root: the account of another partition
+//	uid | 4 | key        a fairness key that has used up its limit
 type Allowances struct {
 	Report   allowance.Report
 	Ledger   *allowance.State // nil: the queue has never had a limit
 	Accounts map[int32]allowance.Account
+	Keys     map[string]KeyTokens
+}
+
+// KeyTokens is what a fairness key had left of its limit after it started a task.
+type KeyTokens struct {
+	Tokens float64 // less than 1
+	At     int64   // on the partition's clock, in nanoseconds
+	Weight float64 // of the key, since its limit depends on it
 }
 
 const (
 	allowanceReport = iota + 1
 	allowanceLedger
 	allowanceAccount
+	allowanceKey
 )
 
 func readAllowances(v View, uid uint64) (a Allowances, err error) {
@@ -49,6 +59,13 @@ func readAllowances(v View, uid uint64) (a Allowances, err error) {
 			// The row stores only the outstanding part of the grant; see PutAllowanceAccount.
 			account.Granted = account.Used + account.Returned + r.uvarint()
 			a.Accounts[int32(k.U32())] = account
+		case allowanceKey:
+			if a.Keys == nil {
+				a.Keys = map[string]KeyTokens{}
+			}
+			t := KeyTokens{Tokens: math.Float64frombits(r.U64()), At: int64(r.U64()), Weight: math.Float64frombits(r.U64())}
+			a.Keys[string(k.Rest)] = t
+			known = known && !math.IsNaN(t.Tokens+t.Weight)
 		default:
 			known = false
 		}
@@ -99,8 +116,25 @@ func (b *Batch) PutAllowanceAccount(uid uint64, partition int32, a allowance.Acc
 
 // DeleteAllowanceAccount deletes what PutAllowanceAccount wrote.
 func (b *Batch) DeleteAllowanceAccount(uid uint64, partition int32) {
+	b.deleteAllowance(uid, binary.BigEndian.AppendUint32([]byte{allowanceAccount}, uint32(partition)))
+}
+
+// PutKeyTokens writes what a fairness key has left of its limit.
+func (b *Batch) PutKeyTokens(uid uint64, key string, t KeyTokens) {
+	b.putAllowance(uid, func(v []byte) []byte {
+		v = binary.BigEndian.AppendUint64(v, math.Float64bits(t.Tokens))
+		v = binary.BigEndian.AppendUint64(v, uint64(t.At))
+		return binary.BigEndian.AppendUint64(v, math.Float64bits(t.Weight))
+	}, append([]byte{allowanceKey}, key...)...)
+}
+
+// DeleteKeyTokens deletes what PutKeyTokens wrote.
+func (b *Batch) DeleteKeyTokens(uid uint64, key string) {
+	b.deleteAllowance(uid, append([]byte{allowanceKey}, key...))
+}
+
+func (b *Batch) deleteAllowance(uid uint64, key []byte) {
 	k := b.Op(opDelete, SpaceClock)
-	b.Args = append(binary.BigEndian.AppendUint64(b.Args, uid), allowanceAccount)
-	b.Args = binary.BigEndian.AppendUint32(b.Args, uint32(partition))
+	b.Args = append(binary.BigEndian.AppendUint64(b.Args, uid), key...)
 	b.EndKey(k)
 }

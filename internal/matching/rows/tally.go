@@ -7,11 +7,13 @@ import (
 
 // Tally says how many tasks a partition has, as far as its rows tell, whether it has an owner or not.
 type Tally struct {
-	// Ready includes what only waits for a worker to ask: scheduled tasks whose time has come, and leased ones whose
-	// lease is over. Tasks that have outlived their time to live are in none of the numbers.
+	// Ready includes scheduled tasks whose time has come. Tasks that have outlived their time to live are in none of the
+	// numbers.
 	Ready, Delayed, Leased, Dead int64
 	// Oldest is when the task that has been ready for longest became ready, in unix nanoseconds, or 0 if none is ready.
 	Oldest int64
+	// NeedsOwner says that the partition has leases and seems to have no owner. They do not expire until it has one.
+	NeedsOwner bool
 	// Cost is about how many rows a scan could have read with the same effort.
 	Cost int
 }
@@ -19,7 +21,7 @@ type Tally struct {
 // A partition may have millions of tasks. So the numbers come from its meta row, which counts tasks by the rows that
 // they have. Only what time alone has changed since is looked up, and only so much of it:
 const (
-	// tallyRows is how many leases, or rows of the schedule, are read. To people, more than that is simply "many".
+	// tallyRows is how many rows of the schedule are read. To people, more than that is simply "many".
 	tallyRows = 10_000
 	// tallyBodies and tallyBytes bound the tasks that are read to find the oldest one, and those that have outlived
 	// their time to live.
@@ -44,10 +46,9 @@ func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 		// The next owner would continue the partition's clock in the same way, except that the wall clock also stands
 		// in for the monotonic one.
 		t.drift = wall - note.At(wall, wall)
+		// While there are leases, an owner writes notes more often than this.
+		t.NeedsOwner = c.Leased > 0 && note.Passed(wall, wall) > ClockError
 		t.Cost += seekCost
-	}
-	if err == nil && c.Leased > 0 {
-		err = t.leases()
 	}
 	if err == nil && c.Scheduled > 0 {
 		err = t.schedule()
@@ -73,29 +74,6 @@ func (t *tally) since(at int64) {
 	if t.Oldest == 0 || at < t.Oldest {
 		t.Oldest = at
 	}
-}
-
-// leases turns tasks whose leases are over into ready ones.
-func (t *tally) leases() error {
-	var bad error
-	read := 0
-	err := t.v.Scan(SpaceLeases, appendSeqKey(nil, t.m.UID, 0), UIDEnd(t.m.UID), false, func(_, value []byte) bool {
-		read++
-		var l Lease
-		if bad = l.decode(value); bad != nil {
-			return false
-		}
-		// An owner takes the task back at the deadline, or up to this much later if it has just loaded the partition.
-		// After that there is none, and the task waits until a worker asks for it.
-		if l.Deadline+t.drift+ClockError < t.wall {
-			t.Leased--
-			t.Ready++
-			t.since(l.Deadline + t.drift)
-		}
-		return read < tallyRows
-	})
-	t.Cost += seekCost + read
-	return cmp.Or(err, bad)
 }
 
 // schedule turns tasks whose time has come into ready ones.

@@ -117,7 +117,7 @@ var Switchyard = Rules{
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
 			"internal/matching/depth",
 		},
-		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
+		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                      // the engine in tests only
 		"internal/matching/queues":    {"internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/partition": {"internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},

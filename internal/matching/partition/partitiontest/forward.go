@@ -107,17 +107,17 @@ func (r *Runner) pollAt(to *Runner, request any, p *partition.Poll, offer *parti
 			back()
 			return
 		}
-		there := &partition.Poll{Max: p.Max, LeaseTime: p.LeaseTime, Identity: p.Identity, NoWait: offer != nil || a.cancelled}
+		there := &partition.Poll{Max: p.Max, LeaseTime: p.LeaseTime, Identity: p.Identity, Waited: p.Waited, NoWait: offer != nil || a.cancelled}
 		there.Origin, there.Source, there.Until = partition.FromChild, r.ID.Number, p.Until
 		if offer != nil {
 			there.Origin = partition.FromParent
 		}
 		a.there, a.life = there, to.life
 		to.CallPoll(there, func(given []Task) {
-			tasks, returned.Tasks, returned.Err = given, len(given), there.Err
+			tasks, returned.Tasks, returned.Stale, returned.Err = given, len(given), there.Stale, there.Err
 			r.send(returned, func(lost error) {
 				if lost != nil { // with the tasks, whose leases run out
-					tasks, returned.Err = nil, lost
+					tasks, returned.Stale, returned.Err = nil, false, lost
 				}
 				back()
 			})

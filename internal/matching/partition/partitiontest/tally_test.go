@@ -52,14 +52,14 @@ func TestTally_without_an_owner_time_goes_on(t *testing.T) {
 	run("a delay ends", func(q *Queue, r *Runner) {
 		r.Add(nil, rows.Body{RunAt: r.Wall() + int64(time.Minute)}, rows.Body{RunAt: r.Wall() + int64(time.Hour)})
 	}, map[time.Duration]counts{0: {delayed: 2}, 3 * time.Minute: {ready: 1, delayed: 1, age: 2 * time.Minute}, 2 * time.Hour: {ready: 2, age: 2*time.Hour - time.Minute}})
-	run("a lease ends", func(q *Queue, r *Runner) {
+	run("only an owner ends a lease", func(q *Queue, r *Runner) {
 		r.Add(nil, rows.Body{}, rows.Body{LeaseTime: int64(time.Hour)}, rows.Body{})
 		r.Poll(2, 0, nil)
 	}, map[time.Duration]counts{
 		0:                                     {ready: 1, leased: 2},
 		partition.DefaultSettings().LeaseTime: {ready: 1, leased: 2, age: partition.DefaultSettings().LeaseTime},
-		30 * time.Minute:                      {ready: 2, leased: 1, age: 30 * time.Minute},
-		2 * time.Hour:                         {ready: 3, age: 2 * time.Hour},
+		30 * time.Minute:                      {ready: 1, leased: 2, age: 30 * time.Minute},
+		2 * time.Hour:                         {ready: 1, leased: 2, age: 2 * time.Hour},
 	})
 	run("the pause before a retry ends", func(q *Queue, r *Runner) {
 		r.Add(nil, rows.Body{})

@@ -1,0 +1,53 @@
+package matching
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+)
+
+func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T) {
+	store := newStore(t, "")
+	var ahead atomic.Int64
+	start := func() *fixture {
+		f := newFixture(t, store, func(o *Options) { o.Owns = func(id routing.Partition) bool { return id != counted } })
+		f.now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
+		f.monotonic = f.now
+		return f
+	}
+	ahead.Store(-int64(time.Hour))
+	f := start()
+	f.makeQueue("q", 4)
+	last := spec("last attempt")
+	last.MaxAttempts = 1
+	f.addTo("q", 2, last, spec("more attempts"))
+	require.Len(t, f.poll("q", 2, 0, 30*time.Minute), 2)
+	require.NoError(t, f.Stop(f.ctx))
+
+	ahead.Store(0)
+	f = start()
+	counts := func() *v1.QueueCounts {
+		resp, err := f.ListQueues(f.ctx, &v1.ListQueuesRequest{Namespace: "default", PageSize: 10})
+		require.NoError(t, err)
+		return resp.GetQueues()[0].GetCounts()
+	}
+	require.EqualValues(t, 2, counts().GetLeased(), "the time without an owner does not count")
+	reg := f.monitor(10, always)
+	id := routing.Root("default", "q").Sibling(2)
+	await.True(t, "the partition is loaded", func() bool { o := f.present(id); return o != nil && o.leased.Load() })
+	ahead.Store(int64(20 * time.Minute))
+	o := f.present(id)
+	f.unloadIdle()
+	require.NoError(t, o.submit(countsChanged{}, false), "a partition with leases is not idle")
+	ahead.Store(int64(time.Hour))
+	await.True(t, "the leases have expired", func() bool {
+		c, m := counts(), values(t, reg)
+		return c.GetDead() == 1 && c.GetReady() == 1 && m["tasks q dead"] == 1 && m["tasks q leased"] == 0
+	})
+}

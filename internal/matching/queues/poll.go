@@ -1,0 +1,123 @@
+package queues
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// PollTasks leases tasks; see TaskService. While the queue's backlogs are known, a poll may
+// wait at several partitions, one after another.
+func (q *Queues) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
+	var turns pollTurns
+	if w := req.GetStickyWorker(); w != "" {
+		return q.pollFrom(ctx, nil, nil, routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Sticky: w}, req, &turns)
+	}
+	resp, err := q.pollInTurns(ctx, req, &turns)
+	wait := req.GetWait().AsDuration()
+	if err != nil || len(resp.GetTasks()) > 0 || turns.stale || wait <= 0 || wait >= shortWait || ctx.Err() != nil {
+		return resp, err
+	}
+	// It takes partitions some time to find out that another one has a poll or a task. A wait that may be shorter than
+	// that ends with a look at all of them.
+	last := &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Identity: req.GetIdentity(),
+		MaxTasks: req.GetMaxTasks(), Wait: durationpb.New(0), LeaseTime: req.GetLeaseTime()}
+	if found, _, err := q.pollTurn(ctx, last, &pollTurns{waited: wait}, 0, false); err == nil {
+		return found, nil
+	}
+	return resp, nil
+}
+
+// shortWait is the wait from which on a poll finds what there is wherever it waits.
+const shortWait = time.Second
+
+func (q *Queues) pollInTurns(ctx context.Context, req *v1.PollTasksRequest, turns *pollTurns) (*v1.PollTasksResponse, error) {
+	until := time.Now().Add(req.GetWait().AsDuration())
+	left := req.GetWait().AsDuration()
+	for first := true; ; first = false {
+		resp, again, err := q.pollTurn(ctx, req, turns, left, first && !req.GetQueueMustExist())
+		if err != nil && !first && ctx.Err() == nil {
+			switch reason.Of(err) {
+			case reason.NotReady, reason.ShuttingDown, reason.WorkerCancelled, reason.PartitionMoved: // it has waited in vain, no more
+				return &v1.PollTasksResponse{ServerTime: Timestamp(q.now())}, nil
+			}
+		}
+		if err != nil || !again || turns.stale {
+			return resp, err
+		}
+		if left = time.Until(until); left <= 0 {
+			return resp, nil
+		}
+	}
+}
+
+// pollTurn polls one partition for a turn of what is left of a poll's wait. again says that
+// it should be tried elsewhere: its turn was over, or something new is known. Only the first
+// turn may create the queue: a poll that waits does not bring back one that was deleted.
+func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *pollTurns, left time.Duration, create bool) (resp *v1.PollTasksResponse, again bool, err error) {
+	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue()}
+	wait := req.GetWait().AsDuration()
+	whole := newPollWait(left)
+	err = q.withCounts(ctx, id.Namespace, id.Queue, create, func(e *queueEntry, k *known) (err error) {
+		if rest, again := whole.next(); again {
+			left = rest
+		}
+		turns.waited = max(turns.waited, wait-left)
+		at, turn := e.choosePoll(k, turns, left)
+		defer e.polls.end(at)
+		part := req
+		if turn < wait {
+			part = &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Identity: req.GetIdentity(),
+				MaxTasks: req.GetMaxTasks(), Wait: durationpb.New(turn), LeaseTime: req.GetLeaseTime()}
+		}
+		began := time.Now()
+		resp, err = q.pollFrom(ctx, e, k, id.Sibling(at), part, turns)
+		if err != nil || wait > 0 {
+			again = len(resp.GetTasks()) == 0 && (turn < left && time.Since(began) >= turn || e.known.Load() != k)
+			return err
+		}
+		// A poll that does not wait finds nothing only when there is nothing.
+		n := k.counts.GetRead()
+		for i := int32(1); i < n && len(resp.GetTasks()) == 0 && err == nil; i++ {
+			resp, err = q.pollFrom(ctx, e, k, id.Sibling((at+i)%n), req, turns)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	return resp, again, nil
+}
+
+func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routing.Partition, req *v1.PollTasksRequest, turns *pollTurns) (*v1.PollTasksResponse, error) {
+	preq := &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: id.Number, StickyWorker: id.Sticky, Counts: k.asHeader()}, Request: req}
+	preq.Waited = int64(turns.waited)
+	var resp *v1.PollTasksResponse
+	wait := newPollWait(req.GetWait().AsDuration())
+	err := q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {
+		if left, again := wait.next(); again {
+			preq.Waited = int64(turns.waited + req.GetWait().AsDuration() - left)
+			preq.Request = &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(),
+				Identity: req.GetIdentity(), MaxTasks: req.GetMaxTasks(), Wait: durationpb.New(left), LeaseTime: req.GetLeaseTime(),
+				QueueMustExist: req.GetQueueMustExist()}
+		}
+		r, err := peer.PartitionPollTasks(ctx, preq)
+		if err != nil {
+			return err
+		}
+		resp, turns.stale = r.GetResponse(), r.GetStale()
+		if e != nil {
+			e.learn(r.GetCounts())
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
