@@ -3,7 +3,6 @@ package shard
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"reflect"
 	"strconv"
@@ -11,6 +10,8 @@ import (
 	"unsafe"
 
 	"github.com/google/uuid"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // BucketID is the number of a bucket, 1 to the cluster's bucket_count. 0 is no bucket.
@@ -25,17 +26,11 @@ func BucketOf(hash, count uint32) BucketID {
 	return BucketID(hash%count + 1)
 }
 
-// castagnoli selects the CRC instruction of the processor where there is one.
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// rawCRC is CRC-32C without the final inversion.
-func rawCRC(b []byte) uint32 { return ^crc32.Checksum(b, castagnoli) }
-
 // MPCRC32Bytes is MPCRC32 of one key of raw bytes (or text). It does not allocate.
-func MPCRC32Bytes(b []byte) uint32 { return rawCRC(b) }
+func MPCRC32Bytes(b []byte) uint32 { return keyspace.Hash(b) }
 
 // MPCRC32String is MPCRC32 of one key of text. It does not allocate.
-func MPCRC32String(s string) uint32 { return rawCRC(viewBytes(s)) }
+func MPCRC32String(s string) uint32 { return keyspace.HashString(s) }
 
 // viewBytes shows the bytes of s, to be read only and not kept.
 func viewBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
@@ -91,9 +86,9 @@ func hashKey(app appendPart, name string, parts []any) (uint32, error) {
 	if len(parts) == 1 {
 		switch p := parts[0].(type) {
 		case string:
-			return rawCRC(viewBytes(p)), nil
+			return keyspace.HashString(p), nil
 		case []byte:
-			return rawCRC(p), nil
+			return keyspace.Hash(p), nil
 		case []any:
 			parts = p
 		case nil:
@@ -117,7 +112,7 @@ func hashKey(app appendPart, name string, parts []any) (uint32, error) {
 			break
 		}
 	}
-	h := rawCRC(buf)
+	h := keyspace.Hash(buf)
 	if cap(buf) <= maxScratch {
 		*bp = buf
 		scratch.Put(bp)

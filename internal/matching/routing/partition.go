@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // Partition names one partition of a queue. Number 0 is the root.
@@ -73,7 +73,7 @@ func (p Partition) Sibling(n int32) Partition {
 }
 
 // Hash is the 32-bit hash of the key; it decides the bucket.
-func (p Partition) Hash() uint32 { return shard.MPCRC32String(p.Key()) }
+func (p Partition) Hash() uint32 { return keyspace.HashString(p.Key()) }
 
 func (p Partition) String() string {
 	if p.Sticky != "" {

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // Batch builds one fenced write: rows to put, move and delete, which take effect together or not at all. The rows are
@@ -73,7 +73,7 @@ func (b *Batch) Seal(m *Meta) {
 
 // Op starts an operation. The caller appends the key to Args and calls EndKey with the returned offset. For a value, it
 // then calls BeginValue, appends the value to Args, and calls EndValue. Building in place saves a copy of every row.
-func (b *Batch) Op(kind byte, space shard.Space) (keyAt int) {
+func (b *Batch) Op(kind byte, space keyspace.Space) (keyAt int) {
 	// The length of the key is only known at its end, so EndKey fills in the two bytes that are left for it here.
 	b.Ops++
 	b.Args = append(b.Args, kind, byte(space), 0, 0)
@@ -165,7 +165,7 @@ func (b *Batch) DeleteID(uid uint64, id routing.TaskID) {
 }
 
 // PutRow writes a row of a space that is ordered by sequence number.
-func (b *Batch) PutRow(space shard.Space, uid, seq uint64, row interface{ Append([]byte) []byte }) {
+func (b *Batch) PutRow(space keyspace.Space, uid, seq uint64, row interface{ Append([]byte) []byte }) {
 	k := b.Op(OpPut, space)
 	b.Args = appendSeqKey(b.Args, uid, seq)
 	b.EndKey(k)
@@ -175,7 +175,7 @@ func (b *Batch) PutRow(space shard.Space, uid, seq uint64, row interface{ Append
 }
 
 // DeleteRow deletes a row that PutRow wrote.
-func (b *Batch) DeleteRow(space shard.Space, uid, seq uint64) {
+func (b *Batch) DeleteRow(space keyspace.Space, uid, seq uint64) {
 	k := b.Op(opDelete, space)
 	b.Args = appendSeqKey(b.Args, uid, seq)
 	b.EndKey(k)

@@ -5,14 +5,14 @@ import (
 	"encoding/binary"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // View reads the rows of a bucket as of one moment. *storage.View implements it and has the details: above all, a value
 // is valid only until the next call, or during fn.
 type View interface {
-	Get(space shard.Space, key []byte) (value []byte, ok bool, err error)
-	Scan(space shard.Space, from, to []byte, reverse bool, fn func(key, value []byte) bool) error
+	Get(space keyspace.Space, key []byte) (value []byte, ok bool, err error)
+	Scan(space keyspace.Space, from, to []byte, reverse bool, fn func(key, value []byte) bool) error
 }
 
 // StoredTask is a task as it was found in the store, with everything that the partition needs to remove or redrive it

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // All integers in keys are big endian, so that the store's byte order is their numeric order.
@@ -40,7 +40,7 @@ func locationOf(b byte) Location {
 }
 
 // Space returns the space that has the body.
-func (l Location) Space() shard.Space {
+func (l Location) Space() keyspace.Space {
 	if l.Deferred {
 		return SpaceDeferred
 	}

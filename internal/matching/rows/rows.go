@@ -4,29 +4,29 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // Spaces of the store that belong to this package; doc.go has their keys and values. The numbers are on disk.
 const (
-	SpaceQueues   shard.Space = 0x10
-	SpaceMeta     shard.Space = 0x11
-	SpaceBacklog  shard.Space = 0x12
-	SpaceDeferred shard.Space = 0x13
-	SpaceSchedule shard.Space = 0x14
-	SpaceWhen     shard.Space = 0x15
-	SpaceLeases   shard.Space = 0x16
-	SpaceIDs      shard.Space = 0x17
-	SpaceDead     shard.Space = 0x18
-	SpaceEnded    shard.Space = 0x19
-	SpacePasses   shard.Space = 0x1a
-	SpaceClock    shard.Space = 0x1b
-	SpaceExpiry   shard.Space = 0x1c
+	SpaceQueues   keyspace.Space = 0x10
+	SpaceMeta     keyspace.Space = 0x11
+	SpaceBacklog  keyspace.Space = 0x12
+	SpaceDeferred keyspace.Space = 0x13
+	SpaceSchedule keyspace.Space = 0x14
+	SpaceWhen     keyspace.Space = 0x15
+	SpaceLeases   keyspace.Space = 0x16
+	SpaceIDs      keyspace.Space = 0x17
+	SpaceDead     keyspace.Space = 0x18
+	SpaceEnded    keyspace.Space = 0x19
+	SpacePasses   keyspace.Space = 0x1a
+	SpaceClock    keyspace.Space = 0x1b
+	SpaceExpiry   keyspace.Space = 0x1c
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
 // in each of them, so a new space must be added here or its rows outlive their partition.
-var PartitionSpaces = []shard.Space{
+var PartitionSpaces = []keyspace.Space{
 	SpaceBacklog, SpaceDeferred, SpaceSchedule, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
 	SpaceExpiry,
 }

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // Write is a Batch as the store receives it. All slices alias the arguments. internal/matching/functions.go checks the
@@ -39,10 +39,10 @@ func (w *Write) Decode(args []byte) error {
 
 // Writer is the transaction that a write is applied to. It copies keys and values.
 type Writer interface {
-	Get(space shard.Space, key []byte) (value []byte, ok bool, err error)
-	Put(space shard.Space, key, value []byte) error
-	Delete(space shard.Space, key []byte) error
-	DeleteRange(space shard.Space, from, to []byte) error
+	Get(space keyspace.Space, key []byte) (value []byte, ok bool, err error)
+	Put(space keyspace.Space, key, value []byte) error
+	Delete(space keyspace.Space, key []byte) error
+	DeleteRange(space keyspace.Space, from, to []byte) error
 }
 
 // Apply carries out the operations in order and consumes w.Ops. It runs on every member of the replica set, so its
@@ -77,7 +77,7 @@ func (w *Write) Apply(to Writer) error {
 }
 
 // moveRow gives a row another space and key. before are the operations of the same batch that precede the move.
-func moveRow(to Writer, before []byte, space shard.Space, key, target []byte) error {
+func moveRow(to Writer, before []byte, space keyspace.Space, key, target []byte) error {
 	if len(target) == 0 {
 		return Corrupt("operation")
 	}
@@ -103,7 +103,7 @@ func moveRow(to Writer, before []byte, space shard.Space, key, target []byte) er
 		return Corrupt("missing row to move")
 	}
 	// The value that Get returned is valid only until the next call.
-	if err := to.Put(shard.Space(target[0]), target[1:], bytes.Clone(row)); err != nil {
+	if err := to.Put(keyspace.Space(target[0]), target[1:], bytes.Clone(row)); err != nil {
 		return err
 	}
 	// If the row came from this batch, it is both put and deleted by it, and the later operation counts.
@@ -111,10 +111,10 @@ func moveRow(to Writer, before []byte, space shard.Space, key, target []byte) er
 }
 
 // Next removes the first operation from w.Ops and returns it.
-func (w *Write) Next() (kind byte, space shard.Space, key, value []byte, err error) {
+func (w *Write) Next() (kind byte, space keyspace.Space, key, value []byte, err error) {
 	r := Reader{Rest: w.Ops}
 	kind = r.Byte()
-	space = shard.Space(r.Byte())
+	space = keyspace.Space(r.Byte())
 	key = r.Bytes(int(r.U16()))
 	if kind != opDelete {
 		value = r.Bytes(int(r.U32()))

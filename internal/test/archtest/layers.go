@@ -14,6 +14,8 @@ var Switchyard = Rules{
 		"internal/backoff": 0,
 		// Certificates from files, and an authority for a start.
 		"internal/certs": 0,
+		// The part of the store's vocabulary that has no dependencies.
+		"internal/shard/keyspace": 0,
 
 		"internal/shard": 1,
 		"balance":        1,
@@ -103,6 +105,7 @@ var Switchyard = Rules{
 	},
 	// Neighbours on one layer that may see each other: from → to.
 	Sideways: map[string][]string{
+		"internal/link":                      {"internal/test/await"}, // in tests only
 		"api":                                {"api"},
 		"internal/shard":                     {"internal/shard"},
 		"internal/shard/engine":              {"internal/shard/engine"},
@@ -131,10 +134,10 @@ var Switchyard = Rules{
 		"retry/grpcretry":          {"balance/grpcbalance"},
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/access", "internal/shard", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
-		"golang.org/x/sys", "google.golang.org/grpc",
+		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",
 	},
 	Client:        ".",
 	ClientImports: []string{"api", "internal/link", "balance", "retry", "clientmetrics"},

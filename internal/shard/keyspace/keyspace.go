@@ -1,0 +1,19 @@
+package keyspace
+
+import (
+	"hash/crc32"
+	"unsafe"
+)
+
+// Space is a set of rows within a bucket. Numbers are on disk; 0 to 15 are reserved, and
+// 16 to 63 are those of Switchyard's own functions.
+type Space uint8
+
+// castagnoli selects the CRC instruction of the processor where there is one.
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Hash is CRC-32C without the final inversion.
+func Hash(b []byte) uint32 { return ^crc32.Checksum(b, castagnoli) }
+
+// HashString is Hash of a string. It does not allocate.
+func HashString(s string) uint32 { return Hash(unsafe.Slice(unsafe.StringData(s), len(s))) }
