@@ -279,7 +279,7 @@ func TestAdd_goesOnAfterTheServerCameBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(await.Limit):
 		t.Fatal("Add did not end")
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -69,15 +70,19 @@ type fakeTask struct {
 	worker   string
 }
 
-func startFake(t testing.TB, change ...func(*fakeServer)) *fakeServer {
-	t.Helper()
-	f := &fakeServer{
+func newFake() *fakeServer {
+	return &fakeServer{
 		changed:  make(chan struct{}),
 		queues:   map[string]*fakeQueue{},
 		requests: map[string]int{},
 		batches:  map[string][]int{},
 		nextSync: make(chan struct{}),
 	}
+}
+
+func startFake(t testing.TB, change ...func(*fakeServer)) *fakeServer {
+	t.Helper()
+	f := newFake()
 	for _, c := range change {
 		c(f)
 	}
@@ -91,12 +96,27 @@ func (f *fakeServer) listen(t testing.TB, address string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	f.serve(listener)
+}
+
+func (f *fakeServer) serve(listener net.Listener) {
 	f.address = listener.Addr().String()
 	f.server = grpc.NewServer(grpc.UnaryInterceptor(f.intercept), grpc.MaxRecvMsgSize(64<<20),
 		grpc.InitialWindowSize(8<<20), grpc.InitialConnWindowSize(16<<20))
 	v1.RegisterTaskServiceServer(f.server, f)
 	v1.RegisterQueueServiceServer(f.server, f)
 	go f.server.Serve(listener)
+}
+
+// dialFakeInMemory connects to a new fake server without a socket, so that both can run in virtual time.
+func dialFakeInMemory(t testing.TB) *Client {
+	f, listener := newFake(), bufconn.Listen(1<<16)
+	f.serve(listener)
+	t.Cleanup(f.server.Stop)
+	f.address = "passthrough:///fake"
+	return dialFake(t, f, WithGRPCOnly(), WithGRPC(grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+		return listener.DialContext(ctx)
+	})))
 }
 
 func dialFake(t testing.TB, f *fakeServer, opts ...DialOption) *Client {

@@ -60,7 +60,7 @@ func connect(t testing.TB, change ...func(*server.Config)) *switchyard.Client {
 }
 
 func within(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), await.Limit)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -211,7 +211,7 @@ func TestReal_delayedTasksWait(t *testing.T) {
 		if d := ran.Sub(start); d < 290*time.Millisecond {
 			t.Errorf("ran after %v", d)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(await.Limit):
 		t.Fatal("did not run")
 	}
 }
@@ -246,7 +246,7 @@ func TestReal_longJobsKeepTheirLeaseAndCancelledOnesEnd(t *testing.T) {
 		if !errors.Is(err, switchyard.ErrLeaseLost) || !errors.Is(err, switchyard.ErrTaskCancelled) {
 			t.Errorf("cause %v", err)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(await.Limit):
 		t.Fatal("the job was not cancelled")
 	}
 	if err := stop(); err != nil {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"net"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func TestLink_isUsedOnlyForOneAddress(t *testing.T) {
@@ -48,7 +48,7 @@ func TestLink_givesWayToGRPC(t *testing.T) {
 	}
 	defer client.Close()
 	hot := client.hot.(*linkOrGRPC)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), await.Limit)
 	defer cancel()
 	for range 2 {
 		if _, err := client.Add(ctx, "q", Task{Kind: "k"}); err == nil || ctx.Err() != nil {

@@ -217,7 +217,7 @@ func TestWorker_resultsOlderThanTheLeaseAreGivenUp(t *testing.T) {
 		if e.Op != "complete" || status.Code(e.Err) != codes.Unavailable {
 			t.Errorf("reported %v", e)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(await.Limit):
 		t.Fatal("tried for ever")
 	}
 }

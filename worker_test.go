@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -45,7 +46,7 @@ func startWorker(t testing.TB, client *Client, handler Handler, opts WorkerOptio
 		select {
 		case err := <-r.done:
 			r.done <- err
-		case <-time.After(20 * time.Second):
+		case <-time.After(await.Limit):
 			t.Error("the worker did not stop")
 		}
 	})
@@ -65,7 +66,7 @@ func (r *running) wait() error {
 	case err := <-r.done:
 		r.done <- err
 		return err
-	case <-time.After(20 * time.Second):
+	case <-time.After(await.Limit):
 		r.t.Fatal("the worker did not stop")
 		return nil
 	}
@@ -219,28 +220,29 @@ func TestWorker_releasedTasksDoNotCountAnAttempt(t *testing.T) {
 }
 
 func TestWorker_longJobsKeepTheirLease(t *testing.T) {
-	f := startFake(t)
-	client := dialFake(t, f)
 	for name, opts := range map[string]WorkerOptions{
 		"the worker's lease time": {LeaseTime: 900 * time.Millisecond},
 		"the task's lease time":   {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			addTasks(t, client, 1, func(task *Task) { task.LeaseTime = 900 * time.Millisecond })
-			var runs atomic.Int64
-			w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
-				runs.Add(1)
-				select {
-				case <-ctx.Done():
-					t.Errorf("cancelled: %v", context.Cause(ctx))
-				case <-time.After(2 * time.Second):
+			synctest.Test(t, func(t *testing.T) {
+				client := dialFakeInMemory(t)
+				addTasks(t, client, 1, func(task *Task) { task.LeaseTime = 900 * time.Millisecond })
+				var runs atomic.Int64
+				w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
+					runs.Add(1)
+					select {
+					case <-ctx.Done():
+						t.Errorf("cancelled: %v", context.Cause(ctx))
+					case <-time.After(2 * time.Second):
+					}
+					return nil
+				}), opts)
+				await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+				if err := w.end(); err != nil || runs.Load() != 1 || w.Stats().LeasesLost != 0 {
+					t.Errorf("%d runs, %+v, %v", runs.Load(), w.Stats(), err)
 				}
-				return nil
-			}), opts)
-			await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
-			if err := w.end(); err != nil || runs.Load() != 1 || w.Stats().LeasesLost != 0 {
-				t.Errorf("%d runs, %+v, %v", runs.Load(), w.Stats(), err)
-			}
+			})
 		})
 	}
 }
@@ -271,7 +273,7 @@ func TestWorker_aLostLeaseCancelsTheJob(t *testing.T) {
 		if !errors.Is(err, ErrLeaseLost) || !errors.Is(err, ErrTaskCancelled) {
 			t.Errorf("cause %v", err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(await.Limit):
 		t.Fatal("the job was not cancelled")
 	}
 	if err := w.end(); err != nil {
@@ -299,7 +301,7 @@ func TestWorker_anUnreachableServerCancelsTheJobWhenTheLeaseIsOver(t *testing.T)
 		if !errors.Is(err, ErrLeaseLost) {
 			t.Errorf("cause %v", err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(await.Limit):
 		t.Fatal("the job was not cancelled")
 	}
 	if f.count("ExtendLeases") < 2 {
@@ -357,7 +359,7 @@ func TestWorker_resultsThatTheServerRefusesAreReported(t *testing.T) {
 		if e.Op != "complete" || e.Job.ID != id || Reason(e.Err) != reason.Internal {
 			t.Errorf("reported %v", e)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(await.Limit):
 		t.Fatal("nothing was reported")
 	}
 	if s := w.Stats(); s.Errors != 1 || s.Completed != 0 {

@@ -48,7 +48,7 @@ var (
 var balancerMetrics = []balancerMetric{
 	gauge("size", "Endpoints.", func(s *balance.Stats) float64 { return float64(s.Size) }),
 	gauge("load", "Outstanding requests.", func(s *balance.Stats) float64 { return float64(s.Outstanding) }),
-	gauge("convicted", "Endpoints ejected by failure accrual or fail-fast.", func(s *balance.Stats) float64 { return float64(s.Ejected) }),
+	gauge("ejected", "Endpoints ejected by failure accrual or fail-fast.", func(s *balance.Stats) float64 { return float64(s.Ejected) }),
 	gauge("weight_classes", "Number of distinct endpoint weights.", func(s *balance.Stats) float64 { return float64(s.WeightClasses) }),
 	total("adds", "Endpoints added.", func(s *balance.Stats) uint64 { return s.Adds }),
 	total("removes", "Endpoints removed.", func(s *balance.Stats) uint64 { return s.Removes }),

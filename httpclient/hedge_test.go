@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -38,11 +39,7 @@ func TestHedge(t *testing.T) {
 	if rec.counts[retry.CountHedges] != before {
 		t.Error("a POST got a backup")
 	}
-	for end := time.Now().Add(5 * time.Second); tr.Balancer().Stats().Outstanding != 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%d outstanding", tr.Balancer().Stats().Outstanding)
-		}
-	}
+	await.True(t, "no request is outstanding", func() bool { return tr.Balancer().Stats().Outstanding == 0 })
 }
 
 func TestHedge_bothFail(t *testing.T) {

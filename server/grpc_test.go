@@ -35,7 +35,7 @@ func connect(t testing.TB, s *Server) *grpc.ClientConn {
 }
 
 func shortly(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), await.Limit)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -2,11 +2,11 @@ package server
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func TestTopology_forgetsReplicaSetsThatWereRemovedElsewhere(t *testing.T) {
@@ -34,7 +34,7 @@ func TestTopology_forgetsReplicaSetsThatWereRemovedElsewhere(t *testing.T) {
 	require.Equal(t, []string{"a", "c"}, names())
 	require.NoError(t, m.Publish("removed-set/a", []byte{1}, 1)) // it is alive
 	require.NoError(t, m.Publish("removed-set/c", []byte{1}, 7))
-	require.Eventually(t, func() bool { return len(names()) == 1 }, 30*time.Second, 5*time.Millisecond)
+	await.True(t, "one name is listed", func() bool { return len(names()) == 1 })
 	require.Equal(t, []string{"a"}, names())
 	// It comes again and goes without being removed: that one is kept in mind.
 	see()

@@ -19,6 +19,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 // patience bounds every wait of a script.
-const patience = 30 * time.Second
+const patience = await.Limit
 
 // TestScripts runs the program as its users do, against real servers.
 func TestScripts(t *testing.T) {
@@ -49,8 +50,6 @@ func TestScripts(t *testing.T) {
 			"readenv": cmdReadEnv,
 			"until":   cmdUntil,
 			"flip":    cmdFlip,
-			"mark":    cmdMark,
-			"within":  cmdWithin,
 		},
 	})
 }
@@ -128,24 +127,6 @@ func cmdFlip(ts *testscript.TestScript, neg bool, args []string) {
 	b[0] ^= 1
 	_, err = f.WriteAt(b, offset)
 	ts.Check(errors.Join(err, f.Close()))
-}
-
-// mark sets the start that within measures from.
-func cmdMark(ts *testscript.TestScript, neg bool, args []string) {
-	ts.Setenv("MARK", time.Now().Format(time.RFC3339Nano))
-}
-
-// within DURATION fails when more time has passed since mark.
-func cmdWithin(ts *testscript.TestScript, neg bool, args []string) {
-	start, err := time.Parse(time.RFC3339Nano, ts.Getenv("MARK"))
-	ts.Check(err)
-	limit, err := time.ParseDuration(args[0])
-	ts.Check(err)
-	took := time.Since(start)
-	ts.Logf("took %v", took)
-	if took > limit {
-		ts.Fatalf("it took %v, more than %v", took, limit)
-	}
 }
 
 func TestExplain_unreachableServer(t *testing.T) {

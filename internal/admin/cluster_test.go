@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
 )
 
@@ -177,7 +178,7 @@ func (c *testCluster) checkUntil(t *testing.T, what string, req *v1.CheckStoreRe
 	t.Helper()
 	var found []*v1.StoreFinding
 	var sum *v1.CheckStoreSummary
-	for end := time.Now().Add(30 * time.Second); ; {
+	for end := time.Now().Add(await.Limit); ; {
 		if found, sum = c.check(t, req); ok(found, sum) {
 			return
 		}

@@ -21,6 +21,8 @@ import (
 	protocodec "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -318,7 +320,7 @@ func TestServer_endsConnectionsThatSpeakNonsense(t *testing.T) {
 		require.NoError(t, err)
 		_, err = io.WriteString(c, bytes)
 		require.NoError(t, err)
-		_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
+		_ = c.SetReadDeadline(time.Now().Add(await.Limit))
 		_, err = io.Copy(io.Discard, c)
 		var timeout net.Error
 		require.False(t, errors.As(err, &timeout) && timeout.Timeout(), "%s: the connection is still open", name)

@@ -60,7 +60,7 @@ func TestPoll_that_waits_gets_a_task_with_the_add(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	got := make(chan []*v1.LeasedTask)
 	go func() { got <- f.poll("q", 5, 30*time.Second, 0) }()
-	require.Eventually(t, func() bool { return f.describeIfThere("q").GetPartitions()[0].GetWaitingPolls() == 1 }, 10*time.Second, time.Millisecond)
+	await.True(t, "the poll is waiting", func() bool { return f.describeIfThere("q").GetPartitions()[0].GetWaitingPolls() == 1 })
 	f.add("q", spec("x"), spec("y"))
 	require.Len(t, <-got, 2)
 	d := f.describe("q")
@@ -77,7 +77,7 @@ func TestPoll_ends_at_once_when_its_caller_goes_away(t *testing.T) {
 		_, err := f.PollTasks(ctx, &v1.PollTasksRequest{Namespace: "default", Queue: "q", MaxTasks: 1, Wait: durationpb.New(time.Minute)})
 		done <- err
 	}()
-	require.Eventually(t, func() bool { return f.describeIfThere("q").GetPartitions()[0].GetWaitingPolls() == 1 }, 10*time.Second, time.Millisecond)
+	await.True(t, "the poll is waiting", func() bool { return f.describeIfThere("q").GetPartitions()[0].GetWaitingPolls() == 1 })
 	cancel()
 	require.ErrorIs(t, <-done, context.Canceled)
 	require.EqualValues(t, 0, f.describe("q").GetPartitions()[0].GetWaitingPolls())
@@ -175,7 +175,7 @@ func TestTask_older_than_its_time_to_live_is_dropped(t *testing.T) {
 	s.TimeToLive = durationpb.New(time.Millisecond)
 	f.add("q", s)
 	over := time.Now().Add(2 * time.Millisecond)
-	require.Eventually(t, func() bool { return time.Now().After(over) }, time.Minute, time.Millisecond)
+	await.True(t, "the deadline has passed", func() bool { return time.Now().After(over) })
 	require.Empty(t, f.poll("q", 1, 0, 0))
 	require.Equal(t, v1.TaskState_TASK_STATE_EXPIRED, f.get("q", s.GetId()).GetState())
 }
@@ -290,7 +290,7 @@ func TestPause_holds_tasks_back_and_resume_lets_them_go(t *testing.T) {
 	require.Empty(t, f.poll("q", 1, 0, 0))
 	got := make(chan []*v1.LeasedTask)
 	go func() { got <- f.poll("q", 1, 30*time.Second, 0) }()
-	require.Eventually(t, func() bool { return f.describe("q").GetPartitions()[0].GetWaitingPolls() == 1 }, 10*time.Second, time.Millisecond)
+	await.True(t, "the poll is waiting", func() bool { return f.describe("q").GetPartitions()[0].GetWaitingPolls() == 1 })
 	_, err = f.ResumeQueue(f.ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
 	require.Len(t, <-got, 1)
@@ -379,11 +379,11 @@ func TestBacklog_larger_than_the_window_is_drained_in_order_after_a_restart(t *t
 func TestIdle_partition_leaves_memory_and_comes_back(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), func(o *Options) { o.IdleTime = 20 * time.Millisecond })
 	f.add("q", spec("x"))
-	require.Eventually(t, func() bool {
+	await.True(t, "the partition is unloaded", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return len(f.runners) == 0
-	}, 10*time.Second, time.Millisecond)
+	})
 	require.Len(t, f.poll("q", 1, 0, 0), 1)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func sharedSpecs(n int, key string, priority int32) []*v1.TaskSpec {
@@ -114,14 +115,14 @@ func TestRateLimit_of_keys_through_the_queue(t *testing.T) {
 	require.Zero(t, n["stopped"])
 	require.InDelta(t, 3, float64(n["b"])/float64(n["a"]), 0.3)
 	f.update("q", &v1.QueueConfig{}, "fairness_keys")
-	require.Eventually(t, func() bool {
+	await.True(t, "all tasks are delivered", func() bool {
 		got := f.poll("q", 100, time.Second, 0)
 		for _, task := range got {
 			n[task.GetFairnessKey()]++
 		}
 		f.complete("q", got...)
 		return n["stopped"] == 300 && n["a"] == 200 && n["b"] == 200
-	}, 30*time.Second, time.Millisecond)
+	})
 }
 
 func TestDescribe_shows_priorities_and_partitions(t *testing.T) {
@@ -161,13 +162,13 @@ func TestListQueues_counts_due_tasks_of_a_queue_that_is_not_loaded_as_ready(t *t
 	f.add("q", soon, late)
 	require.NoError(t, f.Stop(f.ctx))
 	f = newFixture(t, r, nil)
-	require.Eventually(t, func() bool {
+	await.True(t, "one task is ready", func() bool {
 		resp, err := f.ListQueues(f.ctx, &v1.ListQueuesRequest{Namespace: "default", PageSize: 10})
 		require.NoError(t, err)
 		c := resp.GetQueues()[0].GetCounts()
 		require.EqualValues(t, 2, c.GetReady()+c.GetDelayed())
 		return c.GetReady() == 1
-	}, 30*time.Second, 5*time.Millisecond)
+	})
 }
 
 // All partitions change their nodes again and again, the root with them.

@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func TestMain(m *testing.M) {
@@ -43,7 +44,7 @@ func newStoreOf(t testing.TB, dir string, reg *storage.Registry) *router.Router 
 
 func openStore(t testing.TB, dir string, reg *storage.Registry, buckets uint32) *router.Router {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), await.Limit)
 	defer cancel()
 	s, err := storage.Open(ctx, storage.Options{
 		Registry: reg, BucketCount: buckets, ReplicaSet: "main",

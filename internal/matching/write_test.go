@@ -3,7 +3,6 @@ package matching
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // writes makes batches of one partition by hand.
@@ -24,7 +24,7 @@ type writes struct {
 }
 
 func (w *writes) call(fn string, args []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), await.Limit)
 	defer cancel()
 	return w.r.Call(ctx, shard.BucketOf(w.id.Hash(), w.r.BucketCount()), router.CallRW, fn, args)
 }

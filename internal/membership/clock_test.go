@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func TestNode_may_begin_when_its_clock_agrees_with_the_others(t *testing.T) {
@@ -96,7 +98,7 @@ func TestNode_whose_clock_is_wrong_begins_when_it_is_right(t *testing.T) {
 			var clock wrongClock
 			clock.by.Store(int64(by))
 			c := mustStart(t, "c", list(a), clock.use, func(o *Options) { o.Align = time.Second })
-			require.Eventually(t, func() bool { return c.ClockAhead().Round(time.Minute) == by }, timeout, time.Millisecond)
+			await.True(t, "the clock offset is measured", func() bool { return c.ClockAhead().Round(time.Minute) == by })
 			for _, m := range list(a, b, c) {
 				sees(t, m, "a", "b", "c")
 				acts(t, m, "a", "b")
@@ -112,9 +114,9 @@ func TestNode_whose_clock_is_wrong_begins_when_it_is_right(t *testing.T) {
 
 			// Its start does not depend on clocks any more, and it stays when its clock jumps.
 			clock.by.Store(int64(by))
-			require.Eventually(t, func() bool { return c.ClockAhead().Round(time.Minute) == by }, timeout, time.Millisecond)
+			await.True(t, "the clock offset is measured", func() bool { return c.ClockAhead().Round(time.Minute) == by })
 			seesStart := func() bool { n, _ := a.View().Node("c"); return n.Start == 0 }
-			require.Eventually(t, seesStart, timeout, time.Millisecond)
+			await.True(t, "the start is seen", seesStart)
 			acts(t, a, "a", "b", "c")
 			require.NoError(t, c.Waits())
 		})
@@ -129,12 +131,12 @@ func TestNode_whose_clock_is_wrong_does_not_begin_because_it_is_cut_off(t *testi
 	var clock wrongClock
 	clock.by.Store(int64(time.Hour))
 	b := mustStart(t, "b", list(a), wired, clock.use)
-	require.Eventually(t, func() bool { return b.ClockAhead() > 0 }, timeout, time.Millisecond)
+	await.True(t, "the clock is ahead", func() bool { return b.ClockAhead() > 0 })
 	w.cut(map[string]int{b.Address(): 1})
 	sees(t, b, "b")
 	for range 2 {
 		old := b.gossip.standing.Load()
-		require.Eventually(t, func() bool { return b.gossip.standing.Load() != old }, timeout, time.Millisecond, "it looks again")
+		await.True(t, "the clocks are compared again", func() bool { return b.gossip.standing.Load() != old })
 	}
 	require.ErrorContains(t, b.Waits(), "1h0m0s ahead")
 	clock.by.Store(0)

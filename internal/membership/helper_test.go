@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // timeout bounds every wait for a condition.
@@ -108,16 +110,15 @@ func acts(t *testing.T, m *Membership, want ...string) {
 // waitFor waits until ok holds, which changes only when sub hears of something.
 func waitFor(t *testing.T, sub *Subscription, ok func() error) {
 	t.Helper()
-	timeout := time.After(timeout)
-	err := errors.New("not heard of yet")
-	for err != nil {
+	err := errors.New("no notification yet")
+	await.NoError(t, "the subscriber is notified", func() error {
 		select {
 		case <-sub.C():
 			err = ok()
-		case <-timeout:
-			require.NoError(t, err)
+		default:
 		}
-	}
+		return err
+	})
 }
 
 // wires cuts connections between nodes.

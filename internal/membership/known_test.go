@@ -4,9 +4,10 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // TestNode_finds_the_nodes_that_it_knew_when_all_seeds_are_gone: machines are replaced one after the other,
@@ -18,7 +19,7 @@ func TestNode_finds_the_nodes_that_it_knew_when_all_seeds_are_gone(t *testing.T)
 	a := mustStart(t, "a", list(gone), quickly, remember)
 	b := mustStart(t, "b", list(gone), quickly)
 	sees(t, a, "a", "b", "gone")
-	require.Eventually(t, func() bool { k := known.Load(); return k != nil && slices.Contains(*k, b.Address()) }, timeout, time.Millisecond)
+	await.True(t, "the address is known", func() bool { k := known.Load(); return k != nil && slices.Contains(*k, b.Address()) })
 	require.NotContains(t, *known.Load(), a.Address())
 	seed := gone.Address()
 	require.NoError(t, gone.Close())

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -84,7 +85,7 @@ func startCollector(t *testing.T, c *collector) (addr string) {
 func collect(t *testing.T, client *Client, addr string, texts []string, between func(i int)) (string, error) {
 	t.Helper()
 	conn := grpctest.Dial(t, grpctest.Resolver(addr), leastLoaded, client.DialOptions()...)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), await.Limit)
 	defer cancel()
 	s, err := conn.NewStream(ctx, &collectDesc, "/test.Collector/Collect")
 	if err != nil {

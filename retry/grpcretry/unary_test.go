@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	_ "github.com/switchyard-dev/switchyard/balance/grpcbalance"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -381,11 +382,7 @@ func TestServer_refusesWhatIsTooMuch(t *testing.T) {
 			}
 		})
 	}
-	for end := time.Now().Add(10 * time.Second); s.Calls.Load() < 2; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%d calls reached the server within 10 s, want 2", s.Calls.Load())
-		}
-	}
+	await.True(t, "two calls have reached the server", func() bool { return s.Calls.Load() >= 2 })
 	err := grpctest.Check(t.Context(), conn, "")
 	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "2 calls") {
 		t.Errorf("got %v", err)

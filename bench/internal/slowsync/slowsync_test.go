@@ -87,8 +87,9 @@ func TestSupervisor_slowsAndCountsSyncs(t *testing.T) {
 		t.Errorf("counted %d syncs and %d opens, want %d and 1", state.Syncs(), state.DsyncOpens(), syncs)
 	}
 	state.SetDelay(0)
-	if again := run(t, self, SuperviseArg, statePath, self, "sync-some", filepath.Join(dir, "file"), strconv.Itoa(syncs)); again >= took {
-		t.Errorf("without a delay it took %v, with one %v", again, took)
+	run(t, self, SuperviseArg, statePath, self, "sync-some", filepath.Join(dir, "file"), strconv.Itoa(syncs))
+	if state.Syncs() != 2*syncs {
+		t.Errorf("counted %d syncs after a run without a delay, want %d", state.Syncs(), 2*syncs)
 	}
 }
 

@@ -264,7 +264,7 @@ func startMember(t *testing.T, ctx context.Context, store *router.Router, name s
 // sees waits until a member's ring has so many nodes.
 func (m *member) sees(t *testing.T, n int) {
 	t.Helper()
-	require.Eventually(t, func() bool { return m.peers.now.Load().ring.Len() == n }, patience, 5*time.Millisecond)
+	await.True(t, "the ring has all nodes", func() bool { return m.peers.now.Load().ring.Len() == n })
 }
 
 func TestQueue_outlives_a_node_that_leaves(t *testing.T) {

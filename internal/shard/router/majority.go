@@ -21,19 +21,19 @@ const (
 	// electionTime is how long a replica set may be without a master before its members are asked
 	// whether they can elect one.
 	electionTime = time.Second
-	// verdictTime limits how long the members may take to answer. verdictAge is how long the result is
+	// majorityCheckTime limits how long the members may take to answer. majorityCheckAge is how long the result is
 	// used, for all calls together.
-	verdictTime = 300 * time.Millisecond
-	verdictAge  = 500 * time.Millisecond
+	majorityCheckTime = 300 * time.Millisecond
+	majorityCheckAge  = 500 * time.Millisecond
 	// lossAge is how long a loss is believed while the members that did not answer remain silent.
-	lossAge = 3 * verdictAge
+	lossAge = 3 * majorityCheckAge
 	// quietTime is how long a member must not have reported before it may be frozen or cut off: two
 	// heartbeats of its discovery stream.
 	quietTime = time.Second
 )
 
-// majorityVerdict is the latest answer to whether a replica set can elect a master.
-type majorityVerdict struct {
+// majorityCheck is the latest answer to whether a replica set can elect a master.
+type majorityCheck struct {
 	mu  sync.Mutex
 	at  time.Time
 	seq uint64 // of the replica set, at the time of the question
@@ -89,7 +89,7 @@ func (s *replicaSet) lacksMaster() bool {
 
 // noMajority returns an error if the replica set has no master and cannot elect one, because too few of
 // its members have their data and answer. It returns nil if that is not certain. It can take
-// verdictTime.
+// majorityCheckTime.
 func (s *replicaSet) noMajority(b shard.BucketID) error {
 	if !s.lacksMaster() {
 		return nil
@@ -110,16 +110,16 @@ func (s *replicaSet) judgeMajority() *majorityLoss {
 	v := &s.verdict
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if seq := s.seq.Load(); v.at.IsZero() || time.Since(v.at) > verdictAge || v.seq != seq {
+	if seq := s.seq.Load(); v.at.IsZero() || time.Since(v.at) > majorityCheckAge || v.seq != seq {
 		v.loss.Store(s.askForMajority())
 		v.at, v.seq = time.Now(), seq
 	}
 	return v.loss.Load()
 }
 
-// untilVerdict returns how long a call can wait before noMajority may have something to say, or 0 if
+// untilMajorityCheck returns how long a call can wait before noMajority may have something to say, or 0 if
 // that has no time.
-func (s *replicaSet) untilVerdict() time.Duration {
+func (s *replicaSet) untilMajorityCheck() time.Duration {
 	if m := s.masterless(time.Now()); m > 0 {
 		return max(electionTime-m, 0)
 	}
@@ -129,7 +129,7 @@ func (s *replicaSet) untilVerdict() time.Duration {
 func (s *replicaSet) askForMajority() *majorityLoss {
 	loss := &majorityLoss{at: time.Now()}
 	// The result is for all callers, so none of their contexts applies.
-	ctx, cancel := context.WithTimeout(context.Background(), verdictTime)
+	ctx, cancel := context.WithTimeout(context.Background(), majorityCheckTime)
 	defer cancel()
 	members := *s.members.Load()
 	infos, errs := make([]*v1.StorageInfoResponse, len(members)), make([]error, len(members))

@@ -120,7 +120,7 @@ func TestMajority_frozenMembersAreMissedBeforeTheirStreamsEnd(t *testing.T) {
 			t.Errorf("while the third member still hears the master: %v", err)
 		}
 		info.Master = ""
-		time.Sleep(2 * verdictAge)
+		time.Sleep(2 * majorityCheckAge)
 		wantError(t, s.noMajority(1), shard.NoMajority)
 		s.member("1").setUp(true, nil)
 		if err := s.noMajority(1); err != nil {

@@ -152,7 +152,7 @@ func (r *Router) wait(ctx context.Context, t *try, b shard.BucketID, pause time.
 	// Random pauses keep callers that failed together from returning together.
 	pause = pause/2 + rand.N(pause/2+1)
 	if t.set != nil {
-		if left := t.set.untilVerdict(); left > 0 {
+		if left := t.set.untilMajorityCheck(); left > 0 {
 			pause = min(pause, left)
 		}
 	}

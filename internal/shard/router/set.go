@@ -34,7 +34,7 @@ type replicaSet struct {
 	// any is notified too. All replica sets share it; see Router.Changed.
 	any *notifier
 
-	verdict majorityVerdict
+	verdict majorityCheck
 
 	mu       sync.Mutex
 	vacant   time.Time // since when there has been no master that answers; zero while there is one

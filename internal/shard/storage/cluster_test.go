@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // cluster is several replica sets of one in this process. Messages between them can be lost.
@@ -136,7 +137,7 @@ func newCluster(t testing.TB, n uint32, onDisk bool, names ...string) *cluster {
 // owner waits until exactly one set owns a bucket, nothing is under way, and returns it.
 func (c *cluster) owner(b shard.BucketID) string {
 	c.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; {
+	for deadline := time.Now().Add(await.Limit); ; {
 		var owners []string
 		quiet := true
 		var rows []string

@@ -170,7 +170,7 @@ func (s *Storage) mend(ctx context.Context, found *evidence, wrong []*v1.RowDiff
 		suspects[d.member] = true
 	}
 	for _, d := range wrong {
-		s.convicted[d.GetMember()] = found.sums[d.GetMember()].GetCopy()
+		s.outvoted[d.GetMember()] = found.sums[d.GetMember()].GetCopy()
 	}
 	if ours := s.Status().Member; suspects[ours] {
 		for _, m := range found.members {
@@ -237,7 +237,7 @@ func (s *Storage) lookAll(ctx context.Context, from []byte, rate uint64) (*evide
 		return nil, err
 	}
 	all[st.Member] = ours
-	return &evidence{members: st.Members, sums: all, same: s.sameCopies(), convicted: s.convicted}, nil
+	return &evidence{members: st.Members, sums: all, same: s.sameCopies(), outvoted: s.outvoted}, nil
 }
 
 // sendAway makes another member discard its rows.

@@ -27,9 +27,9 @@ type evidence struct {
 	sums map[string]*v1.SumRowsResponse
 	// same has the copies that were found to agree with all other members, by member.
 	same map[string]string
-	// convicted has the copies that a majority of witnesses contradicted, by member. This remains
+	// outvoted has the copies that a majority of witnesses contradicted, by member. This remains
 	// true when one of the witnesses is filled anew and no longer counts.
-	convicted map[string]string
+	outvoted map[string]string
 }
 
 // votes counts the members with a vote among some members; with witnesses set, only the
@@ -111,7 +111,7 @@ func judge(e *evidence) (out []*v1.RowDifference) {
 			d := &v1.RowDifference{Bucket: bucket, Text: fmt.Sprintf("%s has %v, compared with %v on %v", id, found[id], found[right[0]], right)}
 			// Without a majority now, an earlier verdict still holds, as long as the member has
 			// the same copy.
-			if copied, before := e.convicted[id]; sure || before && copied == e.sums[id].GetCopy() {
+			if copied, before := e.outvoted[id]; sure || before && copied == e.sums[id].GetCopy() {
 				d.Member = id
 			}
 			out = append(out, d)
@@ -217,7 +217,7 @@ func (s *Storage) noteSame(ctx context.Context, from []byte, found *evidence, re
 		return nil
 	}
 	// All members agree in all rows, so nobody is wrong any more.
-	clear(s.convicted)
+	clear(s.outvoted)
 	noted := s.sameCopies()
 	for _, id := range slices.Sorted(maps.Keys(copies)) {
 		if noted[id] == copies[id] {

@@ -32,7 +32,7 @@ func TestJudge_goesByTheMajorityOfAllVotes(t *testing.T) {
 		all    map[string]*v1.SumRowsResponse
 		want   string // member and bucket of each difference
 		// The copies that are known to have the same rows, and those that were found to be wrong.
-		same, convicted map[string]string
+		same, outvoted map[string]string
 	}{
 		{"all the same", 3, map[string]*v1.SumRowsResponse{"a": good, "b": good, "c": good}, "", nil, nil},
 		{"one differs", 3, map[string]*v1.SumRowsResponse{"a": good, "b": bad, "c": good}, "b/1", nil, nil},
@@ -63,7 +63,7 @@ func TestJudge_goesByTheMajorityOfAllVotes(t *testing.T) {
 				members = append(members, engine.Member{ID: id, Voter: i < c.voters})
 			}
 			var got []string
-			for _, d := range judge(&evidence{members: members, sums: c.all, same: c.same, convicted: c.convicted}) {
+			for _, d := range judge(&evidence{members: members, sums: c.all, same: c.same, outvoted: c.outvoted}) {
 				member := d.GetMember()
 				if member == "" {
 					member = "?"

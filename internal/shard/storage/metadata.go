@@ -80,6 +80,7 @@ func (f *metadata) set(name, text string) {
 }
 
 func (f *metadata) read(r engine.Reader) error {
+	// The scan fills a new map, so that readers do not wait for the disk.
 	all := map[string]string{}
 	x := rows{r: r}
 	err := x.Scan(SpaceMetadata, nil, nil, false, func(key, value []byte) bool {

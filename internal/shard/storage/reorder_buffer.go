@@ -30,6 +30,7 @@ type arrival struct {
 func (a *arrival) advance(to uint64) {
 	a.next = to
 	if a.moved != nil {
+		// Closing wakes all waiting chunks, because any of them may be the next one.
 		close(a.moved)
 		a.moved = nil
 	}

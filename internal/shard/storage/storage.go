@@ -74,11 +74,11 @@ type Storage struct {
 	// comparing is a semaphore: as master, this member runs one comparison at a time. compared is
 	// when all rows were last compared, in Unix seconds.
 	comparing chan struct{}
-	// pass and convicted are guarded by comparing; see compare_judge.go.
-	pass      comparePass
-	convicted map[string]string
-	compared  atomic.Int64
-	comparer  sync.WaitGroup
+	// pass and outvoted are guarded by comparing; see compare_judge.go.
+	pass     comparePass
+	outvoted map[string]string
+	compared atomic.Int64
+	comparer sync.WaitGroup
 	// stop ends the background work. stopped is closed when the recovery tasks have ended.
 	stop    context.CancelFunc
 	stopped chan struct{}
@@ -120,7 +120,7 @@ func Open(ctx context.Context, opts Options) (*Storage, error) {
 	if err := opts.setDefaults(); err != nil {
 		return nil, err
 	}
-	s := &Storage{opts: opts, table: newBucketTable(opts.BucketCount), stopped: make(chan struct{}), comparing: make(chan struct{}, 1), convicted: map[string]string{}}
+	s := &Storage{opts: opts, table: newBucketTable(opts.BucketCount), stopped: make(chan struct{}), comparing: make(chan struct{}, 1), outvoted: map[string]string{}}
 	s.recovery.init()
 	s.splits.init()
 	s.writes, s.reads = opts.Registry.freeze()

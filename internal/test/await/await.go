@@ -1,6 +1,9 @@
 package await
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"testing"
 	"time"
 )
@@ -9,36 +12,43 @@ import (
 // busy machine must not fail a test.
 const Limit = time.Minute
 
-// firstPause and lastPause bound the pauses between two looks at a condition.
-const (
-	firstPause = 100 * time.Microsecond
-	lastPause  = 10 * time.Millisecond
-)
+// lastPause is the longest pause between two checks of a condition.
+const lastPause = 10 * time.Millisecond
+
+var errFalse = errors.New("still not true")
 
 // True waits until ok returns true, and fails the test if it does not within Limit. what says what is awaited:
 // "the queue is empty".
 func True(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	end := time.Now().Add(Limit)
-	for pause := firstPause; !ok(); pause = min(2*pause, lastPause) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", Limit, what)
+	NoError(t, what, func() error {
+		if !ok() {
+			return errFalse
 		}
-		time.Sleep(pause)
-	}
+		return nil
+	})
 }
 
 // NoError is True for a condition that says why it is not met yet.
 func NoError(t testing.TB, what string, ok func() error) {
 	t.Helper()
-	var err error
-	end := time.Now().Add(Limit)
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
-		if err = ok(); err == nil {
-			return
+	// Not t.Context: that has already ended when cleanup functions run.
+	if err := Poll(context.Background(), Limit, lastPause, ok); err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
+}
+
+// Poll calls ok, with pauses that grow up to maxPause, until it returns nil. If limit passes or ctx ends first, it returns
+// the last error. It is for programs that have no testing.TB.
+func Poll(ctx context.Context, limit, maxPause time.Duration, ok func() error) error {
+	end := time.Now().Add(limit)
+	for pause := maxPause / 100; ; pause = min(2*pause, maxPause) {
+		err := ok()
+		if err == nil {
+			return nil
 		}
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s: %v", Limit, what, err)
+		if ctx.Err() != nil || time.Now().After(end) {
+			return fmt.Errorf("after %v: %w", limit, err)
 		}
 		time.Sleep(pause)
 	}

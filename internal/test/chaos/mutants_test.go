@@ -12,7 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
-	"github.com/switchyard-dev/switchyard/internal/test/recorded"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // The tests of this file seed a bug and look whether the checker sees it. Each has a control:
@@ -95,7 +95,7 @@ func (s *stage) get(r *router.Router) string {
 func (s *stage) master(but ...string) *node {
 	s.t.Helper()
 	var found *node
-	s.eventually("there is a master", func() bool {
+	await.True(s.t, "there is a master", func() bool {
 		for _, n := range s.c.nodes {
 			if p := n.process(); p != nil && p.store.Status().State == engine.Master {
 				found = n
@@ -112,15 +112,6 @@ func (s *stage) master(but ...string) *node {
 		return false
 	})
 	return found
-}
-
-func (s *stage) eventually(what string, ok func() bool) {
-	s.t.Helper()
-	for !ok() {
-		if !recorded.Pause(s.ctx, 5*time.Millisecond) {
-			s.t.Fatalf("timed out waiting: %s", what)
-		}
-	}
 }
 
 func (s *stage) rest(of *node) (ids []string) {
@@ -144,7 +135,7 @@ func TestChecker_seesReadsFromReplicas(t *testing.T) {
 			far := s.rest(m)[0]
 			for _, n := range s.c.nodes {
 				if n.id == far {
-					s.eventually("the replica has the first value", func() bool {
+					await.True(s.t, "the replica has the first value", func() bool {
 						return n.process().store.Status().Applied == m.process().store.Status().Applied
 					})
 				}

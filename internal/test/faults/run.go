@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
@@ -120,17 +121,7 @@ func (r *run) close() {
 
 // eventually waits until a condition holds, which it says with a nil error.
 func (r *run) eventually(limit time.Duration, ok func() error) error {
-	ctx, cancel := context.WithTimeout(r.ctx, limit)
-	defer cancel()
-	for {
-		err := ok()
-		if err == nil {
-			return nil
-		}
-		if !recorded.Pause(ctx, 100*time.Millisecond) {
-			return fmt.Errorf("after %v: %w", limit, err)
-		}
-	}
+	return await.Poll(r.ctx, limit, 100*time.Millisecond, ok)
 }
 
 // perform does all of a run in a directory, which it leaves behind.

@@ -147,7 +147,7 @@ func gone(t *testing.T, file string) {
 	require.NoError(t, err)
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return ended(pid) }, 5*time.Second, 5*time.Millisecond, "process %d still runs", pid)
+	await.True(t, "the process has ended", func() bool { return ended(pid) })
 }
 
 // ended reports whether a process is gone or only waits to be reaped.
@@ -185,7 +185,7 @@ func TestRun_endsTheGroupWithItsContext(t *testing.T) {
 	defer cancel()
 	result := make(chan error, 1)
 	go func() { result <- r.Run(ctx, Task{}, nil) }()
-	require.Eventually(t, func() bool { _, err := os.Stat(file); return err == nil }, 5*time.Second, 5*time.Millisecond)
+	await.True(t, "the command has started", func() bool { _, err := os.Stat(file); return err == nil })
 	cancel()
 	select {
 	case err := <-result:

@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -116,7 +118,7 @@ func TestLog_tellsOfLowSpaceBeforeItFails(t *testing.T) {
 			select {
 			case err := <-low:
 				require.ErrorIs(t, err, syscall.ENOSPC)
-			case <-time.After(10 * time.Second):
+			case <-time.After(await.Limit):
 				require.Fail(t, "nobody was told")
 			}
 			require.ErrorIs(t, l.Status().LowSpace, syscall.ENOSPC)
@@ -204,7 +206,7 @@ func TestLog_takesLessOfADiskWithLittleRoom(t *testing.T) {
 	})
 	spare := func(size int64) {
 		t.Helper()
-		require.Eventually(t, func() bool { return l.Status().SpareBytes == size }, 10*time.Second, time.Millisecond)
+		await.True(t, "a spare segment is ready", func() bool { return l.Status().SpareBytes == size })
 	}
 	store(t, l, 1, 1, 100)
 	spare(4 << 20)

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // journal is a state machine that remembers commands in order.
@@ -80,7 +82,7 @@ func TestRaft_commandsSurvivePowerCuts(t *testing.T) {
 	servers := []raft.Server{{ID: "a", Address: "a"}}
 	for round := range 5 {
 		m := start(t, fs, "a", servers, round == 0)
-		require.Eventually(t, func() bool { return m.raft.State() == raft.Leader }, 10*time.Second, time.Millisecond)
+		await.True(t, "the member is the leader", func() bool { return m.raft.State() == raft.Leader })
 		require.NoError(t, m.raft.Barrier(10*time.Second).Error())
 		require.Equal(t, acked, m.fsm.all()[:len(acked)])
 		acked = m.fsm.all()
@@ -126,7 +128,7 @@ func TestRaft_aFollowerDropsWhatWasNeverCommitted(t *testing.T) {
 		connect(true, m)
 	}
 	leader := func(not *member) (found *member) {
-		require.Eventually(t, func() bool {
+		await.True(t, "a leader is elected", func() bool {
 			for _, m := range ms {
 				if m != not && m.raft.State() == raft.Leader && m.raft.VerifyLeader().Error() == nil {
 					found = m
@@ -134,7 +136,7 @@ func TestRaft_aFollowerDropsWhatWasNeverCommitted(t *testing.T) {
 				}
 			}
 			return false
-		}, 20*time.Second, 5*time.Millisecond)
+		})
 		return found
 	}
 	old := leader(nil)
@@ -152,6 +154,6 @@ func TestRaft_aFollowerDropsWhatWasNeverCommitted(t *testing.T) {
 	connect(true, old)
 	want := fresh.fsm.all()
 	require.Len(t, want, 60)
-	require.Eventually(t, func() bool { return len(old.fsm.all()) == 60 }, 20*time.Second, 5*time.Millisecond)
+	await.True(t, "the old leader has caught up", func() bool { return len(old.fsm.all()) == 60 })
 	require.Equal(t, want, old.fsm.all())
 }

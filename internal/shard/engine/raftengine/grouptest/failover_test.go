@@ -65,7 +65,7 @@ func TestCutOffMaster_refusesReadsAndDoesNotClaimWrites(t *testing.T) {
 	old.cut.Store(true)
 	answer := make(chan error, 1)
 	old.engine.Propose(engine.Command{Function: "add", Bucket: 1, Args: []byte("lost")}, func(_ []byte, err error) { answer <- err })
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), await.Limit)
 	defer cancel()
 	if err := old.engine.ReadBarrier(ctx); !errors.Is(err, shard.NonMaster) {
 		t.Errorf("a read barrier of a master that is cut off gives %v", err)

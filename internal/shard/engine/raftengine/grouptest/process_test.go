@@ -84,7 +84,7 @@ func serveMember(spec string) error {
 }
 
 func reply(e *raftengine.Engine, q *question) (a answer) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), await.Limit)
 	defer cancel()
 	var err error
 	switch q.Do {
