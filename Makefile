@@ -51,7 +51,7 @@ quick: ## A first answer while you work: vet, and the tests that start no proces
 	@$(GO) test -short -timeout 5m ./...
 
 .PHONY: check
-check: check-format check-proto check-modules check-build lint ## All checks that run no test
+check: check-format check-proto check-modules check-build check-vulnerabilities lint ## All checks that run no test
 
 .PHONY: check-format
 check-format:
@@ -74,6 +74,11 @@ check-build:
 	@echo "== build, vet"
 	@$(GO) build ./...
 	@$(GO) vet ./...
+
+.PHONY: check-vulnerabilities
+check-vulnerabilities:
+	@echo "== govulncheck"
+	@scripts/check-vulnerabilities.sh
 
 .PHONY: lint
 lint: ## staticcheck with the settings of staticcheck.conf

@@ -129,7 +129,7 @@ func TestAdd_doesNotRepeatWhatCannotSucceed(t *testing.T) {
 
 // TestAdd_aFullDiskIsReportedSoon: it is not for a moment, except when another member takes over.
 func TestAdd_aFullDiskIsReportedSoon(t *testing.T) {
-	full := reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"limit": "disk"}, "the disks are full")
+	full := reason.New(codes.ResourceExhausted, reason.DiskFull, nil, "the disks are full")
 	for name, add := range map[string]func(*Client) error{
 		"one":  func(c *Client) error { _, err := c.Add(t.Context(), "q", Task{Kind: "k"}); return err },
 		"many": func(c *Client) error { _, err := c.AddMany(t.Context(), "q", make([]Task, 3)); return err },
@@ -137,7 +137,7 @@ func TestAdd_aFullDiskIsReportedSoon(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := startFake(t, func(f *fakeServer) { f.before = failFirst(2*fullDiskTries-1, "AddTasks", full) })
 			client := dialFake(t, f)
-			if err := add(client); !errors.Is(err, ErrOverloaded) || f.count("AddTasks") != fullDiskTries {
+			if err := add(client); !errors.Is(err, ErrDiskFull) || f.count("AddTasks") != fullDiskTries {
 				t.Errorf("after %d requests: %v", f.count("AddTasks"), err)
 			}
 			if err := add(client); err != nil {

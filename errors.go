@@ -29,6 +29,7 @@ var (
 	ErrTaskExpired          = sentinel(reason.TaskExpired, "the task has expired")
 	ErrTaskDead             = sentinel(reason.TaskDead, "the task is dead")
 	ErrPayloadTooLarge      = sentinel(reason.PayloadTooLarge, "the payload is too large")
+	ErrDiskFull             = sentinel(reason.DiskFull, "the disks of the store are nearly full")
 	ErrOverloaded           = sentinel(reason.Overloaded, "the server is overloaded")
 
 	// ErrLeaseLost is also the cause of the cancellation when a job's context
@@ -96,7 +97,7 @@ func transientReason(code codes.Code, r string) bool {
 
 // fullDisk says whether the server refused tasks because its disks are full.
 func fullDisk(err error) bool {
-	return reason.Of(err) == reason.Overloaded && reason.From(err).Meta()["limit"] == "disk"
+	return reason.Of(err) == reason.DiskFull
 }
 
 // callError turns what gRPC returned into the error for the user: what was

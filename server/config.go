@@ -155,6 +155,9 @@ type StorageConfig struct {
 	BlockCacheBytes int64 `yaml:"block_cache_bytes"`
 	// MemtableBytes is the size of a memtable.
 	MemtableBytes int64 `yaml:"memtable_bytes"`
+	// MinFreeBytes is the free disk space below which adds fail with DISK_FULL.
+	// 0 stands for 5 % of the disk, at most 1 GiB.
+	MinFreeBytes int64 `yaml:"min_free_bytes"`
 	// SnapshotLogBytes is the log size that triggers a snapshot, after which
 	// the log is truncated. It limits the recovery time after a crash.
 	SnapshotLogBytes int64 `yaml:"snapshot_log_bytes"`
@@ -270,6 +273,7 @@ func (c Config) validateRanges() error {
 
 		between("storage.block_cache_bytes", c.Storage.BlockCacheBytes, 1<<20, 1<<40),
 		between("storage.memtable_bytes", c.Storage.MemtableBytes, 1<<20, 1<<30),
+		between("storage.min_free_bytes", c.Storage.MinFreeBytes, 0, 1<<50),
 		between("storage.snapshot_log_bytes", c.Storage.SnapshotLogBytes, 1<<20, 1<<40),
 		between("storage.in_flight_commands", c.Storage.InFlightCommands, 1, 10_000_000),
 		between("storage.in_flight_bytes", c.Storage.InFlightBytes, 1<<20, 1<<40),

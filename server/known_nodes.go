@@ -33,7 +33,7 @@ func saveKnownNodes(dir string, addresses []string) error {
 		return err
 	}
 	tmp := filepath.Join(dir, KnownNodesFile+".tmp")
-	f, err := os.Create(tmp)
+	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

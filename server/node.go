@@ -157,6 +157,7 @@ func openEngine(ctx context.Context, c Config, m engine.Machine, tr *raftrpc.Tra
 		SyncInterval:     c.SyncInterval,
 		MaxInFlight:      c.Storage.InFlightCommands,
 		MaxInFlightBytes: c.Storage.InFlightBytes,
+		MinFreeBytes:     uint64(c.Storage.MinFreeBytes),
 		SnapshotBytes:    c.Storage.SnapshotLogBytes,
 		CacheBytes:       c.Storage.BlockCacheBytes,
 		MemTableBytes:    uint64(c.Storage.MemtableBytes),

@@ -131,6 +131,9 @@ const (
 	// Overloaded: the server has reached a limit on concurrent work. Nothing
 	// was done. Retry with backoff.
 	Overloaded = "OVERLOADED"
+	// DiskFull: the disks of the store are nearly full, so it accepts no new
+	// tasks. Nothing was done.
+	DiskFull = "DISK_FULL"
 	// ShuttingDown: the node is shutting down. Retry, if possible on another
 	// node.
 	ShuttingDown = "SHUTTING_DOWN"
@@ -220,6 +223,7 @@ var table = []struct {
 	{AccessKeyNotFound, codes.NotFound},
 	{AccessNeedsAdmin, codes.FailedPrecondition},
 	{Overloaded, codes.ResourceExhausted},
+	{DiskFull, codes.ResourceExhausted},
 	{ShuttingDown, codes.Unavailable},
 	{NotReady, codes.Unavailable},
 	{PartitionMoved, codes.Unavailable},
@@ -266,7 +270,7 @@ func Code(reason string) codes.Code {
 // intervention. The server rejected it before it started, so nothing was done.
 func Retryable(reason string) bool {
 	switch reason {
-	case Overloaded, ShuttingDown, NotReady, PartitionMoved, StalePartitionCounts:
+	case Overloaded, DiskFull, ShuttingDown, NotReady, PartitionMoved, StalePartitionCounts:
 		return true
 	}
 	return false

@@ -82,8 +82,7 @@ The exit code is 5 if no worker takes the call or answers it within --wait, and
 			case a.json():
 				return a.printJSON(map[string]string{"payload": string(answer)})
 			}
-			_, err = a.stdout.Write(answer)
-			return err
+			return a.printPayload(answer)
 		},
 	}
 	c.Flags().StringArrayVar(&headers, "header", nil, "`NAME=VALUE` to send with the call; can be repeated")

@@ -58,7 +58,7 @@ func (a *app) finish(err error) int {
 	code, text := a.explain(err)
 	if text != "" {
 		text = strings.TrimPrefix(strings.TrimSpace(text), "switchyard: ")
-		fmt.Fprintln(a.stderr, "switchyard: "+strings.ReplaceAll(text, "\n", " "))
+		fmt.Fprintln(a.stderr, "switchyard: "+printable(strings.ReplaceAll(text, "\n", " "), unlimited))
 	}
 	return code
 }

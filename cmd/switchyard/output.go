@@ -9,15 +9,52 @@ import (
 	"text/tabwriter"
 	"time"
 	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
 // printJSON writes v as one indented document.
 func (a *app) printJSON(v any) error {
-	enc := json.NewEncoder(a.stdout)
+	text, err := encodeJSON(v, "", "  ")
+	if err == nil {
+		_, err = fmt.Fprintln(a.stdout, text)
+	}
+	return err
+}
+
+// encodeJSON returns v as JSON that is safe for a terminal.
+func encodeJSON(v any, prefix, indent string) (string, error) {
+	var plain, safe strings.Builder
+	enc := json.NewEncoder(&plain)
 	enc.SetEscapeHTML(false)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
+	enc.SetIndent(prefix, indent)
+	if err := enc.Encode(v); err != nil {
+		return "", err
+	}
+	// The encoder lets C1 controls and bidi marks through. They can only occur in strings, where an escape means the same.
+	for _, r := range strings.TrimSuffix(plain.String(), "\n") {
+		if r == '\n' || unicode.IsPrint(r) {
+			safe.WriteRune(r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(&safe, `\u%04x`, unit)
+		}
+	}
+	return safe.String(), nil
+}
+
+// printPayload writes a payload: unchanged to a file or a pipe, with escapes to a terminal.
+func (a *app) printPayload(payload []byte) error {
+	if isTerminal(a.stdout) {
+		lines := strings.Split(string(payload), "\n")
+		for i, line := range lines {
+			lines[i] = printable(line, unlimited)
+		}
+		payload = []byte(strings.Join(lines, "\n"))
+	}
+	_, err := a.stdout.Write(payload)
+	return err
 }
 
 // arrayWriter writes a JSON array item by item, so that a long list need not be
@@ -33,14 +70,10 @@ func (w *arrayWriter) add(v any) error {
 		lead = ",\n  "
 	}
 	w.count++
-	var text strings.Builder
-	enc := json.NewEncoder(&text)
-	enc.SetEscapeHTML(false)
-	enc.SetIndent("  ", "  ")
-	if err := enc.Encode(v); err != nil {
-		return err
+	text, err := encodeJSON(v, "  ", "  ")
+	if err == nil {
+		_, err = io.WriteString(w.out, lead+text)
 	}
-	_, err := io.WriteString(w.out, lead+strings.TrimSuffix(text.String(), "\n"))
 	return err
 }
 
@@ -65,7 +98,12 @@ func (a *app) newTable(head ...string) *table {
 }
 
 func (t *table) row(cells ...string) {
-	fmt.Fprintln(t.w, strings.TrimRight(strings.Join(cells, "\t"), "\t"))
+	// Escaping here covers every table, whoever has written the text.
+	safe := make([]string, len(cells))
+	for i, cell := range cells {
+		safe[i] = printable(cell, unlimited)
+	}
+	fmt.Fprintln(t.w, strings.TrimRight(strings.Join(safe, "\t"), "\t"))
 }
 
 func (t *table) flush() error { return t.w.Flush() }
@@ -118,6 +156,9 @@ func roughly(d time.Duration) string {
 	}
 	return d.Round(100 * time.Nanosecond).String()
 }
+
+// unlimited makes printable keep the whole text.
+const unlimited = -1
 
 // printable makes text from outside safe for a terminal: control characters and
 // wrong UTF-8 are written as escapes, and no more than limit runes are kept.

@@ -43,8 +43,7 @@ removed.`,
 				}
 				switch {
 				case payload:
-					_, err = a.stdout.Write(resp.GetTask().GetPayload())
-					return err
+					return a.printPayload(resp.GetTask().GetPayload())
 				case a.json():
 					return a.printJSON(viewTask(resp.GetTask()))
 				}
@@ -52,7 +51,7 @@ removed.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&payload, "payload", false, "print only the raw payload")
+	c.Flags().BoolVar(&payload, "payload", false, "print only the payload; control characters are escaped on a terminal")
 	return c
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -89,7 +88,7 @@ func (h *commandHandler) busyTime() time.Duration {
 
 // onError tells of results that the server did not take.
 func (h *commandHandler) onError(w io.Writer) func(switchyard.TaskError) {
-	return func(e switchyard.TaskError) { fmt.Fprintf(w, "switchyard: %v\n", e) }
+	return func(e switchyard.TaskError) { fmt.Fprintf(w, "switchyard: %s\n", printable(fmt.Sprint(e), unlimited)) }
 }
 
 // HandleTask implements switchyard.Handler.
@@ -164,13 +163,10 @@ func (h *commandHandler) writeLine(job *switchyard.Job, outcome string, took tim
 }
 
 func writeJSONLine(w io.Writer, v any) error {
-	var line bytes.Buffer
-	enc := json.NewEncoder(&line)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		return err
+	line, err := encodeJSON(v, "", "")
+	if err == nil {
+		_, err = io.WriteString(w, line+"\n")
 	}
-	_, err := w.Write(line.Bytes())
 	return err
 }
 

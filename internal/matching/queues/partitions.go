@@ -99,7 +99,7 @@ func orUnsure(err, unsure error) error {
 		return err
 	}
 	switch reason.Of(err) {
-	case reason.NotReady, reason.ShuttingDown, reason.PartitionMoved, reason.Overloaded:
+	case reason.NotReady, reason.ShuttingDown, reason.PartitionMoved, reason.Overloaded, reason.DiskFull:
 		return unsure
 	case reason.NoMajority, reason.WritesBlocked:
 		return reason.Uncertain(err)

@@ -105,7 +105,7 @@ func (q *Queues) CreateOnUse(ctx context.Context, namespace, queue string) (*v1.
 
 // ErrNoRoom refuses what would fill the disks of the store.
 func ErrNoRoom(queue string) error {
-	return reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": queue, "limit": "disk"},
+	return reason.New(codes.ResourceExhausted, reason.DiskFull, map[string]string{"queue": queue},
 		"the disks of the store are nearly full, so it accepts no new tasks; process or purge tasks, or free space on the disks")
 }
 

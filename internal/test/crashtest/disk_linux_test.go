@@ -112,7 +112,7 @@ func TestFullDisk_refusesAddsAndNothingElse(t *testing.T) {
 	refused := func() error {
 		_, err := c.Add(t.Context(), batch())
 		switch reason.Of(err) {
-		case reason.Overloaded:
+		case reason.DiskFull:
 			return nil
 		case "":
 			return fmt.Errorf("the answer to an add is %v", err)
@@ -124,7 +124,7 @@ func TestFullDisk_refusesAddsAndNothingElse(t *testing.T) {
 
 	// Nor does a refused add create a queue, which takes space too.
 	other := recorded.New(dial(t, n.addr), recorder, "other", "producer")
-	if _, err := other.Add(t.Context(), batch()); reason.Of(err) != reason.Overloaded {
+	if _, err := other.Add(t.Context(), batch()); reason.Of(err) != reason.DiskFull {
 		t.Errorf("the answer to an add to a new queue is %v", err)
 	}
 	if _, err := other.Counts(t.Context()); reason.Of(err) != reason.QueueNotFound {

@@ -68,15 +68,22 @@ type roomLimits struct {
 	scarce  uint64 // below this, the operator is warned
 }
 
-func limitsOf(total uint64) roomLimits {
+// limitsOf returns the limits for a disk of a size. watermark is Options.MinFreeBytes.
+func limitsOf(total, watermark uint64) roomLimits {
 	// Each limit is a fraction, so that small disks stay usable, and has a cap, so that large ones waste little.
-	return roomLimits{
+	l := roomLimits{
 		reserve: min(64<<20, total/20),
 		start:   min(8<<20, total/50),
 		compact: min(128<<20, total/40),
-		refuse:  min(512<<20, total/10),
-		scarce:  min(2<<30, total/5),
 	}
+	if watermark == 0 {
+		watermark = min(1<<30, total/20)
+	}
+	// With a lower watermark, there would be no space left for the completions and purges that free some.
+	l.refuse = max(watermark, l.reserve+max(l.reserve, l.compact))
+	// The warning must come before the first add is rejected.
+	l.scarce = l.refuse + max(l.refuse/2, min(1<<30, total/10))
+	return l
 }
 
 // roomLevel is how much space there is.
@@ -111,6 +118,8 @@ type room struct {
 	fs   vfs.FS // below the one that calls full, or a failure here would call it again
 	dir  string
 	stop <-chan struct{}
+	// watermark is Options.MinFreeBytes.
+	watermark uint64
 
 	level atomic.Int32
 	left  atomic.Uint64 // at the last look
@@ -186,7 +195,7 @@ func (r *room) checkStart() error {
 	if err != nil {
 		return nil // not every file system knows; the next write will show
 	}
-	need := limitsOf(disk.TotalBytes).start
+	need := limitsOf(disk.TotalBytes, r.watermark).start
 	if disk.AvailBytes < need && r.giveUp() {
 		if disk, err = r.fs.GetDiskUsage(r.dir); err != nil {
 			return nil
@@ -206,7 +215,7 @@ func (r *room) look(atMost uint64, owed func() uint64) roomLevel {
 	if err != nil {
 		return r.now()
 	}
-	limits := limitsOf(disk.TotalBytes)
+	limits := limitsOf(disk.TotalBytes, r.watermark)
 	r.mu.Lock()
 	left := disk.AvailBytes + r.held
 	r.mu.Unlock()
@@ -331,7 +340,7 @@ func (f *compactionFile) Write(b []byte) (int, error) {
 // rows.
 func (r *room) mayCompact() bool {
 	disk, err := r.fs.GetDiskUsage(r.dir)
-	return err != nil || disk.AvailBytes > limitsOf(disk.TotalBytes).compact
+	return err != nil || disk.AvailBytes > limitsOf(disk.TotalBytes, r.watermark).compact
 }
 
 // segment returns the largest size for a new log segment.

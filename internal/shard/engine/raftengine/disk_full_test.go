@@ -132,7 +132,7 @@ func TestOpen_failsWhenTheDiskFillsUpMeanwhile(t *testing.T) {
 }
 
 func TestRoom_aLevelEndsOnlyWithMoreThanItTakes(t *testing.T) {
-	l := limitsOf(1000 << 20) // refuses below 100 MiB, warns below 200 MiB
+	l := limitsOf(1000<<20, 0) // refuses below 100 MiB, warns below 200 MiB
 	at := roomAmple
 	for _, step := range []struct {
 		left uint64
@@ -259,5 +259,19 @@ func TestRows_aFullDiskIsWaitedFor(t *testing.T) {
 	e = mustOpen(t, o)
 	if got, _ := contents(t, e); got != uint64(n) {
 		t.Errorf("%d rows of %d after a restart", got, n)
+	}
+}
+
+func TestWatermark_isFivePercentAtMostOneGiBUnlessSet(t *testing.T) {
+	for _, c := range []struct{ total, set, want uint64 }{
+		{1 << 40, 0, 1 << 30},
+		{10 << 30, 0, 512 << 20},
+		{100 << 20, 0, 10 << 20},
+		{1 << 40, 50 << 30, 50 << 30},
+		{1 << 40, 1, 192 << 20},
+	} {
+		if l := limitsOf(c.total, c.set); l.refuse != c.want || l.scarce <= l.refuse {
+			t.Errorf("%+v: %+v", c, l)
+		}
 	}
 }

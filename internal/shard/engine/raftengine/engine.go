@@ -184,7 +184,7 @@ func (e *Engine) open(ctx context.Context) error {
 		}
 	}
 	if e.fs == nil {
-		e.fs = vfs.Default
+		e.fs = privateFS{vfs.Default}
 	}
 	e.dir = dir
 	if err := makeDir(e.fs, dir); err != nil {
@@ -205,6 +205,7 @@ func (e *Engine) open(ctx context.Context) error {
 		return err
 	}
 	e.room = newRoom(e.fs, dir, e.stop)
+	e.room.watermark = e.opts.MinFreeBytes
 	if err := e.room.checkStart(); err != nil {
 		return err
 	}

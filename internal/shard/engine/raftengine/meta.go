@@ -260,7 +260,7 @@ func makeDir(fsys vfs.FS, dir string) error {
 			return err
 		}
 	}
-	if err := fsys.MkdirAll(dir, 0o755); err != nil {
+	if err := fsys.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	// A directory's name is an entry in its parent, so it is the parent that must be synced.

@@ -77,6 +77,8 @@ type Options struct {
 	// MaxArgs bounds the arguments of one command, in bytes (default 64 MiB).
 	MaxArgs int
 
+	// MinFreeBytes is the free disk space below which NoRoom is true (default 5 % of the disk, at most 1 GiB).
+	MinFreeBytes uint64
 	// SnapshotBytes is how much is logged between two snapshots (default 128 MiB; with Memory 16
 	// MiB). It bounds the size of the log and the duration of a restart.
 	SnapshotBytes int64

@@ -228,7 +228,7 @@ func (e *Engine) quarantine() error {
 	_, keptErr := e.fs.Stat(kept)
 	_, partErr := e.fs.Stat(part)
 	if keptErr != nil && partErr != nil {
-		if err := e.fs.MkdirAll(part, 0o755); err != nil {
+		if err := e.fs.MkdirAll(part, 0o700); err != nil {
 			return err
 		}
 	}

@@ -46,7 +46,7 @@ func (e *Engine) linkRows(from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := e.fs.MkdirAll(tmp, 0o755); err != nil {
+	if err := e.fs.MkdirAll(tmp, 0o700); err != nil {
 		return err
 	}
 	for _, name := range names {

@@ -75,7 +75,7 @@ func Recover(dir string, o RecoverOptions) (Recovery, error) {
 	if err != nil {
 		return Recovery{}, err
 	}
-	r := recovery{fs: vfs.Default, opts: o, home: home}
+	r := recovery{fs: privateFS{vfs.Default}, opts: o, home: home}
 	from := home
 	if parent := filepath.Dir(home); filepath.Base(home) == quarantineDir && r.exists(parent, lockName) {
 		r.home, r.quarantined = parent, true
@@ -187,7 +187,7 @@ func (r *recovery) setAside(dir, name string) error {
 		for n := 2; r.exists(r.SetAside, ""); n++ {
 			r.SetAside = r.fs.PathJoin(r.home, fmt.Sprintf("%s-%d", setAsideDir, n))
 		}
-		if err := r.fs.MkdirAll(r.SetAside, 0o755); err != nil {
+		if err := r.fs.MkdirAll(r.SetAside, 0o700); err != nil {
 			return err
 		}
 	}

@@ -72,7 +72,7 @@ type snapshotFile struct {
 // openSnapshots finds the newest snapshot and removes what a crash has left of others.
 func openSnapshots(fsys vfs.FS, dir string) (*snapshotStore, error) {
 	s := &snapshotStore{fs: fsys, dir: dir, open: make(map[string]int), doomed: make(map[string]bool)}
-	if err := fsys.MkdirAll(dir, 0o755); err != nil {
+	if err := fsys.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	names, err := fsys.List(dir)
@@ -210,7 +210,7 @@ func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, membe
 	if err := s.fs.RemoveAll(sink.tmp); err != nil {
 		return nil, err
 	}
-	if err := s.fs.MkdirAll(sink.tmp, 0o755); err != nil {
+	if err := s.fs.MkdirAll(sink.tmp, 0o700); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -219,7 +219,7 @@ func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, membe
 	// Only a snapshot from the master arrives as bytes. A local one is a checkpoint, which creates its own directory.
 	if installing {
 		dir := s.fs.PathJoin(sink.tmp, snapshotRows)
-		if err := s.fs.MkdirAll(dir, 0o755); err != nil {
+		if err := s.fs.MkdirAll(dir, 0o700); err != nil {
 			return nil, err
 		}
 		sink.in = &receiver{fs: s.fs, dir: dir, check: s.check}
