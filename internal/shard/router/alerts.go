@@ -87,6 +87,7 @@ func (i *inspector) members(f inspection) (answering int) {
 	counted, size := 0, 0 // of the group
 	var intact []string   // those that also have an intact copy of the rows
 	for _, m := range f.Members {
+		// Such a node would otherwise look like a removed member, whose directory may safely be deleted.
 		if f.Master != "" && m.Group != "" && m.Group != f.Status.Group && (m.State == engine.Replica || m.State == engine.Master) {
 			i.alert(Red, shard.StoreFailed, f.Name, "node %s has the data of another replica set of this name, which was bootstrapped or recovered without it. "+
 				"It may hold acknowledged tasks that exist nowhere else; %s", m.ID, WhatForgotten(m.ID))
@@ -161,6 +162,7 @@ func (s *ReplicaSetInfo) lastMajority(intact []string, n int) bool {
 			}
 		}
 	}
+	// No member has reported the configuration, so the best guess is that all of them vote.
 	if voters == 0 {
 		voters, left = n, len(intact)
 	}

@@ -99,6 +99,7 @@ func checkSets(sets []Set, whole []*replicaSet) error {
 			return &shard.Error{Code: shard.InvalidConfig, ReplicaSet: s.Name, Reason: "the name is listed twice or empty"}
 		}
 		names[s.Name] = true
+		// Masters are announced by ID, and the balancers panic on an endpoint that is listed twice.
 		ids := map[string]bool{}
 		for _, m := range s.Members {
 			if m.ID == "" || ids[m.ID] {

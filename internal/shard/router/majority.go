@@ -69,6 +69,7 @@ func (r *Router) CheckMajority(b shard.BucketID) error {
 // majority. It asks nobody while all replica sets have a master.
 func (r *Router) SilentMembers() (ids []string) {
 	for _, s := range r.all() {
+		// Where there is a master, a silent member holds up no call.
 		if !s.lacksMaster() {
 			continue
 		}

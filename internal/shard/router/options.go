@@ -74,6 +74,7 @@ func (o *Options) setDefaults() error {
 	if o.CallTimeout == 0 {
 		o.CallTimeout = 30 * time.Second
 	}
+	// Without a map of the zones, all that is known is that the own zone is the nearest.
 	if o.ZoneDistance == nil {
 		o.ZoneDistance = func(from, to string) int {
 			if from == to {

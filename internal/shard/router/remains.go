@@ -96,6 +96,7 @@ func (r Remains) Electable() bool { return r.Present > r.Voters/2 }
 // their data; n1 does not answer".
 func (r Remains) String() string {
 	text := []string{fmt.Sprintf("%d of %d voting members are running with their data", r.Present, r.Voters)}
+	// The causes are listed separately because each calls for another remedy: a silent member only has to be started.
 	for _, x := range []struct {
 		who       []string
 		one, many string

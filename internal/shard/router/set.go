@@ -53,6 +53,7 @@ const oldTermTime = 5 * time.Second
 func newBalancer(name string) *balance.Balancer {
 	b, err := balance.New(balance.Config{
 		Name: name, Accrual: balance.DefaultFailureAccrual(), FailFast: &balance.FailFast{},
+		// A member is in several balancers, and has to update all of them when its discovery stream breaks.
 		OnAdd:    func(n *balance.Node) { memberOf(n).addNode(n) },
 		OnRemove: func(n *balance.Node) { memberOf(n).removeNode(n) },
 	})
@@ -222,6 +223,7 @@ func (s *replicaSet) heard(m *member, resp *v1.DiscoverResponse) {
 		next = s.member(master) // nil if it knows of none
 	}
 	next = s.orOnly(next)
+	// Each group counts its own terms, so the term starts afresh when the router follows another one.
 	if next == m && resp.GetMaster() == m.ID && resp.GetGroup() != s.group {
 		s.term, s.group = resp.GetTerm(), resp.GetGroup()
 	}
