@@ -169,7 +169,8 @@ type StorageConfig struct {
 	CopyBytesPerSecond int64 `yaml:"copy_bytes_per_second"`
 	// CompareBytesPerSecond is the rate at which each member of a replica set
 	// reads its rows to compare them with the other members. This happens once
-	// an hour, or as often as the rate allows. 0 turns it off.
+	// an hour, or as often as the rate allows. Tables are verified at the same
+	// rate. 0 turns both off.
 	CompareBytesPerSecond int64 `yaml:"compare_bytes_per_second"`
 }
 

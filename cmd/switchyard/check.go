@@ -15,12 +15,12 @@ func newCheckCommand(a *app) *cobra.Command {
 	var repair, yes bool
 	c := &cobra.Command{
 		Use:   "check DIR",
-		Short: "Check the log in a data directory",
-		Long: `Verify every checksum of the write-ahead log in a server's data directory, and
-the file beside it with the term and the vote of this member. This changes
-nothing. An incomplete write at the end of the log is normal after a power cut,
-and the server removes it at startup. Any other damage is an error (exit code
-1), and the server refuses to start with it.
+		Short: "Check the log and the tables in a data directory",
+		Long: `Verify every checksum in a server's data directory: those of the write-ahead log,
+of the file with the term and the vote of this member, and of the tables of the
+rows and the snapshot. This changes nothing. An incomplete write at the end of
+the log is normal after a power cut, and the server removes it at startup. Any
+other damage is an error (exit code 1).
 
 --repair cuts the log off where the damage begins. Everything that was
 acknowledged after that point is LOST. The removed part is kept in files that
@@ -44,19 +44,27 @@ Nodes of a cluster cannot be repaired this way: the other members rebuild them.`
 			} else if err != nil {
 				return err
 			}
-			if repair && !log.OK {
+			if report.RowsDamage, report.SnapshotDamage, err = raftengine.CheckTables(dir); err != nil {
+				return err
+			}
+			// Cutting the log would not make damaged rows usable.
+			if repair && !log.OK && report.RowsDamage == "" {
 				return a.repairLog(dir, log, yes)
 			}
 			logOK := log.OK
-			log.OK = logOK && report.VoteDamage == ""
+			log.OK = logOK && report.VoteDamage == "" && report.RowsDamage == "" && report.SnapshotDamage == ""
 			if err := a.printCheck(report); err != nil {
 				return err
 			}
 			switch {
+			case report.RowsDamage != "":
+				return &exitError{code: exitFailed, err: errors.New("the rows are damaged, and this command cannot repair them; see docs/operations.md#a-table-of-the-rows-is-damaged")}
 			case !logOK:
 				return &exitError{code: exitFailed, err: errors.New("the log is damaged; docs/operations.md explains what to do")}
 			case report.VoteDamage != "":
 				return &exitError{code: exitFailed, err: errors.New("the term and the vote of this member are damaged, and --repair cannot restore them; docs/operations.md explains what to do")}
+			case report.SnapshotDamage != "":
+				return &exitError{code: exitFailed, err: errors.New("the snapshot is damaged; see docs/operations.md#a-table-of-the-rows-is-damaged")}
 			}
 			return nil
 		},
@@ -71,6 +79,9 @@ type checked struct {
 	*wal.Report
 	// VoteDamage says what is wrong with the file that has the term and the vote, empty if nothing is.
 	VoteDamage string `json:"vote_damage,omitempty"`
+	// RowsDamage and SnapshotDamage say the same about the rows and the newest snapshot.
+	RowsDamage     string `json:"rows_damage,omitempty"`
+	SnapshotDamage string `json:"snapshot_damage,omitempty"`
 }
 
 // findLog returns the directory of the log: dir itself, or one below it.
@@ -99,6 +110,10 @@ func (a *app) printCheck(r *checked) error {
 		state = "damaged"
 	case r.VoteDamage != "":
 		state = "damaged: the file with the term and the vote of this member; the log is intact"
+	case r.RowsDamage != "":
+		state = "damaged: the rows; the log is intact"
+	case r.SnapshotDamage != "":
+		state = "damaged: the snapshot; the log is intact"
 	case r.TornBytes > 0:
 		state = fmt.Sprintf("intact; an incomplete write of %s at the end will be removed", plural(r.TornBytes, "byte"))
 	case !r.Clean:
@@ -107,6 +122,8 @@ func (a *app) printCheck(r *checked) error {
 	t.field("State", state)
 	t.field("Damage", r.Damage)
 	t.field("Vote", r.VoteDamage)
+	t.field("Rows", r.RowsDamage)
+	t.field("Snapshot", r.SnapshotDamage)
 	t.field("Entries", fmt.Sprintf("%d to %d", r.FirstIndex, r.LastIndex))
 	t.field("Files", fmt.Sprintf("%s, %s", count(len(r.Segments)), plural(r.Bytes, "byte")))
 	return t.flush()

@@ -190,7 +190,7 @@ func serverProblem(cfg server.Config, err error) error {
 	case reason.Of(err) == reason.StorageFailed:
 		code = exitStore
 		if !cfg.Memory {
-			err = fmt.Errorf("%w; check the log with: switchyard check %s", err, cfg.DataDir)
+			err = fmt.Errorf("%w; check the data with: switchyard check %s", err, cfg.DataDir)
 		}
 	}
 	return &exitError{code: code, err: err}

@@ -63,7 +63,7 @@ The exit code is 1 if something is wrong or could not be checked.`,
 	}
 	f := c.Flags()
 	f.BoolVar(&owners, "owners-only", false, "check only the owners of buckets, not their rows")
-	f.BoolVar(&deep, "deep", false, "compare all rows of all members, and rebuild members whose rows are wrong")
+	f.BoolVar(&deep, "deep", false, "verify the tables and compare the rows of all members; rebuild those that are wrong")
 	f.StringVar(&list, "buckets", "", "only these `BUCKETS`")
 	c.MarkFlagsMutuallyExclusive("deep", "owners-only")
 	c.MarkFlagsMutuallyExclusive("deep", "buckets")

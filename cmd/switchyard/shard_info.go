@@ -175,7 +175,8 @@ func setRow(v setView) []string {
 	moving := v.Buckets["SENDING"] + v.Buckets["RECEIVING"]
 	moving = max(moving, uint32(len(v.Moves)))
 	var notes []string
-	if !v.Bootstrapped {
+	// A member that does not answer may be the one with the data.
+	if !v.Bootstrapped && !slices.ContainsFunc(v.Members, func(m replicaView) bool { return m.Error != "" }) {
 		notes = append(notes, "not part of the store")
 	}
 	if v.Locked {

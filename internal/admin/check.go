@@ -26,6 +26,7 @@ const (
 	kindTwoOwners   = "two_owners"
 	kindRowsDiffer  = "rows_differ"
 	kindStateDiffer = "state_differs"
+	kindDamaged     = "damaged"
 	kindMoving      = "moving"
 	kindNotChecked  = "not_checked"
 	kindUnreachable = "unreachable"
@@ -126,7 +127,7 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 	stored := 0
 	for i := range info.ReplicaSets {
 		set := &info.ReplicaSets[i]
-		if !part(set) && answers(set) {
+		if !part(set) && answers(set) && !set.OnlyEmptyAnswer() {
 			found = append(found, &v1.StoreFinding{
 				Severity: severityWarning, Kind: kindStranger, ReplicaSet: set.Name, Text: "its nodes are running, but it is not part of the store",
 				Repair: "add it with: switchyard cluster add-set " + set.Name + "; or stop its nodes",
@@ -142,6 +143,8 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 			}
 			if r := set.Remains; len(r.Holders) > 0 && !r.Electable() {
 				f.Text, f.Repair = "it has lost its majority, so its buckets cannot be checked: "+r.String(), router.WhatHelps
+			} else if set.OnlyEmptyAnswer() {
+				f.Text, f.Repair = "the nodes that answer have no data, so its buckets cannot be checked", router.WhatHelpsEmpty
 			}
 			found = append(found, f)
 		}

@@ -19,14 +19,20 @@ const (
 	deepPause = 300 * time.Millisecond
 )
 
-// deep has the members of each replica set compare all their rows, each part at one place of the log.
+// deep has the members of each replica set verify their files and compare all their rows, each part at one
+// place of the log.
 func (c *check) deep(ctx context.Context, info router.Info) error {
 	for i := range info.ReplicaSets {
 		set := &info.ReplicaSets[i]
 		if set.Master == "" || !part(set) {
 			continue
 		}
-		if err := c.deepSet(ctx, set.Name); err != nil {
+		// The files come first: a member that meets damage while it reads rows stops without an answer.
+		damaged, err := c.files(ctx, set)
+		if err == nil && !damaged {
+			err = c.deepSet(ctx, set.Name)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -57,7 +63,7 @@ func (c *check) deepSet(ctx context.Context, set string) error {
 			}
 			missing = append(missing, id)
 			err := c.report(&v1.StoreFinding{Severity: severityError, Kind: kindNotChecked, ReplicaSet: set, Member: id,
-				Text: "it did not report its rows", Repair: "check its node, and run the check again when the member has caught up"})
+				Text: "it did not report its rows", Repair: "it may be behind, or have stopped because of damage; see the log of its node, then run the check again"})
 			if err != nil {
 				return err
 			}

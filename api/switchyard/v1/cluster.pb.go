@@ -3052,7 +3052,7 @@ type StoreFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "error": something is wrong. "warning": something could not be checked, or may need attention.
 	Severity string `protobuf:"bytes,1,opt,name=severity,proto3" json:"severity,omitempty"`
-	// "no_owner", "two_owners", "rows_differ", "state_differs", "moving", "not_checked",
+	// "no_owner", "two_owners", "rows_differ", "state_differs", "moving", "not_checked", "damaged",
 	// "unreachable", "forgotten" or "stranger".
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Buckets that have the problem, if there are any.

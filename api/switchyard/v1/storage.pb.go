@@ -2688,6 +2688,114 @@ func (*DiscardRowsResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{37}
 }
 
+type VerifyFilesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Where to begin: 0, or next of the previous response.
+	From          uint64 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerifyFilesRequest) Reset() {
+	*x = VerifyFilesRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyFilesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyFilesRequest) ProtoMessage() {}
+
+func (x *VerifyFilesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyFilesRequest.ProtoReflect.Descriptor instead.
+func (*VerifyFilesRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *VerifyFilesRequest) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+type VerifyFilesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Where to continue; 0 at the end, and if the rows are damaged.
+	Next uint64 `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
+	// What is damaged in the rows, empty if nothing is.
+	RowsDamage string `protobuf:"bytes,2,opt,name=rows_damage,json=rowsDamage,proto3" json:"rows_damage,omitempty"`
+	// What is damaged in the snapshot, empty if nothing is.
+	SnapshotDamage string `protobuf:"bytes,3,opt,name=snapshot_damage,json=snapshotDamage,proto3" json:"snapshot_damage,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *VerifyFilesResponse) Reset() {
+	*x = VerifyFilesResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyFilesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyFilesResponse) ProtoMessage() {}
+
+func (x *VerifyFilesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyFilesResponse.ProtoReflect.Descriptor instead.
+func (*VerifyFilesResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *VerifyFilesResponse) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *VerifyFilesResponse) GetRowsDamage() string {
+	if x != nil {
+		return x.RowsDamage
+	}
+	return ""
+}
+
+func (x *VerifyFilesResponse) GetSnapshotDamage() string {
+	if x != nil {
+		return x.SnapshotDamage
+	}
+	return ""
+}
+
 type BootstrapStorageRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId   string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -2708,7 +2816,7 @@ type BootstrapStorageRequest struct {
 
 func (x *BootstrapStorageRequest) Reset() {
 	*x = BootstrapStorageRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2720,7 +2828,7 @@ func (x *BootstrapStorageRequest) String() string {
 func (*BootstrapStorageRequest) ProtoMessage() {}
 
 func (x *BootstrapStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2733,7 +2841,7 @@ func (x *BootstrapStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapStorageRequest.ProtoReflect.Descriptor instead.
 func (*BootstrapStorageRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BootstrapStorageRequest) GetClusterId() string {
@@ -2800,7 +2908,7 @@ type BootstrapStorageResponse struct {
 
 func (x *BootstrapStorageResponse) Reset() {
 	*x = BootstrapStorageResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2920,7 @@ func (x *BootstrapStorageResponse) String() string {
 func (*BootstrapStorageResponse) ProtoMessage() {}
 
 func (x *BootstrapStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2933,7 @@ func (x *BootstrapStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapStorageResponse.ProtoReflect.Descriptor instead.
 func (*BootstrapStorageResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{41}
 }
 
 type SetWeightRequest struct {
@@ -2837,7 +2945,7 @@ type SetWeightRequest struct {
 
 func (x *SetWeightRequest) Reset() {
 	*x = SetWeightRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +2957,7 @@ func (x *SetWeightRequest) String() string {
 func (*SetWeightRequest) ProtoMessage() {}
 
 func (x *SetWeightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +2970,7 @@ func (x *SetWeightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWeightRequest.ProtoReflect.Descriptor instead.
 func (*SetWeightRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetWeightRequest) GetWeight() float64 {
@@ -2880,7 +2988,7 @@ type SetWeightResponse struct {
 
 func (x *SetWeightResponse) Reset() {
 	*x = SetWeightResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +3000,7 @@ func (x *SetWeightResponse) String() string {
 func (*SetWeightResponse) ProtoMessage() {}
 
 func (x *SetWeightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +3013,7 @@ func (x *SetWeightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWeightResponse.ProtoReflect.Descriptor instead.
 func (*SetWeightResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{43}
 }
 
 type SetLockRequest struct {
@@ -2917,7 +3025,7 @@ type SetLockRequest struct {
 
 func (x *SetLockRequest) Reset() {
 	*x = SetLockRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3037,7 @@ func (x *SetLockRequest) String() string {
 func (*SetLockRequest) ProtoMessage() {}
 
 func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3050,7 @@ func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockRequest.ProtoReflect.Descriptor instead.
 func (*SetLockRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetLockRequest) GetLocked() bool {
@@ -2960,7 +3068,7 @@ type SetLockResponse struct {
 
 func (x *SetLockResponse) Reset() {
 	*x = SetLockResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2972,7 +3080,7 @@ func (x *SetLockResponse) String() string {
 func (*SetLockResponse) ProtoMessage() {}
 
 func (x *SetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2985,7 +3093,7 @@ func (x *SetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockResponse.ProtoReflect.Descriptor instead.
 func (*SetLockResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{45}
 }
 
 type ForgetReplicaSetRequest struct {
@@ -2999,7 +3107,7 @@ type ForgetReplicaSetRequest struct {
 
 func (x *ForgetReplicaSetRequest) Reset() {
 	*x = ForgetReplicaSetRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3011,7 +3119,7 @@ func (x *ForgetReplicaSetRequest) String() string {
 func (*ForgetReplicaSetRequest) ProtoMessage() {}
 
 func (x *ForgetReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3024,7 +3132,7 @@ func (x *ForgetReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ForgetReplicaSetRequest) GetReplicaSet() string {
@@ -3049,7 +3157,7 @@ type ForgetReplicaSetResponse struct {
 
 func (x *ForgetReplicaSetResponse) Reset() {
 	*x = ForgetReplicaSetResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3061,7 +3169,7 @@ func (x *ForgetReplicaSetResponse) String() string {
 func (*ForgetReplicaSetResponse) ProtoMessage() {}
 
 func (x *ForgetReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3074,7 +3182,7 @@ func (x *ForgetReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{47}
 }
 
 type AddMemberRequest struct {
@@ -3086,7 +3194,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3098,7 +3206,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3111,7 +3219,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AddMemberRequest) GetMember() *StorageMember {
@@ -3129,7 +3237,7 @@ type AddMemberResponse struct {
 
 func (x *AddMemberResponse) Reset() {
 	*x = AddMemberResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3249,7 @@ func (x *AddMemberResponse) String() string {
 func (*AddMemberResponse) ProtoMessage() {}
 
 func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3262,7 @@ func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberResponse.ProtoReflect.Descriptor instead.
 func (*AddMemberResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{49}
 }
 
 type RemoveMemberRequest struct {
@@ -3166,7 +3274,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3286,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3299,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -3209,7 +3317,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3329,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3342,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{51}
 }
 
 type HandOverRequest struct {
@@ -3247,7 +3355,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3367,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3380,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HandOverRequest) GetId() string {
@@ -3290,7 +3398,7 @@ type HandOverResponse struct {
 
 func (x *HandOverResponse) Reset() {
 	*x = HandOverResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3410,7 @@ func (x *HandOverResponse) String() string {
 func (*HandOverResponse) ProtoMessage() {}
 
 func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3423,7 @@ func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
 func (*HandOverResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{53}
 }
 
 type RebalancerStatusRequest struct {
@@ -3326,7 +3434,7 @@ type RebalancerStatusRequest struct {
 
 func (x *RebalancerStatusRequest) Reset() {
 	*x = RebalancerStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3446,7 @@ func (x *RebalancerStatusRequest) String() string {
 func (*RebalancerStatusRequest) ProtoMessage() {}
 
 func (x *RebalancerStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3459,7 @@ func (x *RebalancerStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalancerStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalancerStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{54}
 }
 
 type RebalancerStatusResponse struct {
@@ -3380,7 +3488,7 @@ type RebalancerStatusResponse struct {
 
 func (x *RebalancerStatusResponse) Reset() {
 	*x = RebalancerStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3392,7 +3500,7 @@ func (x *RebalancerStatusResponse) String() string {
 func (*RebalancerStatusResponse) ProtoMessage() {}
 
 func (x *RebalancerStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3405,7 +3513,7 @@ func (x *RebalancerStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalancerStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalancerStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RebalancerStatusResponse) GetOn() bool {
@@ -3504,7 +3612,7 @@ type SetRebalancerRequest struct {
 
 func (x *SetRebalancerRequest) Reset() {
 	*x = SetRebalancerRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3516,7 +3624,7 @@ func (x *SetRebalancerRequest) String() string {
 func (*SetRebalancerRequest) ProtoMessage() {}
 
 func (x *SetRebalancerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3529,7 +3637,7 @@ func (x *SetRebalancerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancerRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalancerRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SetRebalancerRequest) GetOn() bool {
@@ -3554,7 +3662,7 @@ type SetRebalancerResponse struct {
 
 func (x *SetRebalancerResponse) Reset() {
 	*x = SetRebalancerResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3566,7 +3674,7 @@ func (x *SetRebalancerResponse) String() string {
 func (*SetRebalancerResponse) ProtoMessage() {}
 
 func (x *SetRebalancerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3579,7 +3687,7 @@ func (x *SetRebalancerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancerResponse.ProtoReflect.Descriptor instead.
 func (*SetRebalancerResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{57}
 }
 
 type StartSplitRequest struct {
@@ -3593,7 +3701,7 @@ type StartSplitRequest struct {
 
 func (x *StartSplitRequest) Reset() {
 	*x = StartSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3713,7 @@ func (x *StartSplitRequest) String() string {
 func (*StartSplitRequest) ProtoMessage() {}
 
 func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3726,7 @@ func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitRequest.ProtoReflect.Descriptor instead.
 func (*StartSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *StartSplitRequest) GetBucketCount() uint32 {
@@ -3643,7 +3751,7 @@ type StartSplitResponse struct {
 
 func (x *StartSplitResponse) Reset() {
 	*x = StartSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3655,7 +3763,7 @@ func (x *StartSplitResponse) String() string {
 func (*StartSplitResponse) ProtoMessage() {}
 
 func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3668,7 +3776,7 @@ func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitResponse.ProtoReflect.Descriptor instead.
 func (*StartSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
 }
 
 type SplitStatusRequest struct {
@@ -3679,7 +3787,7 @@ type SplitStatusRequest struct {
 
 func (x *SplitStatusRequest) Reset() {
 	*x = SplitStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3799,7 @@ func (x *SplitStatusRequest) String() string {
 func (*SplitStatusRequest) ProtoMessage() {}
 
 func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3812,7 @@ func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusRequest.ProtoReflect.Descriptor instead.
 func (*SplitStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
 }
 
 type SplitStatusResponse struct {
@@ -3734,7 +3842,7 @@ type SplitStatusResponse struct {
 
 func (x *SplitStatusResponse) Reset() {
 	*x = SplitStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3854,7 @@ func (x *SplitStatusResponse) String() string {
 func (*SplitStatusResponse) ProtoMessage() {}
 
 func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3867,7 @@ func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusResponse.ProtoReflect.Descriptor instead.
 func (*SplitStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SplitStatusResponse) GetPhase() string {
@@ -3851,7 +3959,7 @@ type FinishSplitRequest struct {
 
 func (x *FinishSplitRequest) Reset() {
 	*x = FinishSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3863,7 +3971,7 @@ func (x *FinishSplitRequest) String() string {
 func (*FinishSplitRequest) ProtoMessage() {}
 
 func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3876,7 +3984,7 @@ func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitRequest.ProtoReflect.Descriptor instead.
 func (*FinishSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FinishSplitRequest) GetBucketCount() uint32 {
@@ -3901,7 +4009,7 @@ type FinishSplitResponse struct {
 
 func (x *FinishSplitResponse) Reset() {
 	*x = FinishSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +4021,7 @@ func (x *FinishSplitResponse) String() string {
 func (*FinishSplitResponse) ProtoMessage() {}
 
 func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4034,7 @@ func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitResponse.ProtoReflect.Descriptor instead.
 func (*FinishSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
 }
 
 type ViewRequest_Open struct {
@@ -3940,7 +4048,7 @@ type ViewRequest_Open struct {
 
 func (x *ViewRequest_Open) Reset() {
 	*x = ViewRequest_Open{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +4060,7 @@ func (x *ViewRequest_Open) String() string {
 func (*ViewRequest_Open) ProtoMessage() {}
 
 func (x *ViewRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3996,7 +4104,7 @@ type ViewRequest_Scan struct {
 
 func (x *ViewRequest_Scan) Reset() {
 	*x = ViewRequest_Scan{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4008,7 +4116,7 @@ func (x *ViewRequest_Scan) String() string {
 func (*ViewRequest_Scan) ProtoMessage() {}
 
 func (x *ViewRequest_Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4069,7 +4177,7 @@ type ViewResponse_Value struct {
 
 func (x *ViewResponse_Value) Reset() {
 	*x = ViewResponse_Value{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4189,7 @@ func (x *ViewResponse_Value) String() string {
 func (*ViewResponse_Value) ProtoMessage() {}
 
 func (x *ViewResponse_Value) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4229,7 @@ type ViewResponse_Row struct {
 
 func (x *ViewResponse_Row) Reset() {
 	*x = ViewResponse_Row{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4133,7 +4241,7 @@ func (x *ViewResponse_Row) String() string {
 func (*ViewResponse_Row) ProtoMessage() {}
 
 func (x *ViewResponse_Row) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4285,7 @@ type ListBucketsResponse_Bucket struct {
 
 func (x *ListBucketsResponse_Bucket) Reset() {
 	*x = ListBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4297,7 @@ func (x *ListBucketsResponse_Bucket) String() string {
 func (*ListBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4363,7 @@ type CheckBucketsResponse_Bucket struct {
 
 func (x *CheckBucketsResponse_Bucket) Reset() {
 	*x = CheckBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4267,7 +4375,7 @@ func (x *CheckBucketsResponse_Bucket) String() string {
 func (*CheckBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4344,7 +4452,7 @@ type SumRowsResponse_Part struct {
 
 func (x *SumRowsResponse_Part) Reset() {
 	*x = SumRowsResponse_Part{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4464,7 @@ func (x *SumRowsResponse_Part) String() string {
 func (*SumRowsResponse_Part) ProtoMessage() {}
 
 func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4625,7 +4733,14 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x03sum\x18\x04 \x01(\x06R\x03sum\",\n" +
 	"\x12DiscardRowsRequest\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\"\x15\n" +
-	"\x13DiscardRowsResponse\"\xbf\x02\n" +
+	"\x13DiscardRowsResponse\"(\n" +
+	"\x12VerifyFilesRequest\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x04R\x04from\"s\n" +
+	"\x13VerifyFilesResponse\x12\x12\n" +
+	"\x04next\x18\x01 \x01(\x04R\x04next\x12\x1f\n" +
+	"\vrows_damage\x18\x02 \x01(\tR\n" +
+	"rowsDamage\x12'\n" +
+	"\x0fsnapshot_damage\x18\x03 \x01(\tR\x0esnapshotDamage\"\xbf\x02\n" +
 	"\x17BootstrapStorageRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -4721,7 +4836,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x16SPLIT_STEP_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSPLIT_STEP_HOLD\x10\x01\x12\x16\n" +
 	"\x12SPLIT_STEP_RELEASE\x10\x02\x12\x14\n" +
-	"\x10SPLIT_STEP_BEGIN\x10\x032\xdb\x11\n" +
+	"\x10SPLIT_STEP_BEGIN\x10\x032\xb1\x12\n" +
 	"\x0eStorageService\x12F\n" +
 	"\x05Calls\x12\x1b.switchyard.v1.CallsRequest\x1a\x1c.switchyard.v1.CallsResponse(\x010\x01\x12C\n" +
 	"\x04View\x12\x1a.switchyard.v1.ViewRequest\x1a\x1b.switchyard.v1.ViewResponse(\x010\x01\x12M\n" +
@@ -4737,7 +4852,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\fCheckBuckets\x12\".switchyard.v1.CheckBucketsRequest\x1a#.switchyard.v1.CheckBucketsResponse0\x01\x12T\n" +
 	"\vCompareRows\x12!.switchyard.v1.CompareRowsRequest\x1a\".switchyard.v1.CompareRowsResponse\x12H\n" +
 	"\aSumRows\x12\x1d.switchyard.v1.SumRowsRequest\x1a\x1e.switchyard.v1.SumRowsResponse\x12T\n" +
-	"\vDiscardRows\x12!.switchyard.v1.DiscardRowsRequest\x1a\".switchyard.v1.DiscardRowsResponse\x12c\n" +
+	"\vDiscardRows\x12!.switchyard.v1.DiscardRowsRequest\x1a\".switchyard.v1.DiscardRowsResponse\x12T\n" +
+	"\vVerifyFiles\x12!.switchyard.v1.VerifyFilesRequest\x1a\".switchyard.v1.VerifyFilesResponse\x12c\n" +
 	"\x10BootstrapStorage\x12&.switchyard.v1.BootstrapStorageRequest\x1a'.switchyard.v1.BootstrapStorageResponse\x12N\n" +
 	"\tSetWeight\x12\x1f.switchyard.v1.SetWeightRequest\x1a .switchyard.v1.SetWeightResponse\x12H\n" +
 	"\aSetLock\x12\x1d.switchyard.v1.SetLockRequest\x1a\x1e.switchyard.v1.SetLockResponse\x12c\n" +
@@ -4765,7 +4881,7 @@ func file_switchyard_v1_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
 var file_switchyard_v1_storage_proto_goTypes = []any{
 	(StorageCallKind)(0),                // 0: switchyard.v1.StorageCallKind
 	(BucketChange)(0),                   // 1: switchyard.v1.BucketChange
@@ -4808,39 +4924,41 @@ var file_switchyard_v1_storage_proto_goTypes = []any{
 	(*SumRowsResponse)(nil),             // 38: switchyard.v1.SumRowsResponse
 	(*DiscardRowsRequest)(nil),          // 39: switchyard.v1.DiscardRowsRequest
 	(*DiscardRowsResponse)(nil),         // 40: switchyard.v1.DiscardRowsResponse
-	(*BootstrapStorageRequest)(nil),     // 41: switchyard.v1.BootstrapStorageRequest
-	(*BootstrapStorageResponse)(nil),    // 42: switchyard.v1.BootstrapStorageResponse
-	(*SetWeightRequest)(nil),            // 43: switchyard.v1.SetWeightRequest
-	(*SetWeightResponse)(nil),           // 44: switchyard.v1.SetWeightResponse
-	(*SetLockRequest)(nil),              // 45: switchyard.v1.SetLockRequest
-	(*SetLockResponse)(nil),             // 46: switchyard.v1.SetLockResponse
-	(*ForgetReplicaSetRequest)(nil),     // 47: switchyard.v1.ForgetReplicaSetRequest
-	(*ForgetReplicaSetResponse)(nil),    // 48: switchyard.v1.ForgetReplicaSetResponse
-	(*AddMemberRequest)(nil),            // 49: switchyard.v1.AddMemberRequest
-	(*AddMemberResponse)(nil),           // 50: switchyard.v1.AddMemberResponse
-	(*RemoveMemberRequest)(nil),         // 51: switchyard.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil),        // 52: switchyard.v1.RemoveMemberResponse
-	(*HandOverRequest)(nil),             // 53: switchyard.v1.HandOverRequest
-	(*HandOverResponse)(nil),            // 54: switchyard.v1.HandOverResponse
-	(*RebalancerStatusRequest)(nil),     // 55: switchyard.v1.RebalancerStatusRequest
-	(*RebalancerStatusResponse)(nil),    // 56: switchyard.v1.RebalancerStatusResponse
-	(*SetRebalancerRequest)(nil),        // 57: switchyard.v1.SetRebalancerRequest
-	(*SetRebalancerResponse)(nil),       // 58: switchyard.v1.SetRebalancerResponse
-	(*StartSplitRequest)(nil),           // 59: switchyard.v1.StartSplitRequest
-	(*StartSplitResponse)(nil),          // 60: switchyard.v1.StartSplitResponse
-	(*SplitStatusRequest)(nil),          // 61: switchyard.v1.SplitStatusRequest
-	(*SplitStatusResponse)(nil),         // 62: switchyard.v1.SplitStatusResponse
-	(*FinishSplitRequest)(nil),          // 63: switchyard.v1.FinishSplitRequest
-	(*FinishSplitResponse)(nil),         // 64: switchyard.v1.FinishSplitResponse
-	(*ViewRequest_Open)(nil),            // 65: switchyard.v1.ViewRequest.Open
-	(*ViewRequest_Scan)(nil),            // 66: switchyard.v1.ViewRequest.Scan
-	(*ViewResponse_Value)(nil),          // 67: switchyard.v1.ViewResponse.Value
-	(*ViewResponse_Row)(nil),            // 68: switchyard.v1.ViewResponse.Row
-	nil,                                 // 69: switchyard.v1.StorageInfoResponse.BucketsEntry
-	(*ListBucketsResponse_Bucket)(nil),  // 70: switchyard.v1.ListBucketsResponse.Bucket
-	(*CheckBucketsResponse_Bucket)(nil), // 71: switchyard.v1.CheckBucketsResponse.Bucket
-	(*SumRowsResponse_Part)(nil),        // 72: switchyard.v1.SumRowsResponse.Part
-	(*durationpb.Duration)(nil),         // 73: google.protobuf.Duration
+	(*VerifyFilesRequest)(nil),          // 41: switchyard.v1.VerifyFilesRequest
+	(*VerifyFilesResponse)(nil),         // 42: switchyard.v1.VerifyFilesResponse
+	(*BootstrapStorageRequest)(nil),     // 43: switchyard.v1.BootstrapStorageRequest
+	(*BootstrapStorageResponse)(nil),    // 44: switchyard.v1.BootstrapStorageResponse
+	(*SetWeightRequest)(nil),            // 45: switchyard.v1.SetWeightRequest
+	(*SetWeightResponse)(nil),           // 46: switchyard.v1.SetWeightResponse
+	(*SetLockRequest)(nil),              // 47: switchyard.v1.SetLockRequest
+	(*SetLockResponse)(nil),             // 48: switchyard.v1.SetLockResponse
+	(*ForgetReplicaSetRequest)(nil),     // 49: switchyard.v1.ForgetReplicaSetRequest
+	(*ForgetReplicaSetResponse)(nil),    // 50: switchyard.v1.ForgetReplicaSetResponse
+	(*AddMemberRequest)(nil),            // 51: switchyard.v1.AddMemberRequest
+	(*AddMemberResponse)(nil),           // 52: switchyard.v1.AddMemberResponse
+	(*RemoveMemberRequest)(nil),         // 53: switchyard.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),        // 54: switchyard.v1.RemoveMemberResponse
+	(*HandOverRequest)(nil),             // 55: switchyard.v1.HandOverRequest
+	(*HandOverResponse)(nil),            // 56: switchyard.v1.HandOverResponse
+	(*RebalancerStatusRequest)(nil),     // 57: switchyard.v1.RebalancerStatusRequest
+	(*RebalancerStatusResponse)(nil),    // 58: switchyard.v1.RebalancerStatusResponse
+	(*SetRebalancerRequest)(nil),        // 59: switchyard.v1.SetRebalancerRequest
+	(*SetRebalancerResponse)(nil),       // 60: switchyard.v1.SetRebalancerResponse
+	(*StartSplitRequest)(nil),           // 61: switchyard.v1.StartSplitRequest
+	(*StartSplitResponse)(nil),          // 62: switchyard.v1.StartSplitResponse
+	(*SplitStatusRequest)(nil),          // 63: switchyard.v1.SplitStatusRequest
+	(*SplitStatusResponse)(nil),         // 64: switchyard.v1.SplitStatusResponse
+	(*FinishSplitRequest)(nil),          // 65: switchyard.v1.FinishSplitRequest
+	(*FinishSplitResponse)(nil),         // 66: switchyard.v1.FinishSplitResponse
+	(*ViewRequest_Open)(nil),            // 67: switchyard.v1.ViewRequest.Open
+	(*ViewRequest_Scan)(nil),            // 68: switchyard.v1.ViewRequest.Scan
+	(*ViewResponse_Value)(nil),          // 69: switchyard.v1.ViewResponse.Value
+	(*ViewResponse_Row)(nil),            // 70: switchyard.v1.ViewResponse.Row
+	nil,                                 // 71: switchyard.v1.StorageInfoResponse.BucketsEntry
+	(*ListBucketsResponse_Bucket)(nil),  // 72: switchyard.v1.ListBucketsResponse.Bucket
+	(*CheckBucketsResponse_Bucket)(nil), // 73: switchyard.v1.CheckBucketsResponse.Bucket
+	(*SumRowsResponse_Part)(nil),        // 74: switchyard.v1.SumRowsResponse.Part
+	(*durationpb.Duration)(nil),         // 75: google.protobuf.Duration
 }
 var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
@@ -4848,34 +4966,34 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 2: switchyard.v1.StorageResult.error:type_name -> switchyard.v1.StorageError
 	4,  // 3: switchyard.v1.CallsRequest.calls:type_name -> switchyard.v1.StorageCall
 	5,  // 4: switchyard.v1.CallsResponse.results:type_name -> switchyard.v1.StorageResult
-	65, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
-	66, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
+	67, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
+	68, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
 	3,  // 7: switchyard.v1.ViewResponse.error:type_name -> switchyard.v1.StorageError
-	67, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
-	68, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
+	69, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
+	70, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
 	11, // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
-	73, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
-	73, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
+	75, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
+	75, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
 	14, // 13: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
-	69, // 14: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
+	71, // 14: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
 	15, // 15: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
 	17, // 16: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
-	73, // 17: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	75, // 17: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
 	11, // 18: switchyard.v1.RefResponse.buckets:type_name -> switchyard.v1.BucketRange
 	0,  // 19: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
 	11, // 20: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
 	5,  // 21: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
 	5,  // 22: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
 	1,  // 23: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	70, // 24: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
-	71, // 25: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
+	72, // 24: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
+	73, // 25: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
 	36, // 26: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
-	72, // 27: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
+	74, // 27: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
 	11, // 28: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
 	14, // 29: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
 	14, // 30: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	73, // 31: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	73, // 32: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	75, // 31: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	75, // 32: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
 	2,  // 33: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
 	0,  // 34: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
 	6,  // 35: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
@@ -4893,47 +5011,49 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	34, // 47: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
 	37, // 48: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
 	39, // 49: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	41, // 50: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	43, // 51: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	45, // 52: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	47, // 53: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	49, // 54: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	51, // 55: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	53, // 56: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	55, // 57: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	57, // 58: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	59, // 59: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	61, // 60: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	63, // 61: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	7,  // 62: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 63: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 64: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	16, // 65: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	19, // 66: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	21, // 67: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	23, // 68: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	25, // 69: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	27, // 70: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	29, // 71: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	31, // 72: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	33, // 73: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	35, // 74: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	38, // 75: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	40, // 76: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	42, // 77: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	44, // 78: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	46, // 79: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	48, // 80: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	50, // 81: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	52, // 82: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	54, // 83: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	56, // 84: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	58, // 85: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	60, // 86: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	62, // 87: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	64, // 88: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	62, // [62:89] is the sub-list for method output_type
-	35, // [35:62] is the sub-list for method input_type
+	41, // 50: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	43, // 51: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	45, // 52: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	47, // 53: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	49, // 54: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	51, // 55: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	53, // 56: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	55, // 57: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	57, // 58: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	59, // 59: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	61, // 60: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	63, // 61: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	65, // 62: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	7,  // 63: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,  // 64: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12, // 65: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	16, // 66: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	19, // 67: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	21, // 68: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	23, // 69: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	25, // 70: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	27, // 71: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	29, // 72: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	31, // 73: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	33, // 74: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	35, // 75: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	38, // 76: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	40, // 77: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	42, // 78: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	44, // 79: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	46, // 80: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	48, // 81: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	50, // 82: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	52, // 83: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	54, // 84: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	56, // 85: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	58, // 86: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	60, // 87: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	62, // 88: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	64, // 89: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	66, // 90: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	63, // [63:91] is the sub-list for method output_type
+	35, // [35:63] is the sub-list for method input_type
 	35, // [35:35] is the sub-list for extension type_name
 	35, // [35:35] is the sub-list for extension extendee
 	0,  // [0:35] is the sub-list for field type_name
@@ -4950,7 +5070,7 @@ func file_switchyard_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_storage_proto_rawDesc), len(file_switchyard_v1_storage_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   70,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -34,6 +34,7 @@ const (
 	StorageService_CompareRows_FullMethodName      = "/switchyard.v1.StorageService/CompareRows"
 	StorageService_SumRows_FullMethodName          = "/switchyard.v1.StorageService/SumRows"
 	StorageService_DiscardRows_FullMethodName      = "/switchyard.v1.StorageService/DiscardRows"
+	StorageService_VerifyFiles_FullMethodName      = "/switchyard.v1.StorageService/VerifyFiles"
 	StorageService_BootstrapStorage_FullMethodName = "/switchyard.v1.StorageService/BootstrapStorage"
 	StorageService_SetWeight_FullMethodName        = "/switchyard.v1.StorageService/SetWeight"
 	StorageService_SetLock_FullMethodName          = "/switchyard.v1.StorageService/SetLock"
@@ -100,6 +101,9 @@ type StorageServiceClient interface {
 	// DiscardRows tells a member that its rows are not those of the majority: it leaves service at
 	// once, and the others fill it again.
 	DiscardRows(ctx context.Context, in *DiscardRowsRequest, opts ...grpc.CallOption) (*DiscardRowsResponse, error)
+	// VerifyFiles verifies the checksums of a part of this member's files, and starts the repair of
+	// what is damaged.
+	VerifyFiles(ctx context.Context, in *VerifyFilesRequest, opts ...grpc.CallOption) (*VerifyFilesResponse, error)
 	// BootstrapStorage makes a new replica set: its members, its metadata and its first buckets.
 	// It is done once, and later refused with NON_EMPTY; what was cut short goes on.
 	BootstrapStorage(ctx context.Context, in *BootstrapStorageRequest, opts ...grpc.CallOption) (*BootstrapStorageResponse, error)
@@ -329,6 +333,16 @@ func (c *storageServiceClient) DiscardRows(ctx context.Context, in *DiscardRowsR
 	return out, nil
 }
 
+func (c *storageServiceClient) VerifyFiles(ctx context.Context, in *VerifyFilesRequest, opts ...grpc.CallOption) (*VerifyFilesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VerifyFilesResponse)
+	err := c.cc.Invoke(ctx, StorageService_VerifyFiles_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *storageServiceClient) BootstrapStorage(ctx context.Context, in *BootstrapStorageRequest, opts ...grpc.CallOption) (*BootstrapStorageResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BootstrapStorageResponse)
@@ -501,6 +515,9 @@ type StorageServiceServer interface {
 	// DiscardRows tells a member that its rows are not those of the majority: it leaves service at
 	// once, and the others fill it again.
 	DiscardRows(context.Context, *DiscardRowsRequest) (*DiscardRowsResponse, error)
+	// VerifyFiles verifies the checksums of a part of this member's files, and starts the repair of
+	// what is damaged.
+	VerifyFiles(context.Context, *VerifyFilesRequest) (*VerifyFilesResponse, error)
 	// BootstrapStorage makes a new replica set: its members, its metadata and its first buckets.
 	// It is done once, and later refused with NON_EMPTY; what was cut short goes on.
 	BootstrapStorage(context.Context, *BootstrapStorageRequest) (*BootstrapStorageResponse, error)
@@ -582,6 +599,9 @@ func (UnimplementedStorageServiceServer) SumRows(context.Context, *SumRowsReques
 }
 func (UnimplementedStorageServiceServer) DiscardRows(context.Context, *DiscardRowsRequest) (*DiscardRowsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DiscardRows not implemented")
+}
+func (UnimplementedStorageServiceServer) VerifyFiles(context.Context, *VerifyFilesRequest) (*VerifyFilesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method VerifyFiles not implemented")
 }
 func (UnimplementedStorageServiceServer) BootstrapStorage(context.Context, *BootstrapStorageRequest) (*BootstrapStorageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BootstrapStorage not implemented")
@@ -860,6 +880,24 @@ func _StorageService_DiscardRows_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StorageService_VerifyFiles_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VerifyFilesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).VerifyFiles(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_VerifyFiles_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).VerifyFiles(ctx, req.(*VerifyFilesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _StorageService_BootstrapStorage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(BootstrapStorageRequest)
 	if err := dec(in); err != nil {
@@ -1118,6 +1156,10 @@ var StorageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DiscardRows",
 			Handler:    _StorageService_DiscardRows_Handler,
+		},
+		{
+			MethodName: "VerifyFiles",
+			Handler:    _StorageService_VerifyFiles_Handler,
 		},
 		{
 			MethodName: "BootstrapStorage",

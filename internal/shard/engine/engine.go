@@ -259,6 +259,12 @@ func (s State) String() string {
 	return "unknown"
 }
 
+// These values of Status.Warning are those of a healthy member that is waiting for its data.
+const (
+	WarningNoGroup    = "this member is not part of a group yet: it was neither bootstrapped nor added by a master"
+	WarningCatchingUp = "this member started without data and has no vote until it has caught up"
+)
+
 // Status is the condition of an engine at one moment.
 type Status struct {
 	State State

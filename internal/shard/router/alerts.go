@@ -127,13 +127,20 @@ func (i *inspector) members(f inspection) (answering int) {
 			i.alert(Yellow, shard.HighReplicationLag, f.Name, "member %s is %d commands behind its master", m.ID, m.Lag)
 		}
 		if m.Warning != "" && f.Belongs(m.ID) { // a node that does not belong has its alert already
-			i.alert(Yellow, shard.StoreFailed, f.Name, "member %s: %s", m.ID, m.Warning)
+			code := shard.StoreFailed
+			if m.Warning == engine.WarningNoGroup || m.Warning == engine.WarningCatchingUp {
+				code = shard.LowRedundancy
+			}
+			i.alert(Yellow, code, f.Name, "member %s: %s", m.ID, m.Warning)
 		}
 		for _, a := range m.Alerts {
 			i.alert(min(Level(a.GetLevel()), Red), shard.Code(a.GetCode()), f.Name, "member %s: %s", m.ID, a.GetText())
 		}
 	}
 	i.nearest(f, answering)
+	if len(f.Group) == 0 && len(intact) == 0 {
+		return answering // no node that answers knows who the members are
+	}
 	// The group may have members of which the topology does not know. They count for the
 	// majority as well.
 	if n := max(size, len(f.Group)); n > 1 && counted > 0 && len(intact) < n {
@@ -195,6 +202,10 @@ func (i *inspector) noMaster(f inspection, answering int) {
 	case len(r.Holders) == 0 && len(r.Damaged) > 0:
 		i.alert(Red, shard.MissingMaster, f.Name, "it has no master: the data on %s is damaged; %s", strings.Join(r.Damaged, " and "), WhatHelpsDamaged)
 		return
+	// Empty nodes elect nobody, however many they are.
+	case len(r.Holders) == 0 && st.State == engine.Starting && (answering < len(f.Members) || i.hadBuckets(f.Name)):
+		i.alert(Red, shard.MissingMaster, f.Name, "it has no master and cannot elect one, because the nodes that answer (%s) have no data; %s", strings.Join(f.Answering(), ", "), WhatHelpsEmpty)
+		return
 	case len(r.Holders) == 0 || st.State == engine.Failed && len(f.Members) == 1:
 	// Waiting does not help here, unlike during an election, so this is red from the beginning.
 	case !r.Electable():
@@ -228,6 +239,16 @@ func (i *inspector) noMaster(f inspection, answering int) {
 	default:
 		i.alert(Red, shard.UnreachableMaster, f.Name, "the store is %v", st.State)
 	}
+}
+
+// hadBuckets reports whether any bucket was last known to be on a replica set.
+func (i *inspector) hadBuckets(set string) bool {
+	for b := 1; b <= i.bucketCount; b++ {
+		if i.route(b) == set {
+			return true
+		}
+	}
+	return false
 }
 
 // master adds what a replica set's master reports about buckets and moves.
@@ -302,7 +323,9 @@ func (i *inspector) count() {
 
 // hidden reports whether a replica set without a master may have buckets.
 func (i *inspector) hidden() bool {
-	return slices.ContainsFunc(i.info.ReplicaSets, func(f ReplicaSetInfo) bool { return f.Master == "" && len(f.Remains.Holders) > 0 })
+	return slices.ContainsFunc(i.info.ReplicaSets, func(f ReplicaSetInfo) bool {
+		return f.Master == "" && len(f.Remains.Holders) > 0 || f.OnlyEmptyAnswer()
+	})
 }
 
 // judge adds the alerts about buckets, and determines the overall level.

@@ -140,6 +140,13 @@ func (s *ReplicaSetInfo) Answering() (ids []string) {
 	return ids
 }
 
+// OnlyEmptyAnswer reports whether the nodes that answer have no data, while others, which may have it,
+// do not answer.
+func (s *ReplicaSetInfo) OnlyEmptyAnswer() bool {
+	n := len(s.Answering())
+	return s.Master == "" && len(s.Remains.Holders)+len(s.Remains.Damaged) == 0 && n > 0 && n < len(s.Members)
+}
+
 // MemberInfo is the condition of one member.
 type MemberInfo struct {
 	Member

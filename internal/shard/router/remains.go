@@ -151,6 +151,10 @@ func HasBuckets(info *v1.StorageInfoResponse) bool {
 const WhatHelpsDamaged = "no reachable node has better data; start the missing nodes, or restore a backup; " +
 	"failing that, salvage the readable data on one node: see switchyard recover --help"
 
+// WhatHelpsEmpty is what to do when only nodes without data answer.
+const WhatHelpsEmpty = "start the missing nodes with their existing data directories, and see their logs if they do not stay up; " +
+	"if their data is lost, restore a backup"
+
 // WhatHelps describes what to do about a group that has lost its majority.
 const WhatHelps = "start the missing nodes with their existing data directories; " +
 	"if those are lost permanently, recover from the most up-to-date remaining copy, even if it is damaged: see switchyard recover --help"

@@ -9,6 +9,18 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
+func TestAlerts_anEmptyNodeHasNotFailed(t *testing.T) {
+	empty := MemberInfo{Incomplete: true, Warning: engine.WarningNoGroup}
+	// The member with the data has left the topology, and only the routes remember its buckets.
+	i := &inspector{bucketCount: 1, masterless: map[string]bool{}, distance: func(Member) int { return 0 }, route: func(int) string { return "s" }}
+	i.set(inspection{ReplicaSetInfo: ReplicaSetInfo{Name: "s", Members: []MemberInfo{empty, empty}}})
+	for _, a := range i.info.Alerts {
+		if a.Code == shard.StoreFailed || a.Code == shard.MissingMaster && a.Level != Red {
+			t.Errorf("alert %v", a)
+		}
+	}
+}
+
 func TestNoMaster_isRedWhenWaitingDoesNotHelp(t *testing.T) {
 	group := []*v1.StorageMember{{Id: "1", Voter: true}, {Id: "2", Voter: true}, {Id: "3", Voter: true}}
 	has := &v1.StorageInfoResponse{EngineState: uint32(engine.Replica), Members: group}
@@ -21,6 +33,7 @@ func TestNoMaster_isRedWhenWaitingDoesNotHelp(t *testing.T) {
 		long  time.Duration // without a master
 		level Level
 	}{
+		"only empty nodes answer":                      {map[string]*v1.StorageInfoResponse{"2": bare, "3": bare}, 0, Red},
 		"an election":                                  {map[string]*v1.StorageInfoResponse{"1": has, "2": has, "3": has}, 0, Orange},
 		"an election that does not end":                {map[string]*v1.StorageInfoResponse{"1": has, "2": has, "3": has}, longElection, Red},
 		"one is new and two can elect":                 {map[string]*v1.StorageInfoResponse{"1": bare, "2": has, "3": has}, 0, Orange},

@@ -45,7 +45,7 @@ type Options struct {
 	// with those of the others (default 4 MiB); negative disables the comparison.
 	// CompareEvery is how often all rows are compared (default 1 h), or less often if the
 	// rate does not allow it. CompareAgain is how often the parts in which members differ
-	// are compared again (default 15 s).
+	// are compared again (default 15 s). Files are verified at the same rate and interval.
 	CompareRate  int64
 	CompareEvery time.Duration
 	CompareAgain time.Duration
@@ -151,6 +151,7 @@ func (s *Storage) start() {
 	if _, ok := s.opts.Link.(MemberLink); ok && s.opts.CompareRate > 0 {
 		s.comparer.Go(func() { s.runCompare(background) })
 		s.comparer.Go(func() { s.runCompareAgain(background) })
+		s.comparer.Go(func() { s.runScrub(background) })
 	}
 	if s.opts.Link == nil {
 		close(s.stopped) // without other replica sets there are no moves to recover

@@ -383,7 +383,7 @@ func (e *Engine) passOn() {
 // wayOut says what a person can do when the others will never be a majority with data again.
 func (e *Engine) wayOut() string {
 	return "start the missing members; if most members no longer have intact data, stop them all and recover from the best copy; " +
-		"to use this node's copy, run: switchyard recover " + e.dir + " --repair"
+		"to find out whether any of this node's copy can be salvaged, run: switchyard recover " + e.dir + " --repair"
 }
 
 // damageWarning says what is wrong with the data of this member and what it waits for, "" when nothing is.

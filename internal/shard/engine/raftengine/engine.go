@@ -98,6 +98,8 @@ type Engine struct {
 	// ail says how much of its data this member uses, and began when it was opened.
 	ail   *ailment
 	began time.Time
+	// badTable describes a table of the rows that was found to be damaged before anything needed it.
+	badTable atomic.Pointer[string]
 	// down is closed when the engine fails, and decided once it is settled whether the next start
 	// moves the data to quarantine.
 	down, decided chan struct{}
@@ -232,7 +234,7 @@ func (e *Engine) open(ctx context.Context) error {
 	}
 	e.snaps.clusterID, e.snaps.bucketCount = e.ClusterID, e.BucketCount()
 	_, e.snaps.doubles = e.opts.Machine.(engine.Doubler)
-	e.snaps.renew = e.renewSnapshot
+	e.snaps.renew, e.snaps.damaged = e.renewSnapshot, e.sendFailed
 	if e.ail.part == partLog {
 		return e.openLogOnly(ctx)
 	}

@@ -194,7 +194,7 @@ func (o *Options) advice(m *meta) string {
 		return "if the other members of its replica set have their data, move this directory away and start with an empty one, which they will rebuild; " +
 			"if they have lost it too, make this member the only one with: switchyard recover"
 	}
-	return "copy the directory, then restore a backup; if there is none, salvage the readable data with: switchyard recover --repair"
+	return "copy the directory, then restore a backup; if there is none, find out whether anything can be salvaged with: switchyard recover --repair"
 }
 
 // hasOthers tells whether the group has other members. When neither meta.json nor its copy can be read,

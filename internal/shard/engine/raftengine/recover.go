@@ -135,7 +135,11 @@ func (r *recovery) run(from string) error {
 	if other := r.fs.PathJoin(r.home, quarantineDir); !r.quarantined && r.exists(r.home, quarantineDir) {
 		// The other members were lost while they were rebuilding this one. What they had sent by
 		// then may be less than the damaged data still has, so the operator has to choose.
-		if q, err := r.survey(other); err == nil && q.LastEntry > found.LastEntry {
+		q, otherErr := r.survey(other)
+		if err != nil && otherErr != nil {
+			return otherErr // the quarantined data is all there is
+		}
+		if otherErr == nil && q.LastEntry > found.LastEntry {
 			return inDirectory(r.home, "its log ends at entry %d, but the quarantined data in %s extends to entry %d: recover that directory, or move it away to ignore it", found.LastEntry, other, q.LastEntry)
 		}
 	}
@@ -247,6 +251,11 @@ func (r *recovery) putInPlace() error {
 // repair truncates or sets aside what cannot be read, and rows that are older than the newest
 // snapshot.
 func (r *recovery) repair(s surveyed) error {
+	if s.snapshotDamaged {
+		if err := r.setAside(r.home, snapshotDir); err != nil {
+			return err
+		}
+	}
 	if s.fromSnapshot {
 		if err := r.setAside(r.home, s.meta.rowsName()); err != nil {
 			return err

@@ -20,6 +20,18 @@ type surveyed struct {
 	// fromSnapshot means that the rows have to be restored from the newest snapshot, and logDamaged
 	// that the log has to be truncated.
 	fromSnapshot, logDamaged bool
+	// snapshotDamaged means that the snapshot must not be used.
+	snapshotDamaged bool
+}
+
+// beyondRepair ends the errors about data that Recover cannot use.
+const beyondRepair = "--repair cannot help; use the copy of another member, or restore a backup"
+
+func (s *surveyed) addDamage(text string) {
+	if s.Damage != "" && text != "" {
+		s.Damage += "; "
+	}
+	s.Damage += text
 }
 
 // survey examines a data directory without changing it.
@@ -31,36 +43,27 @@ func (r *recovery) survey(dir string) (s surveyed, err error) {
 		return s, err
 	}
 	s.Directory, s.Member = dir, raftrpc.NameOf(s.meta.MemberID)
-	rows := r.fs.PathJoin(dir, s.meta.rowsName())
-	if !r.exists(dir, s.meta.rowsName()) {
-		rows = r.newestSnapshot(dir)
+	rows, snapshot, err := r.verifyCopies(dir, &s.meta)
+	if err != nil {
+		return s, err
 	}
-	var at position
-	if rows != "" {
-		if at, err = r.rowsAt(rows); err != nil {
-			// Only damage may lead to the older snapshot. Any other error, such as a lack of
-			// permission, can be corrected.
-			if !isDamage(err) {
-				return s, err
-			}
-			s.fromSnapshot, s.Damage = true, err.Error()
-			if rows = r.newestSnapshot(dir); rows != "" {
-				if at, err = r.rowsAt(rows); err != nil {
-					return s, inDirectory(dir, "neither the rows nor the newest snapshot can be read: %w", err)
-				}
-			}
-		}
-	}
+	s.Damage = rows.damage
 	if s.Damage == "" && s.meta.Damage != "" {
 		s.Damage = "the rows can be opened, but not all of them could be read: " + s.meta.Damage
 	}
-	reach := at.index // the log should extend at least to here
-	if snapshot := r.newestSnapshot(dir); snapshot != "" && !s.fromSnapshot {
-		// The snapshot came from another member, and this one was stopped before it could install
-		// the rows.
-		if later, err := r.rowsAt(snapshot); err == nil && later.index > at.index {
-			s.fromSnapshot, at = true, later
-		}
+	s.addDamage(snapshot.damage)
+	s.fromSnapshot, s.snapshotDamaged = !rows.intact, snapshot.damage != ""
+	reach := snapshot.index // the log should extend at least to here
+	if rows.index > 0 || rows.intact {
+		reach = rows.index
+	}
+	switch {
+	// A snapshot that is ahead of the rows came from another member, and this one was stopped before it
+	// could install it.
+	case snapshot.intact && (!rows.intact || snapshot.index > rows.index):
+		s.fromSnapshot, s.RowsAt = true, snapshot.index
+	case rows.intact:
+		s.RowsAt = rows.index
 	}
 	report, err := CheckLog(r.fs.PathJoin(dir, logDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,18 +72,23 @@ func (r *recovery) survey(dir string) (s surveyed, err error) {
 	if err != nil {
 		return s, err
 	}
-	s.RowsAt, s.LastEntry = at.index, max(at.index, report.LastIndex)
+	s.LastEntry = max(s.RowsAt, report.LastIndex)
+	s.addDamage(report.Damage)
+	gap := report.FirstIndex > s.RowsAt+1
 	switch {
+	case !rows.intact && s.Damage != "" && (gap || s.LastEntry == 0):
+		return s, inDirectory(dir, "%s. The rows cannot be rebuilt: no intact snapshot connects to the log, and the log does not reach back to the first entry. %s", s.Damage, beyondRepair)
+	case s.LastEntry == 0 && !report.OK:
+		return s, inDirectory(dir, "%s. No rows had been written to disk yet, and every later entry builds on the first one. %s", s.Damage, beyondRepair)
 	case s.LastEntry == 0:
 		return s, inDirectory(dir, "%w: neither rows nor a log", ErrNoData)
 	// Repair does not help against a gap in the middle, because later commands build on the missing
 	// ones.
-	case report.FirstIndex > at.index+1:
+	case gap:
 		return s, inDirectory(dir, "the rows are at log entry %d but the log begins at entry %d, so commands between them are missing; "+
-			"move the directory %s away to have it rebuilt from the newest snapshot, if there is one", at.index, report.FirstIndex, s.meta.rowsName())
+			"move the directory %s away to have it rebuilt from the newest snapshot, if there is one", s.RowsAt, report.FirstIndex, s.meta.rowsName())
 	case !report.OK:
 		s.logDamaged = true
-		s.Damage = strings.TrimPrefix(s.Damage+"; "+report.Damage, "; ")
 		s.LostFrom = s.LastEntry + 1
 		if report.LostTo > s.LastEntry {
 			s.LostTo = report.LostTo
@@ -88,8 +96,12 @@ func (r *recovery) survey(dir string) (s surveyed, err error) {
 	// The log is readable, but shorter than the rows prove. Its end was lost, and acknowledged
 	// entries may have been lost with it.
 	case report.LastIndex < reach && reach > s.meta.Base:
-		s.Damage = strings.TrimPrefix(fmt.Sprintf("%s; the log ends at entry %d, but the rows are at entry %d", s.Damage, report.LastIndex, reach), "; ")
-		s.LostFrom = at.index + 1
+		s.addDamage(fmt.Sprintf("the log ends at entry %d, but the rows are at entry %d", report.LastIndex, reach))
+		s.LostFrom = s.LastEntry + 1
+	}
+	if reach > s.LastEntry {
+		// Only the damaged rows had these entries.
+		s.LostFrom, s.LostTo = s.LastEntry+1, max(s.LostTo, reach)
 	}
 	return s, nil
 }
@@ -156,8 +168,12 @@ func (noLog) Errorf(string, ...any)             {}
 func (noLog) Fatalf(format string, args ...any) { panic(fmt.Sprintf("rows: "+format, args...)) }
 
 func (r *recovery) openRows(dir string, readOnly bool) (*pebble.DB, error) {
+	fsys := r.fs
+	if readOnly {
+		fsys = unlockedFS{fsys}
+	}
 	db, err := pebble.Open(dir, &pebble.Options{
-		FS: r.fs, Logger: noLog{}, FormatMajorVersion: pebble.FormatNewest, DisableWAL: true, ReadOnly: readOnly, ErrorIfNotExists: readOnly,
+		FS: fsys, Logger: noLog{}, FormatMajorVersion: pebble.FormatNewest, DisableWAL: true, ReadOnly: readOnly, ErrorIfNotExists: readOnly,
 		// Reads return the corruption too. Without a listener, Pebble makes it fatal for the process.
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
 	})

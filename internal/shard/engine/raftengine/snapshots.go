@@ -19,10 +19,9 @@ const (
 	snapshotRows    = "rows"
 	snapshotTmp     = "tmp-"
 	snapshotVersion = 1
-	// maxSends is how often one snapshot is sent before a new one is taken. Only members that need
-	// a snapshot ever read it, so damage goes unnoticed, and a damaged one would keep them waiting
-	// until enough has been logged for the next. One snapshot too many costs little, because its
-	// tables are links.
+	// maxSends is how often one snapshot is sent before a new one is taken. The sender verifies
+	// only tables, and damage in another file would keep members waiting until enough has been
+	// logged for the next. One snapshot too many costs little, because its tables are links.
 	maxSends = 3
 )
 
@@ -40,6 +39,8 @@ type snapshotStore struct {
 
 	// withheld says that the rows in the snapshots may be damaged, so none is handed to another member.
 	withheld bool
+	// damaged is called with the name of a damaged table that has kept a snapshot from being sent.
+	damaged func(name string, err error)
 
 	mu     sync.Mutex
 	newest *raft.SnapshotMeta

@@ -26,7 +26,7 @@ func (e *Engine) Status() engine.Status {
 		s.State = engine.Master
 	case len(s.Members) == 0:
 		s.State, s.Voteless = engine.Starting, true
-		s.Warning = "this member is not part of a group yet: it was neither bootstrapped nor added by a master"
+		s.Warning = engine.WarningNoGroup
 	default:
 		s.Warning = e.outside()
 		s.Voteless = s.Warning != ""
@@ -42,6 +42,9 @@ func (e *Engine) Status() engine.Status {
 	s.DiskStalled = disk != ""
 	if disk = cmp.Or(disk, e.roomWarning()); disk != "" {
 		s.Warning = disk
+	}
+	if bad := e.badTable.Load(); bad != nil && disk == "" {
+		s.Warning = *bad + "; see docs/operations.md#a-table-of-the-rows-is-damaged"
 	}
 	if w := e.damageWarning(); w != "" {
 		// The disk comes first, because it may be why the damage is not repaired.
@@ -77,7 +80,7 @@ func (e *Engine) outside() string {
 	for _, s := range e.servers() {
 		if string(s.ID) == e.Identity() {
 			if s.Suffrage != raft.Voter && raftrpc.WantsVote(s.Address) {
-				return "this member started without data and has no vote until it has caught up"
+				return engine.WarningCatchingUp
 			}
 			return ""
 		}

@@ -126,6 +126,8 @@ type snapshotReader struct {
 	left   int64
 	sum    hash.Hash32
 	closed bool
+	// refused is why the first of files could not be verified.
+	refused error
 }
 
 func (r *snapshotReader) Read(b []byte) (int, error) {
@@ -153,8 +155,7 @@ func (r *snapshotReader) Read(b []byte) (int, error) {
 			return 0, err
 		case r.f != nil:
 			// The file is complete. Its checksum covers what was read from the disk just now, so it
-			// protects the network only. Pebble's own checksums reveal damage on the disk, when the
-			// receiver reads the tables.
+			// protects the network only.
 			r.rest = r.sum.Sum(nil)
 			err := r.f.Close()
 			r.f = nil
@@ -164,6 +165,9 @@ func (r *snapshotReader) Read(b []byte) (int, error) {
 		case len(r.files) == 0:
 			return 0, io.EOF
 		default:
+			if r.refused = verifyIfTable(r.s.fs, r.dir, r.files[0].Name); r.refused != nil {
+				return 0, r.refused
+			}
 			f, err := r.s.fs.Open(r.s.fs.PathJoin(r.dir, r.files[0].Name), vfs.SequentialReadsOption)
 			if err != nil {
 				return 0, err
@@ -186,6 +190,10 @@ func (r *snapshotReader) Close() error {
 	}
 	// The store may have taken a newer snapshot since, and then this one is no longer counted.
 	s, id := r.s, r.meta.ID
+	if isDamage(r.refused) {
+		// This comes last, because a snapshot that is open cannot be replaced by one at the same index.
+		defer s.damaged(r.files[0].Name, r.refused)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// See maxSends: if it is needed again and again, it may be damaged.
@@ -269,6 +277,10 @@ func (v *receiver) take(b []byte) (used int, err error) {
 	v.f = nil
 	if err != nil {
 		return used, err
+	}
+	// The sender may be of a version that does not verify its tables.
+	if err := verifyIfTable(v.fs, v.dir, name); err != nil {
+		return used, fmt.Errorf("the received snapshot cannot be used: %w", err)
 	}
 	v.next++
 	return used, v.begin()

@@ -160,9 +160,8 @@ func listFiles(fs FS, dir string) (*segmentFiles, error) {
 	return out, nil
 }
 
-// scanChain reads all segments. Damage is reported in the chain, not as an error: an error means that a file cannot be read
-// or is of a newer version. It changes nothing.
-func scanChain(dir string, files *segmentFiles, open openFunc) (*chain, error) {
+// scanToDamage is scanChain up to the first damage.
+func scanToDamage(dir string, files *segmentFiles, open openFunc) (*chain, error) {
 	c := &chain{dir: dir}
 	segs := files.segs
 	// A gap in the numbers: what lies before it was being deleted when the process ended, or else it is found missing below.

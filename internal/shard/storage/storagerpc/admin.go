@@ -61,6 +61,14 @@ func (s *Server) SumRows(ctx context.Context, req *v1.SumRowsRequest) (*v1.SumRo
 	})
 }
 
+// VerifyFiles implements StorageService.
+func (s *Server) VerifyFiles(ctx context.Context, req *v1.VerifyFilesRequest) (*v1.VerifyFilesResponse, error) {
+	return admin(ctx, s, func(ctx context.Context) (*v1.VerifyFilesResponse, error) {
+		v, err := s.storage.VerifyFiles(ctx, req.GetFrom(), 0)
+		return &v1.VerifyFilesResponse{Next: v.Next, RowsDamage: v.RowsDamage, SnapshotDamage: v.SnapshotDamage}, err
+	})
+}
+
 // DiscardRows implements StorageService.
 func (s *Server) DiscardRows(ctx context.Context, req *v1.DiscardRowsRequest) (*v1.DiscardRowsResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.DiscardRowsResponse, error) {

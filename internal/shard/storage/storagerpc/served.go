@@ -90,6 +90,7 @@ type Storage interface {
 	HandOver(ctx context.Context, id string) error
 	CompareRows(ctx context.Context, from []byte, rate uint64) (*v1.CompareRowsResponse, error)
 	SumRows(ctx context.Context, look uint64) (*v1.SumRowsResponse, error)
+	VerifyFiles(ctx context.Context, from, rate uint64) (engine.Verified, error)
 	DiscardRows(ctx context.Context, reason string) error
 
 	// Doubling bucket_count, in this replica set.

@@ -1,0 +1,40 @@
+package storage
+
+import (
+	"context"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+)
+
+// VerifyFiles verifies a part of this member's files; see engine.Verifier.
+func (s *Storage) VerifyFiles(ctx context.Context, from, rate uint64) (engine.Verified, error) {
+	if v, ok := s.eng.(engine.Verifier); ok {
+		return v.VerifyFiles(ctx, from, rate)
+	}
+	return engine.Verified{}, nil
+}
+
+// runScrub verifies this member's files as often and as fast as rows are compared. The engine reports
+// and repairs what it finds.
+func (s *Storage) runScrub(ctx context.Context) {
+	for next := min(compareFirst, s.opts.CompareEvery); ; {
+		if pause(ctx, next); ctx.Err() != nil {
+			return
+		}
+		began := time.Now()
+		if err := s.scrub(ctx); err != nil && ctx.Err() == nil {
+			s.opts.Logger.Warn("this member's files could not be verified", "replica_set", s.opts.ReplicaSet, "err", err)
+		}
+		next = s.opts.CompareEvery - time.Since(began)
+	}
+}
+
+func (s *Storage) scrub(ctx context.Context) error {
+	for from := uint64(0); ; {
+		v, err := s.VerifyFiles(ctx, from, max(uint64(s.opts.CompareRate), slowestLook))
+		if from = v.Next; err != nil || from == 0 {
+			return err
+		}
+	}
+}
