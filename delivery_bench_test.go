@@ -47,7 +47,7 @@ func startNodes(b *testing.B, n int, disk bool) string {
 			if n == 1 {
 				return
 			}
-			c.BucketCount = 30
+			c.BucketCount, c.Admin.Shared = 30, true
 			c.Node.Name = fmt.Sprint("n", i)
 			c.Cluster.ID, c.Cluster.ReplicaSet, c.Cluster.AlignChanges = "bench", "s", 0
 			c.Cluster.Listen, c.Cluster.Gossip = "127.0.0.1:0", freeAddress(b)

@@ -3,7 +3,7 @@
 # said), every node with all roles, in the directory CLUSTER (./switchyard-cluster). The first
 # start makes the store, a later one finds it. Ctrl-C stops the nodes one after the other.
 # Node i listens for clients on PORT+10(i-1) (7480), and on the two ports after it for other
-# nodes. Needs Go and a shell.
+# nodes. Its admin port is 5 above the first. Needs Go and a shell.
 set -eu
 cd "$(dirname "$0")/.."
 

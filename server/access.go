@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,7 +14,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -28,7 +25,37 @@ import (
 // gate lets calls in by their API keys. The frontend asks it for the calls that concern queues;
 // all others pass through admit.
 type gate struct {
-	keys *keys.Service // nil lets everybody in
+	keys         *keys.Service // nil lets everybody in
+	adminAddress string
+}
+
+// open reports whether the node knows that there are no credentials.
+func (g gate) open() bool {
+	if g.keys == nil {
+		return true
+	}
+	d := g.keys.Directory()
+	return d != nil && d.Open()
+}
+
+// closed reports whether the node knows that every call needs credentials. Until it has read the
+// keys, it is neither open nor closed.
+func (g gate) closed() bool { return g.keys != nil && g.keys.Directory() != nil && !g.open() }
+
+var errNoCredentials = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil,
+	"this address needs an API key, but there is none yet; create the first one on the node's machine")
+
+// adminOnly returns an error unless a call arrived at the admin address.
+func (g gate) adminOnly(ctx context.Context) error {
+	from := originOf(ctx)
+	if from.listener.admin {
+		return nil
+	}
+	var meta map[string]string
+	if from.sameMachine() {
+		meta = map[string]string{"address": from.local.String(), "admin_address": g.adminAddress}
+	}
+	return reason.New(codes.PermissionDenied, reason.AdminOnly, meta, "this is served only on the node's admin address (the setting admin.listen)")
 }
 
 // keysWait bounds how long a call waits until the node knows the API keys.
@@ -52,6 +79,9 @@ func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 		}
 	}
 	if d.Open() {
+		if !originOf(ctx).listener.anonymous {
+			return nil, errNoCredentials
+		}
 		return access.Everybody, nil
 	}
 	values := metadata.ValueFromIncomingContext(ctx, "authorization")
@@ -71,7 +101,15 @@ func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 
 // admit returns why a call to the cluster may not be made, or nil.
 func (g gate) admit(ctx context.Context, right access.Right) error {
-	if g.keys != nil && g.keys.Directory() == nil && fromHere(ctx) {
+	if err := g.adminOnly(ctx); err != nil {
+		return err
+	}
+	return g.authorize(ctx, right)
+}
+
+// authorize returns an error unless the caller has a right to the cluster.
+func (g gate) authorize(ctx context.Context, right access.Right) error {
+	if from := originOf(ctx); g.keys != nil && g.keys.Directory() == nil && from.listener.anonymous && from.sameMachine() {
 		// Somebody has to create the store before there can be keys. Who is on this machine already
 		// could do more harm than that.
 		return nil
@@ -89,16 +127,6 @@ func (g gate) admit(ctx context.Context, right access.Right) error {
 			"the API key %q does not have the right %q", id.Name, right)
 	}
 	return nil
-}
-
-// fromHere returns whether a call comes from this machine.
-func fromHere(ctx context.Context) bool {
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return false
-	}
-	a, ok := p.Addr.(*net.TCPAddr)
-	return ok && a.IP.IsLoopback()
 }
 
 // admission returns the right that a method needs before its handler runs, by its full name,
@@ -122,24 +150,6 @@ func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerI
 		}
 	}
 	return handler(srv, stream)
-}
-
-// http lets requests through to next that have the right access.Operate.
-func (g gate) http(next http.Handler, refuse func(http.ResponseWriter, error)) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx := r.Context()
-		if value := r.Header.Get("Authorization"); value != "" {
-			ctx = metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", value))
-		}
-		if addr, err := net.ResolveTCPAddr("tcp", r.RemoteAddr); err == nil {
-			ctx = peer.NewContext(ctx, &peer.Peer{Addr: addr})
-		}
-		if err := g.admit(ctx, access.Operate); err != nil {
-			refuse(w, err)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
 }
 
 // register makes r serve the keys, if there are any.

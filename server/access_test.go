@@ -202,6 +202,7 @@ func overHTTP(ctx context.Context, t *testing.T, s *Server, method, key string) 
 	}
 	req, err := http.NewRequestWithContext(ctx, verb, "http://"+s.Addr()+path, strings.NewReader(bodies[method]))
 	require.NoError(t, err)
+	req.Header.Set("Content-Type", "application/json")
 	if key != "" {
 		req.Header.Set("Authorization", "Bearer "+key)
 	}

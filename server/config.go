@@ -44,6 +44,8 @@ type Config struct {
 	// Advertise is the address that clients use, "host:port", if it differs
 	// from Listen.
 	Advertise string `yaml:"advertise"`
+	// Admin has the settings of the address for operators.
+	Admin AdminConfig `yaml:"admin"`
 	// Roles determines what the node runs. A single node runs all three roles.
 	Roles []string `yaml:"roles"`
 	// Node identifies the node.
@@ -93,6 +95,10 @@ type AccessConfig struct {
 	// RootKeyFile has an API key with all rights, which is always valid. With it, nobody can do
 	// anything without a key from the first start on.
 	RootKeyFile string `yaml:"root_key_file"`
+	// AllowAnonymous gives other machines full access as long as there are no credentials.
+	AllowAnonymous bool `yaml:"allow_anonymous"`
+	// Hosts are further names by which HTTP clients reach a node without TLS or credentials.
+	Hosts []string `yaml:"hosts"`
 }
 
 // ConnectionsConfig limits the connections of clients. When a limit is reached, new connections
@@ -234,7 +240,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("roles: %q is not a role; use frontend, matching and storage", r)
 		}
 	}
-	if err := c.validateCluster(); err != nil {
+	if err := cmp.Or(c.Admin.validate(), c.validateCluster()); err != nil {
 		return err
 	}
 	if t := c.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "") {

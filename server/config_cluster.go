@@ -56,6 +56,9 @@ type ClusterConfig struct {
 	// TLS enables mutual TLS for gRPC between nodes. Without it, connections
 	// are not encrypted.
 	TLS TLSConfig `yaml:"tls"`
+	// AllowInsecure lets the node start although its traffic with other nodes is not protected by
+	// both TLS and Secret.
+	AllowInsecure bool `yaml:"allow_insecure"`
 	// AlignChanges is how far in advance a node announces the second at which
 	// it starts or stops owning partitions, so that all nodes switch together.
 	// With 0, changes take effect immediately.
@@ -205,6 +208,20 @@ func (c Config) validateCluster() error {
 	}
 	if cl.Detection < 100*time.Millisecond || cl.Detection > time.Minute {
 		return fmt.Errorf("cluster.detection: %v is out of range; it must be between 100ms and 1m", cl.Detection)
+	}
+	return cl.validateSecurity()
+}
+
+// validateSecurity refuses ports through which a stranger could join the cluster or change its data.
+func (cl ClusterConfig) validateSecurity() error {
+	const otherwise = ", or set cluster.allow_insecure if you trust everybody on the network"
+	encrypted := cl.TLS != TLSConfig{}
+	switch {
+	case cl.AllowInsecure:
+	case !encrypted && !IsLoopback(cl.Listen):
+		return errors.New("cluster.tls: without it, anyone who reaches cluster.listen can read and change all data; set it" + otherwise)
+	case cl.Secret == "" && (encrypted || !IsLoopback(cl.Gossip)):
+		return errors.New("cluster.secret: without it, anyone who reaches cluster.gossip can pose as a node; set it" + otherwise)
 	}
 	return nil
 }

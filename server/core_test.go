@@ -162,7 +162,7 @@ func start(t testing.TB, core core, change func(*Config)) *Server {
 func startUntil(t testing.TB, node core, change func(*Config)) (*Server, func() error) {
 	t.Helper()
 	c := DefaultConfig()
-	c.Listen = "127.0.0.1:0"
+	c.Listen, c.Admin.Shared = "127.0.0.1:0", true
 	c.Memory = true
 	if change != nil {
 		change(&c)

@@ -77,6 +77,7 @@ func newGRPCServer(f *frontend.Frontend, cluster v1.ClusterServiceServer, gate g
 func newLinkServer(f *frontend.Frontend, gate gate, logger *slog.Logger) *link.Server {
 	s := link.NewServer(link.ServerOptions{
 		Codec: newCodec(), MaxMessage: receiveBytes(f.Limits()), Unknown: unknownMethodError, Logger: logger,
+		ConnContext: withOrigin,
 	})
 	registerAPI(s, f, gate, logger)
 	return s

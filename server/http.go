@@ -9,13 +9,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"strconv"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	rpccode "google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -42,7 +40,7 @@ type httpOptions struct {
 	gate     gate
 	registry *prometheus.Registry
 	logger   *slog.Logger
-	pprof    bool
+	config   Config
 	ready    func() error // why the node takes no calls
 }
 
@@ -82,30 +80,13 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Write(api.OpenAPI())
 	})
-	mux.HandleFunc("/healthz", func(w http.ResponseWriter, r *http.Request) { writeText(w, http.StatusOK, "alive\n") })
-	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) {
-		if err := o.ready(); err != nil {
-			writeText(w, http.StatusServiceUnavailable, "not ready: "+err.Error()+"\n")
-			return
-		}
-		writeText(w, http.StatusOK, "ready\n")
-	})
-	operators := func(path string, h http.Handler) {
-		mux.Handle(path, o.gate.http(h, func(w http.ResponseWriter, err error) { writeError(w, o.logger, err) }))
-	}
-	operators("/metrics", promhttp.HandlerFor(o.registry, promhttp.HandlerOpts{Registry: o.registry, ErrorLog: promLog{o.logger}}))
-	if o.pprof {
-		operators("/debug/pprof/", http.HandlerFunc(pprof.Index))
-		operators("/debug/pprof/cmdline", http.HandlerFunc(pprof.Cmdline))
-		operators("/debug/pprof/profile", http.HandlerFunc(pprof.Profile))
-		operators("/debug/pprof/symbol", http.HandlerFunc(pprof.Symbol))
-		operators("/debug/pprof/trace", http.HandlerFunc(pprof.Trace))
-	}
+	handleOperators(mux, o)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeRoutingError(w, r, o.logger, http.StatusNotFound)
 	})
 	return &http.Server{
-		Handler:           mux,
+		Handler:           guardBrowsers(mux, o),
+		ConnContext:       withOrigin,
 		ReadHeaderTimeout: httpHeaderTimeout,
 		IdleTimeout:       httpIdleTimeout,
 		MaxHeaderBytes:    httpHeaderBytes,

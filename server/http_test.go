@@ -32,6 +32,7 @@ func do(t testing.TB, s *Server, method, path, body string) (int, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	req.Header.Set("Content-Type", "application/json")
 	resp, err := client(t).Do(req)
 	if err != nil {
 		t.Fatal(err)
@@ -148,6 +149,7 @@ func TestHTTP_vanishedClientEndsItsPoll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	req.Header.Set("Content-Type", "application/json")
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -168,7 +170,7 @@ func TestHTTP_bodyThatNeverComesIsNotInTheWayOfStopping(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	fmt.Fprintf(conn, "POST %s/tasks:add HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\nExpect: 100-continue\r\n\r\n", queuePath)
+	fmt.Fprintf(conn, "POST %s/tasks:add HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\nExpect: 100-continue\r\n\r\n", queuePath)
 	// The server asks for the body once the handler reads it.
 	if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(line, "100") {
 		t.Fatalf("%q, %v", line, err)

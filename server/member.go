@@ -139,7 +139,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 		return nil, err
 	}
 	n.cluster, err = admin.New(admin.Options{
-		Router: n.router, Members: n.members, ClusterID: c.Cluster.ID, Forget: t.forget, Logger: logger,
+		Router: n.router, Members: n.members, ClusterID: c.Cluster.ID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
 	})
 	if err != nil {
 		return nil, err

@@ -57,7 +57,7 @@ type testNode struct {
 func (c *testCluster) add(name, set string, roles ...string) *testNode {
 	c.t.Helper()
 	config := DefaultConfig()
-	config.Listen = "127.0.0.1:0"
+	config.Listen, config.Admin.Shared = "127.0.0.1:0", true
 	config.Node.Name = name
 	config.DataDir = filepath.Join(c.t.TempDir(), "data")
 	config.BucketCount = 32
@@ -428,7 +428,9 @@ func TestCluster_nodesSpeakMutualTLS(t *testing.T) {
 	c := newTestCluster(t)
 	files := grpctest.NewCertificates(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
-		c.with(func(config *Config) { config.Cluster.TLS = TLSConfig(files) }).add(name, "s1", allRoles...)
+		c.with(func(config *Config) {
+			config.Cluster.TLS, config.Cluster.Secret = TLSConfig(files), "sixteen bytes or more"
+		}).add(name, "s1", allRoles...)
 	}
 	c.bootstrap(c.nodes["n1"])
 	workOff(t, c.nodes["n2"], c.nodes["n3"], "q", 100)

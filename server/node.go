@@ -84,7 +84,7 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	if err != nil {
 		return nil, err
 	}
-	operators, err := admin.New(admin.Options{Router: r, Logger: logger})
+	operators, err := admin.New(admin.Options{Router: r, Internal: functions.Internal, Logger: logger})
 	if err != nil {
 		return nil, errors.Join(err, queues.Stop(ctx))
 	}
@@ -104,6 +104,7 @@ func functions(register []func(*store.Functions)) *storage.Registry {
 	r := storage.NewRegistry()
 	matching.RegisterFunctions(r)
 	keys.Register(r)
+	r.MarkInternal()
 	own := storehook.Functions(r).(*store.Functions)
 	for _, add := range register {
 		add(own)

@@ -21,7 +21,7 @@ import (
 func startReal(t testing.TB, change func(*Config)) (*Server, func() error) {
 	t.Helper()
 	c := DefaultConfig()
-	c.Listen = "127.0.0.1:0"
+	c.Listen, c.Admin.Shared = "127.0.0.1:0", true
 	c.DataDir = filepath.Join(t.TempDir(), "data")
 	if change != nil {
 		change(&c)

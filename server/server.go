@@ -60,9 +60,10 @@ type Server struct {
 	grpc     *grpc.Server
 	link     *link.Server
 	http     *http.Server
-	listener net.Listener
 	tls      *tls.Config // nil when clients' connections are not encrypted
 	registry prometheus.Registerer
+
+	listeners []*listener // the public one, then the admin one if it is separate
 
 	status   atomic.Pointer[error] // why the node was not ready at the last look
 	stopping atomic.Bool
@@ -100,13 +101,14 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	listener, err := net.Listen("tcp", config.Listen)
+	public, err := net.Listen("tcp", config.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("server: cannot listen on %s: %w", config.Listen, err)
 	}
+	listeners := []*listener{newListener(public, config, config.Admin.Shared)}
 	defer func() {
 		if err != nil {
-			listener.Close()
+			closeAll(listeners)
 		}
 	}()
 	node, err := open(config, logger, registry)
@@ -118,11 +120,22 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 			err = errors.Join(err, stopCore(node, config.ShutdownTimeout))
 		}
 	}()
+	// This comes last, so that its default port is not one that the node needs for its cluster.
+	if !config.Admin.Shared {
+		admin, err := listenAdmin(config, logger)
+		if err != nil {
+			return nil, fmt.Errorf("server: %w", err)
+		}
+		listeners = append(listeners, newListener(admin, config, true))
+	}
 	s := &Server{
-		config: config, logger: logger, core: node, listener: listener, tls: secure, registry: registry,
+		config: config, logger: logger, core: node, listeners: listeners, tls: secure, registry: registry,
 		health: health.NewServer(), failedStopLimit: failedStopLimit,
 	}
-	gate := gate{node.Keys()}
+	gate := gate{keys: node.Keys(), adminAddress: s.AdminAddr()}
+	if err := s.refuseOpen(gate); err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
 	s.frontend, err = frontend.New(frontend.Options{Backend: node, Identify: gate.identify, Limits: config.Limits, Logger: logger, Registerer: registry})
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -130,7 +143,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	s.grpc = newGRPCServer(s.frontend, node.Cluster(), gate, s.health, logger)
 	s.link = newLinkServer(s.frontend, gate, logger)
 	s.http, err = newHTTPServer(httpOptions{
-		frontend: s.frontend, gate: gate, registry: registry, logger: logger, pprof: config.Pprof, ready: s.Ready,
+		frontend: s.frontend, gate: gate, registry: registry, logger: logger, config: config, ready: s.Ready,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -145,9 +158,6 @@ func stopCore(c core, timeout time.Duration) error {
 	defer cancel()
 	return c.Stop(ctx)
 }
-
-// Addr returns the address on which the node listens.
-func (s *Server) Addr() string { return s.listener.Addr().String() }
 
 // Ready returns nil if a load balancer should send calls to the node, or else
 // the reason why not. When the node becomes ready again, there is a delay of a
@@ -173,7 +183,7 @@ func (s *Server) Close() error {
 	if s.started.Swap(true) {
 		return nil
 	}
-	return errors.Join(s.listener.Close(), stopCore(s.core, s.config.ShutdownTimeout))
+	return errors.Join(closeAll(s.listeners), stopCore(s.core, s.config.ShutdownTimeout))
 }
 
 // Run serves calls until ctx ends or serving fails, and then stops the node. It
@@ -191,25 +201,22 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.started.Swap(true) {
 		return errors.New("server: Run was called twice, or after Close")
 	}
-	_, conns := descriptors(descriptorLimit(), s.config.Connections.Max)
-	public, err := port.New(port.Options{
-		Listener: s.listener, TLS: s.tls, HelloTimeout: helloTimeout,
-		MaxConns: conns, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns),
-		Logger: s.logger, Registerer: s.registry,
-	})
+	ports, err := s.openPorts()
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
-	ended := make(chan error, 3)
-	go func() { ended <- s.grpc.Serve(public.HTTP2()) }()
-	go func() { ended <- s.link.Serve(public.Link()) }()
-	go func() { ended <- s.http.Serve(public.HTTP1()) }()
-	s.logger.Info("serving", "addr", s.Addr(), "durability", s.config.Durability, "memory", s.config.Memory)
+	ended := make(chan error, 3*len(ports))
+	for _, p := range ports {
+		go func() { ended <- s.grpc.Serve(p.HTTP2()) }()
+		go func() { ended <- s.link.Serve(p.Link()) }()
+		go func() { ended <- s.http.Serve(p.HTTP1()) }()
+	}
+	s.logger.Info("serving", "addr", s.Addr(), "admin", s.AdminAddr(), "durability", s.config.Durability, "memory", s.config.Memory)
 
 	watch := time.NewTicker(watchInterval)
 	defer watch.Stop()
 	var failure error
-	running := 3
+	running := cap(ended)
 	for failure == nil && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -229,13 +236,36 @@ func (s *Server) Run(ctx context.Context) error {
 		timeout, limit = min(timeout, failedStopTime), s.failedStopLimit
 	}
 	stopped := make(chan error, 1)
-	go func() { stopped <- s.shutdown(public, ended, running, timeout) }()
+	go func() { stopped <- s.shutdown(ports, ended, running, timeout) }()
 	select {
 	case err := <-stopped:
 		return errors.Join(failure, err)
 	case <-time.After(limit):
 		return errors.Join(failure, fmt.Errorf("server: the node did not stop within %v; its disk may be stuck", limit))
 	}
+}
+
+// openPorts starts to accept connections on all listeners.
+func (s *Server) openPorts() (ports []*port.Port, err error) {
+	_, conns := descriptors(descriptorLimit(), s.config.Connections.Max)
+	for i, l := range s.listeners {
+		o := port.Options{
+			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: helloTimeout,
+			MaxConns: conns, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns),
+			Logger: s.logger, Registerer: s.registry,
+		}
+		if i > 0 {
+			// These descriptors come out of the reserve that clients cannot use.
+			few := int(max(1, min(adminConns, descriptorLimit()/16)))
+			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = few, few, nil
+		}
+		p, err := port.New(o)
+		if err != nil {
+			return nil, errors.Join(err, closeAll(ports))
+		}
+		ports = append(ports, p)
+	}
+	return ports, nil
 }
 
 // look takes over the state of the store, and returns why the node is not ready.
@@ -267,16 +297,16 @@ func (s *Server) look() error {
 	return err
 }
 
-// shutdown stops the node; running is how many of the three servers still have to
+// shutdown stops the node; running is how many of the servers still have to
 // report on ended. Calls in progress get timeout, and the store as long again.
-func (s *Server) shutdown(public *port.Port, ended <-chan error, running int, timeout time.Duration) error {
+func (s *Server) shutdown(ports []*port.Port, ended <-chan error, running int, timeout time.Duration) error {
 	begin := time.Now()
 	s.stopping.Store(true)
 	s.logger.Info("stopping", "calls_in_progress", s.frontend.InFlight())
 	s.health.Shutdown()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	err := public.Close()
+	err := closeAll(ports)
 	s.frontend.Drain()
 
 	graceful := make(chan struct{})

@@ -16,7 +16,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
-	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // publicTLS has the certificates for clients, nil when the address is not encrypted.
@@ -55,13 +54,7 @@ func newPortCreds() portCreds { return portCreds{insecure.NewCredentials()} }
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (s portCreds) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if p, ok := c.(*port.Conn); ok && p.TLS() != nil {
-		return c, credentials.TLSInfo{
-			State:          *p.TLS(),
-			CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
-		}, nil
-	}
-	return s.TransportCredentials.ServerHandshake(c)
+	return c, newOrigin(c), nil
 }
 
 // Clone implements credentials.TransportCredentials.

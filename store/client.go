@@ -27,21 +27,14 @@ const mapReads = 32
 
 // Options are the options of Dial.
 type Options struct {
-	// Addresses are the public addresses of one or more nodes, "host:port" (the
-	// setting listen or advertise). One node that answers is enough, because
-	// the client learns the others from it. It then connects to the internal
-	// addresses of the nodes (cluster.listen), so it must be able to reach
-	// these too.
+	// Addresses are the cluster addresses of one or more nodes, "host:port" (the
+	// setting cluster.listen or cluster.advertise). One node that answers is
+	// enough, because the client learns the others from it.
 	Addresses []string
 	// TLS is required if the cluster uses cluster.tls. It needs RootCAs that
 	// have signed the certificates of the nodes, and a certificate that the
 	// nodes accept. With nil, connections are not encrypted.
 	TLS *tls.Config
-	// PublicTLS is required if Addresses use TLS (the setting tls.cert).
-	PublicTLS *tls.Config
-	// APIKey is required if the cluster has API keys. The key needs the right
-	// "operate".
-	APIKey string
 	// Timeout limits Dial and each call if their context has no deadline. The
 	// default is DefaultTimeout.
 	Timeout time.Duration

@@ -25,7 +25,7 @@ func TestClient_callsFunctionsWhereTheRowsAre(t *testing.T) {
 	c.add("one")
 	c.add("two")
 	c.bootstrap(2)
-	client, ctx := c.dial(store.Options{Addresses: c.public[1:]}), testContext(t)
+	client, ctx := c.dial(store.Options{Addresses: []string{c.configs["two"].Cluster.Listen}}), testContext(t)
 
 	for i := range 100 {
 		key := fmt.Sprint("key ", i%50)
@@ -138,7 +138,7 @@ func TestDial_saysWhatIsWrong(t *testing.T) {
 		{"an address without a port", store.Options{Addresses: []string{"localhost"}}, store.InvalidOptions, "localhost"},
 		{"a negative timeout", store.Options{Addresses: []string{"localhost:1"}, Timeout: -1}, store.InvalidOptions, "negative"},
 		{"nobody there", store.Options{Addresses: freeAddresses(t, 1), Timeout: 1}, store.Unavailable, "127.0.0.1"},
-		{"a node by itself", store.Options{Addresses: []string{node.Addr()}}, store.InvalidOptions, "cluster.id"},
+		{"a node by itself", store.Options{Addresses: []string{node.AdminAddr()}}, store.InvalidOptions, "cluster.id"},
 	} {
 		client, err := store.Dial(context.Background(), test.options)
 		if client != nil || !errors.Is(err, test.want) || !strings.Contains(err.Error(), test.text) {
@@ -233,7 +233,9 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 // The client has a certificate that nodes accept, and is told of nodes by one that ends.
 func TestClient_needsItsAddressesOnlyToBegin(t *testing.T) {
 	files := grpctest.NewCertificates(t)
-	secure := func(config *server.Config) { config.Cluster.TLS = server.TLSConfig(files) }
+	secure := func(config *server.Config) {
+		config.Cluster.TLS, config.Cluster.Secret = server.TLSConfig(files), "sixteen bytes or more"
+	}
 	c := newCluster(t)
 	c.add("one", secure)
 	c.add("front", secure, func(config *server.Config) {
@@ -251,7 +253,7 @@ func TestClient_needsItsAddressesOnlyToBegin(t *testing.T) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
-	front := c.configs["front"].Listen
+	front := c.configs["front"].Cluster.Listen
 	client := c.dial(store.Options{Addresses: []string{front}, TLS: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}})
 	c.stops["front"]()
 	c.add("two", secure)
@@ -267,8 +269,8 @@ func TestClient_needsItsAddressesOnlyToBegin(t *testing.T) {
 		t.Errorf("%d are counted, %v", sum(all), err)
 	}
 
-	bare := store.Options{Addresses: c.public[:1], Timeout: time.Second}
-	if _, err := c.dial(bare).Read(context.Background(), store.Key("1"), "test.counted", []byte("1")); !errors.Is(err, store.Unavailable) {
+	bare := store.Options{Addresses: []string{c.configs["one"].Cluster.Listen}, Timeout: time.Second}
+	if _, err := store.Dial(context.Background(), bare); !errors.Is(err, store.Unavailable) {
 		t.Errorf("without a certificate: %v", err)
 	}
 }

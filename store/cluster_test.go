@@ -55,6 +55,7 @@ func (c *cluster) add(name string, change ...func(*server.Config)) {
 	config.Listen, config.Cluster.Listen, config.Cluster.Gossip = free[0], free[1], free[2]
 	config.DataDir = filepath.Join(c.t.TempDir(), "data")
 	config.BucketCount = 24
+	config.Admin.Shared = true
 	config.Node.Name, config.Cluster.ReplicaSet = name, name
 	config.Cluster.ID = "test"
 	config.Cluster.AlignChanges = 0
@@ -133,7 +134,9 @@ func (c *cluster) extend(set string) {
 func (c *cluster) dial(o store.Options) *store.Client {
 	c.t.Helper()
 	if o.Addresses == nil {
-		o.Addresses = c.public
+		for _, config := range c.configs {
+			o.Addresses = append(o.Addresses, config.Cluster.Listen)
+		}
 	}
 	client, err := store.Dial(testContext(c.t), o)
 	if err != nil {

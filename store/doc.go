@@ -12,7 +12,7 @@
 //		})
 //	})
 //
-//	client, err := store.Dial(ctx, store.Options{Addresses: []string{"10.0.0.1:7480"}})
+//	client, err := store.Dial(ctx, store.Options{Addresses: []string{"10.0.0.1:7481"}})
 //	_, err = client.Call(ctx, store.Key("Can"), "bands.put", []byte("Can\x00krautrock"))
 //
 // docs/sharding.md describes the guarantees of the store. examples/bands is a

@@ -55,9 +55,9 @@ func Example() {
 	go func() { ended <- node.Run(running) }()
 	ctx, cancel := context.WithTimeout(running, time.Minute)
 	defer cancel()
-	makeStore(ctx, node.Addr())
+	makeStore(ctx, node.AdminAddr())
 
-	client, err := store.Dial(ctx, store.Options{Addresses: []string{node.Addr()}})
+	client, err := store.Dial(ctx, store.Options{Addresses: []string{node.ClusterAddr()}})
 	if err != nil {
 		log.Fatal(err)
 	}

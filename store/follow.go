@@ -2,15 +2,16 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/backoff"
 )
@@ -108,52 +109,35 @@ func (c *Client) askUntilTold(ctx context.Context) (*v1.DescribeStoreResponse, e
 	}
 }
 
-// ask returns what the first node says that answers: one of those that are known, where nodes reach each
-// other, or else one of Options.Addresses.
+// ask returns what the first node says that answers: one of those that are known,
+// or else one of Options.Addresses.
 func (c *Client) ask(ctx context.Context) (*v1.DescribeStoreResponse, error) {
-	type target struct {
-		address string
-		public  bool
-	}
-	var targets []target
-	for _, a := range c.topology.members() {
-		targets = append(targets, target{a, false})
-	}
+	targets := c.topology.members()
 	known := len(targets)
-	for _, a := range c.options.Addresses {
-		targets = append(targets, target{a, true})
-	}
-	for _, part := range [][]target{targets[:known], targets[known:]} {
+	targets = slices.Concat(targets, c.options.Addresses)
+	for _, part := range [][]string{targets[:known], targets[known:]} {
 		rand.Shuffle(len(part), func(i, j int) { part[i], part[j] = part[j], part[i] })
 	}
 	var last error
-	for _, t := range targets {
-		told, err := c.describe(ctx, t.address, t.public)
+	for _, address := range targets {
+		told, err := c.describe(ctx, address)
+		if reason.Of(err) == reason.AdminOnly {
+			err = errors.New("this is the node's public address; use its cluster.listen")
+		}
 		if err == nil && c.cluster != "" && told.GetClusterId() != c.cluster {
 			err = fmt.Errorf("it belongs to cluster %q, not %q", told.GetClusterId(), c.cluster)
 		}
 		if err == nil {
 			return told, nil
 		}
-		last = fmt.Errorf("%s: %s", t.address, status.Convert(err).Message())
+		last = fmt.Errorf("%s: %s", address, status.Convert(err).Message())
 	}
 	return nil, last
 }
 
-// describe asks one node. Only its public address wants to know who asks: where nodes reach each other,
-// certificates decide.
-func (c *Client) describe(ctx context.Context, address string, public bool) (*v1.DescribeStoreResponse, error) {
-	security := c.security
-	if public {
-		security = plain
-		if c.options.PublicTLS != nil {
-			security = grpc.WithTransportCredentials(credentials.NewTLS(c.options.PublicTLS))
-		}
-		if c.options.APIKey != "" {
-			ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.options.APIKey)
-		}
-	}
-	conn, err := grpc.NewClient("passthrough:///"+address, security, grpc.WithDisableServiceConfig())
+// describe asks one node.
+func (c *Client) describe(ctx context.Context, address string) (*v1.DescribeStoreResponse, error) {
+	conn, err := grpc.NewClient("passthrough:///"+address, c.security, grpc.WithDisableServiceConfig())
 	if err != nil {
 		return nil, err
 	}

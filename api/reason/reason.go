@@ -120,6 +120,8 @@ const (
 	// AccessDenied: the API key does not have the right that the call needs.
 	// The error does not tell whether the queue exists.
 	AccessDenied = "ACCESS_DENIED"
+	// AdminOnly: the call is served only on the node's admin address.
+	AdminOnly = "ADMIN_ONLY"
 	// AccessKeyNotFound: there is no API key with this ID.
 	AccessKeyNotFound = "ACCESS_KEY_NOT_FOUND"
 	// AccessNeedsAdmin: one key must always have the right admin.
@@ -220,6 +222,7 @@ var table = []struct {
 	{UnknownMethod, codes.Unimplemented},
 	{Unauthenticated, codes.Unauthenticated},
 	{AccessDenied, codes.PermissionDenied},
+	{AdminOnly, codes.PermissionDenied},
 	{AccessKeyNotFound, codes.NotFound},
 	{AccessNeedsAdmin, codes.FailedPrecondition},
 	{Overloaded, codes.ResourceExhausted},

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 )
@@ -44,12 +44,7 @@ environment variable SWITCHYARD_API_KEY. docs/security.md explains the rights.`,
 func (a *app) callAccess(parent context.Context, fn func(context.Context, v1.AccessServiceClient) error) error {
 	ctx, cancel := context.WithTimeout(parent, a.timeout)
 	defer cancel()
-	client, err := a.dial(switchyard.WithGRPC(failFast))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return fn(ctx, v1.NewAccessServiceClient(client.Conn()))
+	return a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(ctx, v1.NewAccessServiceClient(conn)) })
 }
 
 func newKeyAddCommand(a *app) *cobra.Command {

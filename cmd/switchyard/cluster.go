@@ -10,18 +10,12 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // withCluster opens a connection to the service of the cluster.
 func (a *app) withCluster(fn func(v1.ClusterServiceClient) error) error {
-	client, err := a.dial(switchyard.WithGRPC(grpc.WithDefaultCallOptions(grpc.WaitForReady(false), grpc.MaxCallRecvMsgSize(maxAnswer))))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return fn(v1.NewClusterServiceClient(client.Conn()))
+	return a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(v1.NewClusterServiceClient(conn)) })
 }
 
 // maxAnswer is the largest answer that is taken: the result of a function, above all.

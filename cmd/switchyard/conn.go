@@ -19,7 +19,13 @@ import (
 
 // dial makes a client. It does not connect yet.
 func (a *app) dial(opts ...switchyard.DialOption) (*switchyard.Client, error) {
-	address, secure := strings.CutPrefix(a.address, "https://")
+	return a.dialAt(a.address, opts...)
+}
+
+// dialAt is dial for any address of the server. They all use TLS if --address does.
+func (a *app) dialAt(address string, opts ...switchyard.DialOption) (*switchyard.Client, error) {
+	address, secure := strings.CutPrefix(address, "https://")
+	secure = secure || strings.HasPrefix(a.address, "https://")
 	opts = append([]switchyard.DialOption{switchyard.WithNamespace(a.namespace), switchyard.WithTimeout(a.timeout), switchyard.WithLogger(nil)}, opts...)
 	if secure || a.ca != "" || a.cert != "" {
 		config, err := a.tlsConfig()

@@ -52,10 +52,15 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 				"durability":    func() { cfg.Durability = flags.Durability },
 				"sync-interval": func() { cfg.SyncInterval = flags.SyncInterval },
 				"log-level":     func() { cfg.Log.Level = flags.Log.Level },
+
+				"allow-anonymous": func() { cfg.Access.AllowAnonymous = flags.Access.AllowAnonymous },
 			} {
 				if c.Flags().Changed(name) {
 					set()
 				}
+			}
+			if cfg.Admin.Listen == "" && server.IsLoopback(cfg.Listen) {
+				cfg.Admin.Shared = true
 			}
 			if err := cfg.Validate(); err != nil {
 				return usageOf(c, err)
@@ -70,6 +75,7 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 	f.BoolVar(&flags.Memory, "memory", false, "keep all data in memory and lose it on exit")
 	f.Var(newChoice(&flags.Durability, server.DurabilityFsync, server.DurabilityInterval), "durability", "when writes are synced: fsync (before they are acknowledged) or interval (every --sync-interval)")
 	f.DurationVar(&flags.SyncInterval, "sync-interval", def.SyncInterval, "time between syncs with --durability interval")
+	f.BoolVar(&flags.Access.AllowAnonymous, "allow-anonymous", false, "give other machines full access while there is no API key")
 	f.BoolVar(&flags.Pprof, "pprof", false, "serve /debug/pprof")
 	f.StringVar(&flags.Log.Level, "log-level", "warn", "debug, info, warn or error")
 	f.StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
@@ -78,7 +84,7 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 
 // notForServers refuses the global flags of clients, which would have no effect on a server.
 func notForServers(c *cobra.Command, instead string) error {
-	for _, name := range []string{"address", "namespace", "timeout", "output"} {
+	for _, name := range []string{"address", "admin-address", "namespace", "timeout", "output"} {
 		if !c.Flags().Changed(name) {
 			continue
 		}

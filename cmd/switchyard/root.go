@@ -22,10 +22,11 @@ type app struct {
 	stdout, stderr io.Writer
 	getenv         func(string) string
 
-	address   string
-	namespace string
-	output    string
-	timeout   time.Duration
+	address      string
+	adminAddress string
+	namespace    string
+	output       string
+	timeout      time.Duration
 
 	ca, cert, key string // files for TLS
 }
@@ -55,6 +56,7 @@ interrupted.`,
 
 	f := root.PersistentFlags()
 	f.StringVar(&a.address, "address", envOr(a.getenv, "SWITCHYARD_ADDRESS", defaultAddress()), "`HOST:PORT` of the server, or https://HOST:PORT for TLS (env SWITCHYARD_ADDRESS)")
+	f.StringVar(&a.adminAddress, "admin-address", a.getenv("SWITCHYARD_ADMIN_ADDRESS"), "`HOST:PORT` for operators' commands; by default derived from --address (env SWITCHYARD_ADMIN_ADDRESS)")
 	f.StringVar(&a.ca, "ca", a.getenv("SWITCHYARD_CA"), "`FILE` with the certificates that sign the server's; implies TLS (env SWITCHYARD_CA)")
 	f.StringVar(&a.cert, "client-cert", a.getenv("SWITCHYARD_CLIENT_CERT"), "`FILE` with a certificate for the server, if it asks for one (env SWITCHYARD_CLIENT_CERT)")
 	f.StringVar(&a.key, "client-key", a.getenv("SWITCHYARD_CLIENT_KEY"), "`FILE` with the private key of --client-cert (env SWITCHYARD_CLIENT_KEY)")

@@ -23,9 +23,10 @@ const bucketCount = 60
 // cluster is some nodes in this process. In real life each is a process of its own, made
 // of the same server.New with the same functions.
 type cluster struct {
-	dir    string
-	public []string // where clients and operators reach the nodes
-	seeds  []string // where nodes find each other
+	dir   string
+	admin []string // where operators reach the nodes
+	store []string // where clients of the store reach them
+	seeds []string // where nodes find each other
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -41,18 +42,18 @@ func newCluster() (*cluster, error) {
 
 // start starts a node with a replica set of its own.
 func (c *cluster) start(set string) error {
-	addresses, err := freeAddresses(3)
+	addresses, err := freeAddresses(2)
 	if err != nil {
 		return err
 	}
 	config := server.DefaultConfig()
-	config.Listen = addresses[0]
+	config.Listen = "127.0.0.1:0"
 	config.DataDir = filepath.Join(c.dir, set)
 	config.BucketCount = bucketCount
 	config.Node.Name = "node-of-" + set
 	config.Cluster.ID = "bands"
 	config.Cluster.ReplicaSet = set
-	config.Cluster.Listen, config.Cluster.Gossip = addresses[1], addresses[2]
+	config.Cluster.Listen, config.Cluster.Gossip = addresses[0], addresses[1]
 	config.Cluster.Seeds = c.seeds
 	config.Cluster.AlignChanges = 0
 	node, err := server.New(config, slog.New(slog.DiscardHandler), register)
@@ -60,15 +61,16 @@ func (c *cluster) start(set string) error {
 		return err
 	}
 	c.running.Go(func() error { return node.Run(c.ctx) })
-	c.public = append(c.public, addresses[0])
-	c.seeds = append(c.seeds, addresses[2])
+	c.admin = append(c.admin, node.AdminAddr())
+	c.store = append(c.store, node.ClusterAddr())
+	c.seeds = append(c.seeds, addresses[1])
 	return nil
 }
 
 // operate calls the operators' service of the first node, again until what it needs is there. From the
 // shell, `switchyard cluster` and `switchyard shard` do the same.
 func (c *cluster) operate(ctx context.Context, do func(context.Context, v1.ClusterServiceClient) error) error {
-	conn, err := grpc.NewClient(c.public[0], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(c.admin[0], grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return err
 	}

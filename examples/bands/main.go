@@ -51,7 +51,7 @@ func run(count int) (err error) {
 		return err
 	}
 
-	client, err := store.Dial(ctx, store.Options{Addresses: nodes.public})
+	client, err := store.Dial(ctx, store.Options{Addresses: nodes.store})
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ var Needs = map[string]Need{
 	v1.ClusterService_SetRebalancing_FullMethodName:    {Admin, ToCluster},
 	v1.ClusterService_StartBucketSplit_FullMethodName:  {Admin, ToCluster},
 	v1.ClusterService_FinishBucketSplit_FullMethodName: {Admin, ToCluster},
-	// Functions read and write rows of whatever queue, so they need everything.
+	// Functions read and write any of a program's own rows.
 	v1.ClusterService_CallFunction_FullMethodName: {Admin, ToCluster},
 	v1.ClusterService_MapFunction_FullMethodName:  {Admin, ToCluster},
 

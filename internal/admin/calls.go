@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -25,6 +27,9 @@ var modes = map[v1.CallMode]router.Mode{
 // CallFunction implements v1.ClusterService.
 func (s *Service) CallFunction(ctx context.Context, req *v1.CallFunctionRequest) (*v1.CallFunctionResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.CallFunctionResponse, error) {
+		if err := s.checkFunction(req.GetFunction()); err != nil {
+			return nil, err
+		}
 		mode, ok := modes[req.GetMode()]
 		if !ok {
 			return nil, invalid("the mode is missing; use rw, ro, bro, re, bre or mr")
@@ -52,6 +57,14 @@ func (s *Service) CallFunction(ctx context.Context, req *v1.CallFunctionRequest)
 	})
 }
 
+// checkFunction refuses Switchyard's own functions, which would write whatever rows they are given.
+func (s *Service) checkFunction(name string) error {
+	if s.internal != nil && s.internal(name) {
+		return reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "the function %.64q is internal; only kv.* and your own functions can be called", name)
+	}
+	return nil
+}
+
 // checkHash refuses to write a row with the hash of another bucket's key. When bucket_count is doubled, rows are divided
 // by their hash, and this one could end up where no call finds it.
 func (s *Service) checkHash(function string, args []byte, bucket shard.BucketID) error {
@@ -68,6 +81,9 @@ func (s *Service) MapFunction(req *v1.MapFunctionRequest, stream grpc.ServerStre
 }
 
 func (s *Service) mapFunction(ctx context.Context, req *v1.MapFunctionRequest, send func(*v1.MapFunctionResponse) error) error {
+	if err := s.checkFunction(req.GetFunction()); err != nil {
+		return err
+	}
 	ctx, cancel := within(ctx)
 	defer cancel()
 	var buckets []shard.BucketID

@@ -33,6 +33,8 @@ type Options struct {
 	ClusterID string
 	// Forget, if not nil, is told the name of a replica set that was removed.
 	Forget func(replicaSet string)
+	// Internal reports whether operators may not call a function. With nil, they may call all.
+	Internal func(function string) bool
 	// Logger takes what was changed. Default: nothing.
 	Logger *slog.Logger
 }
@@ -45,6 +47,7 @@ type Service struct {
 	members   *membership.Membership
 	clusterID string
 	forget    func(string)
+	internal  func(string) bool
 	log       *slog.Logger
 }
 
@@ -59,7 +62,7 @@ func New(o Options) (*Service, error) {
 	if o.Forget == nil {
 		o.Forget = func(string) {}
 	}
-	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, log: o.Logger}, nil
+	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, log: o.Logger}, nil
 }
 
 // Register makes r serve the service.

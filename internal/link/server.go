@@ -27,6 +27,8 @@ type ServerOptions struct {
 	// MaxMessage is the largest request in bytes; a larger one ends the connection.
 	// Required.
 	MaxMessage int
+	// ConnContext derives the context of a connection's calls. Optional.
+	ConnContext func(context.Context, net.Conn) context.Context
 	// Unknown makes the error for a method that no service has. Optional.
 	Unknown func(method string) error
 	// Logger takes what goes wrong on connections, at debug level, and panics.
@@ -90,6 +92,9 @@ func (s *Server) Serve(l net.Listener) error {
 			return err
 		}
 		ctx, cancel := context.WithCancel(context.Background())
+		if s.opts.ConnContext != nil {
+			ctx = s.opts.ConnContext(ctx, nc)
+		}
 		c := &serverConn{conn: newConn(nc, s.opts.MaxMessage+requestHead+maxMethod), s: s, ctx: ctx, cancel: cancel, calls: map[uint64]context.CancelFunc{}}
 		s.mu.Lock()
 		if s.draining || s.stopped {

@@ -26,6 +26,9 @@ type Conn struct {
 // TLS returns the state of the connection's encryption, or nil if it has none.
 func (c *Conn) TLS() *tls.ConnectionState { return c.tls }
 
+// Tag returns the Options.Tag of the port that accepted the connection.
+func (c *Conn) Tag() any { return c.port.opts.Tag }
+
 // SetIdle says whether the client waits for nothing at the moment. Idle connections are
 // closed when others need the room.
 func (c *Conn) SetIdle(idle bool) {

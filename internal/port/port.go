@@ -29,6 +29,8 @@ type Options struct {
 	// TLS has the certificates of the port; see ServerTLS. Without it, connections are not
 	// encrypted.
 	TLS *tls.Config
+	// Tag tells the connections of this port from those of others; see Conn.Tag.
+	Tag any
 	// HelloTimeout is how long a connection may take for its TLS handshake and its first
 	// bytes together. Required.
 	HelloTimeout time.Duration

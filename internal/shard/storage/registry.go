@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -40,6 +41,8 @@ type Registry struct {
 	frozen bool
 	writes map[string]writeFunc
 	reads  map[string]ReadFunc
+
+	internal map[string]bool // see MarkInternal
 }
 
 // NewRegistry returns a registry with the built-in functions.
@@ -72,6 +75,24 @@ func (r *Registry) RegisterRead(name string, fn ReadFunc) {
 	defer r.mu.Unlock()
 	r.check(name, fn == nil)
 	r.reads[name] = fn
+}
+
+// MarkInternal declares that the functions registered so far, except the built-in kv functions,
+// trust their arguments and must not be offered to users.
+func (r *Registry) MarkInternal() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.internal = map[string]bool{}
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(r.writes)), maps.Keys(r.reads)) {
+		r.internal[name] = !strings.HasPrefix(name, "kv.")
+	}
+}
+
+// Internal reports whether a function is the storage's own or was marked by MarkInternal.
+func (r *Registry) Internal(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.internal[name] || strings.HasPrefix(name, "_")
 }
 
 func (r *Registry) check(name string, missing bool) {

@@ -37,6 +37,7 @@ const (
 	gossipPort
 	internalFront
 	gossipFront
+	adminPort
 )
 
 // newCluster prepares nodes, the first of which are members of one replica set, s1. The others are
@@ -76,6 +77,10 @@ func (c *cluster) prepare(network string, nodes int) error {
 		}
 		var err error
 		if n.conn, err = recorded.Dial(n.addr); err != nil {
+			return err
+		}
+		n.env = append(n.env, "SWITCHYARD_ADMIN_LISTEN="+at(adminPort)) // "dev" has none by default.
+		if n.admin, err = recorded.Dial(at(adminPort)); err != nil {
 			return err
 		}
 		c.nodes = append(c.nodes, n)
@@ -134,7 +139,7 @@ func (c *cluster) boot(ctx context.Context, members int) error {
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for {
-		_, err := v1.NewClusterServiceClient(c.nodes[0].conn).BootstrapCluster(limited, &v1.BootstrapClusterRequest{ReplicaSets: 1, Members: int32(members)})
+		_, err := v1.NewClusterServiceClient(c.nodes[0].admin).BootstrapCluster(limited, &v1.BootstrapClusterRequest{ReplicaSets: 1, Members: int32(members)})
 		if err == nil || reason.Of(err) == exists { // an earlier try
 			break
 		}
@@ -160,6 +165,7 @@ func (c *cluster) close() {
 	for _, n := range c.nodes {
 		n.kill()
 		n.conn.Close()
+		n.admin.Close()
 	}
 	c.wires.close()
 }
@@ -185,7 +191,7 @@ func (c *cluster) askFor(ctx context.Context, limit time.Duration, do func(conte
 			continue
 		}
 		try, cancel := context.WithTimeout(ctx, limit)
-		err = do(try, n.conn)
+		err = do(try, n.admin)
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			return err

@@ -35,7 +35,8 @@ type node struct {
 	program   string
 	args      []string
 	wires     *wires
-	conn      *grpc.ClientConn // of the operator and of those who ask for counts
+	conn      *grpc.ClientConn // of clients
+	admin     *grpc.ClientConn // of the operator and of those who ask for counts
 	page      []int64          // see steer; nil when it cannot be steered
 
 	mu     sync.Mutex

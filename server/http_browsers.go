@@ -1,0 +1,65 @@
+package server
+
+import (
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+var (
+	errCrossOrigin = reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "requests from web pages of other origins are not allowed")
+	errUnknownHost = reason.New(codes.PermissionDenied, reason.AccessDenied, nil,
+		"the node does not know the name in the Host header; use its IP address, or add the name to access.hosts")
+	errNotJSON = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
+		"the request needs the header Content-Type: application/json; with curl, use --json instead of -d")
+)
+
+// guardBrowsers keeps web pages from using a visitor's browser to reach the node.
+func guardBrowsers(next http.Handler, o httpOptions) http.Handler {
+	origins := http.NewCrossOriginProtection()
+	c := o.config
+	names := append([]string{"localhost", hostOf(c.Listen), hostOf(c.Advertise), hostOf(c.Admin.Listen)}, c.Access.Hosts...)
+	// A page can point its own name at the node's address, and so become the same origin. That
+	// gains it nothing if TLS checks the name, or if calls need credentials.
+	rebound := func(r *http.Request) bool {
+		if originOf(r.Context()).encrypted || o.gate.closed() || r.URL.Path == "/healthz" || r.URL.Path == "/readyz" {
+			return false
+		}
+		host := hostOf(r.Host)
+		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) }) {
+			return false
+		}
+		_, err := netip.ParseAddr(host)
+		return err != nil
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var err error
+		switch {
+		case origins.Check(r) != nil:
+			err = errCrossOrigin
+		case rebound(r):
+			err = errUnknownHost
+		case strings.HasPrefix(r.URL.Path, "/v1/") && !jsonOrEmpty(r):
+			err = errNotJSON
+		default:
+			next.ServeHTTP(w, r)
+			return
+		}
+		// The body is not worth waiting for.
+		w.Header().Set("Connection", "close")
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(httpHeaderTimeout))
+		writeError(w, o.logger, err)
+	})
+}
+
+// jsonOrEmpty reports whether a request declares JSON or has no content. HTML forms can do neither.
+func jsonOrEmpty(r *http.Request) bool {
+	media, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
+	return strings.EqualFold(strings.TrimSpace(media), "application/json") || media == "" && r.ContentLength == 0
+}

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"net/http"
+	"net/http/pprof"
+
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/switchyard-dev/switchyard/internal/access"
+)
+
+// handleOperators adds the pages for health, metrics and profiles.
+func handleOperators(mux *http.ServeMux, o httpOptions) {
+	handle := func(path string, adminOnly bool, right access.Right, next http.HandlerFunc) {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			ctx := metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")})
+			var err error
+			if adminOnly {
+				err = o.gate.adminOnly(ctx)
+			}
+			if err == nil && right != 0 {
+				err = o.gate.authorize(ctx, right)
+			}
+			if err != nil {
+				writeError(w, o.logger, err)
+				return
+			}
+			next(w, r)
+		})
+	}
+	admin := o.config.Admin
+	handle("/healthz", admin.Health, 0, func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "alive\n") })
+	handle("/readyz", admin.Health, 0, func(w http.ResponseWriter, _ *http.Request) {
+		if err := o.ready(); err != nil {
+			writeText(w, http.StatusServiceUnavailable, "not ready: "+err.Error()+"\n")
+			return
+		}
+		writeText(w, http.StatusOK, "ready\n")
+	})
+	metrics := promhttp.HandlerFor(o.registry, promhttp.HandlerOpts{Registry: o.registry, ErrorLog: promLog{o.logger}})
+	handle("/metrics", admin.Metrics, access.Operate, metrics.ServeHTTP)
+	if o.config.Pprof {
+		for name, page := range map[string]http.HandlerFunc{
+			"": pprof.Index, "cmdline": pprof.Cmdline, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace,
+		} {
+			handle("/debug/pprof/"+name, true, access.Operate, page)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package server
+
+import (
+	"context"
+	"net"
+	"net/netip"
+
+	"google.golang.org/grpc/peer"
+
+	"github.com/switchyard-dev/switchyard/internal/port"
+)
+
+// origin is the connection on which a call arrived. All protocols put it into the context as gRPC
+// does, so that the gate has one way to find it.
+type origin struct {
+	listener      *listener
+	local, remote netip.AddrPort
+	encrypted     bool
+}
+
+// AuthType implements credentials.AuthInfo.
+func (*origin) AuthType() string { return "switchyard" }
+
+// unknownOrigin has no privileges.
+var unknownOrigin = &origin{listener: &listener{}}
+
+func newOrigin(c net.Conn) *origin {
+	p, ok := c.(*port.Conn)
+	if !ok {
+		return unknownOrigin
+	}
+	o := &origin{listener: p.Tag().(*listener), encrypted: p.TLS() != nil}
+	// The addresses of TCP connections always parse.
+	o.local, _ = netip.ParseAddrPort(c.LocalAddr().String())
+	o.remote, _ = netip.ParseAddrPort(c.RemoteAddr().String())
+	return o
+}
+
+func withOrigin(ctx context.Context, c net.Conn) context.Context {
+	return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr(), AuthInfo: newOrigin(c)})
+}
+
+func originOf(ctx context.Context) *origin {
+	if p, ok := peer.FromContext(ctx); ok {
+		if o, ok := p.AuthInfo.(*origin); ok {
+			return o
+		}
+	}
+	return unknownOrigin
+}
+
+// sameMachine reports whether the caller runs on this machine.
+func (o *origin) sameMachine() bool {
+	return o.remote.IsValid() && (o.remote.Addr().IsLoopback() || o.remote.Addr() == o.local.Addr())
+}
