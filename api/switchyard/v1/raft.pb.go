@@ -199,7 +199,9 @@ type IdentifyRequest struct {
 	// The receiver's identity is not known: "to" is its name.
 	Sender *RaftSender `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
 	// The sender does not ask whether it can be spared.
-	ClaimOnly     bool `protobuf:"varint,2,opt,name=claim_only,json=claimOnly,proto3" json:"claim_only,omitempty"`
+	ClaimOnly bool `protobuf:"varint,2,opt,name=claim_only,json=claimOnly,proto3" json:"claim_only,omitempty"`
+	// A random number that changes when the sender restarts.
+	Process       uint64 `protobuf:"fixed64,3,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +248,13 @@ func (x *IdentifyRequest) GetClaimOnly() bool {
 		return x.ClaimOnly
 	}
 	return false
+}
+
+func (x *IdentifyRequest) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
 }
 
 type IdentifyResponse struct {
@@ -1189,11 +1198,12 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\vRaftStretch\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05began\x18\x03 \x01(\x03R\x05began\"c\n" +
+	"\x05began\x18\x03 \x01(\x03R\x05began\"}\n" +
 	"\x0fIdentifyRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x1d\n" +
 	"\n" +
-	"claim_only\x18\x02 \x01(\bR\tclaimOnly\"\x9e\x01\n" +
+	"claim_only\x18\x02 \x01(\bR\tclaimOnly\x12\x18\n" +
+	"\aprocess\x18\x03 \x01(\x06R\aprocess\"\x9e\x01\n" +
 	"\x10IdentifyResponse\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12(\n" +

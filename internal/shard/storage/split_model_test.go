@@ -358,7 +358,7 @@ func TestSplit_phasesAndWhatTheyRefuse(t *testing.T) {
 	_, err = twice.Write(ctx, 5, KVPut, KVPutArgs(0, []byte("k"), nil))
 	refused(shard.InvalidArguments, err)
 	_, err = twice.Write(ctx, 7, KVPut, KVPutArgs(6, []byte("k"), nil)) // read-only, as its lower half
-	refused(shard.TransferIsInProgress, err)
+	refused(shard.WritesBlocked, err)
 	_, err = twice.Write(ctx, 9, KVPut, KVPutArgs(0, []byte("k"), nil))
 	refused(shard.WrongBucket, err)
 	_, err = s.Write(ctx, 5, KVPut, KVPutArgs(4, []byte("k"), nil))

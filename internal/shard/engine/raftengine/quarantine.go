@@ -92,8 +92,9 @@ type spared struct {
 }
 
 type question struct {
-	at    time.Time
-	stamp uint64
+	at      time.Time
+	stamp   uint64
+	process uint64
 }
 
 // askedFor is how long a question counts that was not asked again.
@@ -104,7 +105,7 @@ const askedFor = 2 * time.Second
 const sparedFor = 2 * (markTimeout + closeGrace)
 
 // CanSpare implements raftrpc.Host.
-func (e *Engine) CanSpare(identity string) bool {
+func (e *Engine) CanSpare(identity string, process uint64) bool {
 	m := e.lead.master.Load()
 	name := raftrpc.NameOf(identity)
 	// Only a master with sound rows can fill others, so it never counts on itself to be spared.
@@ -118,11 +119,12 @@ func (e *Engine) CanSpare(identity string) bool {
 	// Answers count only if they are newer than the question. So the first question only sets the mark, and the
 	// member is told to ask again.
 	q, again := e.spared.asked[name]
-	if !again {
+	// A member that has restarted asks a new question: another one may have come and gone since its last.
+	if !again || q.process != process {
 		if e.spared.asked == nil {
 			e.spared.asked = make(map[string]question)
 		}
-		e.spared.asked[name] = question{time.Now(), e.opts.Transport.Stamp()}
+		e.spared.asked[name] = question{time.Now(), e.opts.Transport.Stamp(), process}
 		return false
 	}
 	// The majority is counted among all voters, including the one that asks, because it keeps its

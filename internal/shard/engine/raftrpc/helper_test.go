@@ -121,8 +121,8 @@ func (n *node) ClusterID() string {
 
 func (n *node) Claim() engine.Claim { return engine.Claim{Group: n.Group()} }
 
-func (n *node) CanSpare(string) bool { return false }
-func (n *node) HoldsBack() bool      { return false }
+func (n *node) CanSpare(string, uint64) bool { return false }
+func (n *node) HoldsBack() bool              { return false }
 
 func (n *node) Group() string { return *n.group.Load() }
 

@@ -206,7 +206,7 @@ func (t *Transport) ReportForgotten(name, address, identity, group string) error
 
 func (t *Transport) identify(name, address string) (r *v1.IdentifyResponse, err error) {
 	_, err = t.control(raft.ServerID(name), raft.ServerAddress(address), t.opts.VoteTimeout, func(ctx context.Context, c v1.RaftServiceClient) error {
-		r, err = c.Identify(ctx, &v1.IdentifyRequest{Sender: t.sender(raft.ServerID(name))})
+		r, err = c.Identify(ctx, &v1.IdentifyRequest{Sender: t.sender(raft.ServerID(name)), Process: t.process})
 		return err
 	})
 	if err != nil {

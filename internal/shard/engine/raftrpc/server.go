@@ -168,7 +168,7 @@ func (s *server) Identify(_ context.Context, req *v1.IdentifyRequest) (*v1.Ident
 	}
 	c := h.Claim()
 	// A member that has been spared counts as gone for a while, so a mere look at the claim must not ask for that.
-	spare := !req.GetClaimOnly() && h.CanSpare(req.GetSender().GetFrom())
+	spare := !req.GetClaimOnly() && h.CanSpare(req.GetSender().GetFrom(), req.GetProcess())
 	return &v1.IdentifyResponse{Identity: h.Identity(), Group: c.Group, Serving: c.Serving, Alone: c.Alone, CanSpareSender: spare}, nil
 }
 

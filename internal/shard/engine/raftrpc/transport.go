@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -115,7 +116,8 @@ type Host interface {
 	// CanSpare tells whether this member is the master, its rows are sound, and a majority of the group
 	// answers it without the member of that identity or name. One that can be spared may leave, so the
 	// host does not count on it for a while when it is asked about another.
-	CanSpare(identity string) bool
+	// process distinguishes the runs of the member that asks.
+	CanSpare(identity string, process uint64) bool
 	// Adopt is called before the first entries or the first snapshot of a master are taken. It
 	// takes over the ids of the cluster and of the group, for good, and fails when others are
 	// known.
@@ -166,6 +168,7 @@ type Host interface {
 // methods may be called from any goroutine.
 type Transport struct {
 	opts    Options
+	process uint64 // random; see Host.CanSpare
 	consume chan raft.RPC
 	host    atomic.Pointer[Host]
 	beat    atomic.Pointer[func(raft.RPC)]
@@ -201,7 +204,7 @@ func New(opts Options) (*Transport, error) {
 	if err := opts.setDefaults(); err != nil {
 		return nil, err
 	}
-	t := &Transport{opts: opts, consume: make(chan raft.RPC), peers: make(map[raft.ServerID]*peer)}
+	t := &Transport{opts: opts, process: rand.Uint64(), consume: make(chan raft.RPC), peers: make(map[raft.ServerID]*peer)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.progress.init()
 	return t, nil

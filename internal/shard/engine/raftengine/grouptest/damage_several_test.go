@@ -204,3 +204,17 @@ func TestDamage_ofAllMembersIsNoReasonToBeginAnew(t *testing.T) {
 		t.Errorf("a new group was made with a member that has damaged data: %v", err)
 	}
 }
+
+func TestCanSpare_doesNotRestOnAnswersFromBeforeARestart(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3)
+	var master *member
+	var asker string
+	await.True(t, "a member can be spared", func() bool {
+		master, asker = g.master(), g.replica().engine.Identity()
+		return master.engine.CanSpare(asker, 1)
+	})
+	if master.engine.CanSpare(asker, 2) {
+		t.Error("the first question of a new process was answered without asking the third member")
+	}
+}

@@ -128,7 +128,7 @@ func TestDamage_ofAMemberThatIsNeeded(t *testing.T) {
 	away.kill()
 	for _, m := range g.members {
 		if m != away && m != victim {
-			await.True(t, "the master notices", func() bool { return !victim.engine.CanSpare(m.engine.Identity()) })
+			await.True(t, "the master notices", func() bool { return !victim.engine.CanSpare(m.engine.Identity(), 0) })
 		}
 	}
 	was := victim.engine.Identity()
@@ -251,7 +251,7 @@ func TestDamage_endsWithASnapshot(t *testing.T) {
 	}
 	other.kill()
 	master := g.master()
-	await.True(t, "the master notices", func() bool { return !master.engine.CanSpare(was) })
+	await.True(t, "the master notices", func() bool { return !master.engine.CanSpare(was, 0) })
 	if err := victim.engine.Discard(errors.New("its rows differ")); err != nil {
 		t.Fatal(err)
 	}
