@@ -15,7 +15,7 @@
 // Use this package only in processes that you trust like a node:
 //
 //   - The process must be able to reach the internal ports (cluster.listen). With cluster.tls, it
-//     needs a certificate that is signed by the cluster's authority.
+//     needs a node's certificate that is signed by the cluster's authority.
 //   - Node names and the size of spread routing must match those of the cluster. When calls to a node
 //     fail, the Conn logs it and asks the others for the current list of nodes.
 //   - The limits are those in Options, not those of the cluster's frontends.

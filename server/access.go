@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,15 +19,36 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/access/tokens"
+	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
-// gate lets calls in by their API keys. The frontend asks it for the calls that concern queues;
+// gate lets calls in by their credentials. The frontend asks it for the calls that concern queues;
 // all others pass through admit.
 type gate struct {
-	keys         *keys.Service // nil lets everybody in
+	keys         *keys.Service    // nil lets everybody in
+	tokens       *tokens.Verifier // nil without an issuer
+	rules        access.Rules
+	audit        *audit.Log
 	adminAddress string
+}
+
+func newGate(c Config, k *keys.Service, adminAddress string, logger *slog.Logger) (g gate, err error) {
+	g = gate{keys: k, adminAddress: adminAddress}
+	if g.rules, err = c.accessRules(); err != nil {
+		return g, err
+	}
+	if g.audit, err = audit.New(c.Access.AuditFile, logger); err != nil {
+		return g, fmt.Errorf("access.audit_file: %w", err)
+	}
+	if o := c.Access.OIDC; o.Issuer != "" {
+		client := &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment}}
+		g.tokens = tokens.New(tokens.Options{Issuer: o.Issuer, Audience: o.Audience, Rules: g.rules, Client: client, Logger: logger})
+	}
+	return g, nil
 }
 
 // open reports whether the node knows that there are no credentials.
@@ -35,15 +57,14 @@ func (g gate) open() bool {
 		return true
 	}
 	d := g.keys.Directory()
-	return d != nil && d.Open()
+	return g.rules == nil && d != nil && d.Open()
 }
 
 // closed reports whether the node knows that every call needs credentials. Until it has read the
 // keys, it is neither open nor closed.
-func (g gate) closed() bool { return g.keys != nil && g.keys.Directory() != nil && !g.open() }
-
-var errNoCredentials = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil,
-	"this address needs an API key, but there is none yet; create the first one on the node's machine")
+func (g gate) closed() bool {
+	return g.rules != nil || g.keys != nil && g.keys.Directory() != nil && !g.open()
+}
 
 // adminOnly returns an error unless a call arrived at the admin address.
 func (g gate) adminOnly(ctx context.Context) error {
@@ -64,69 +85,123 @@ const keysWait = time.Second
 var errKeysUnknown = reason.New(codes.Unavailable, reason.NotReady, nil,
 	"this node does not know the API keys yet, because it has not reached the store")
 
-// identify returns who makes a call. All protocols put the key into the metadata of gRPC.
-func (g gate) identify(ctx context.Context) (*access.Identity, error) {
-	if g.keys == nil {
-		return access.Everybody, nil
-	}
+// directory returns the API keys. A node that has just started knows them as soon as it reaches the
+// store, which the call needs anyway.
+func (g gate) directory(ctx context.Context) (*access.Directory, error) {
 	d := g.keys.Directory()
 	if d == nil {
-		// The node has just started. It knows the keys as soon as it reaches the store, which the call needs anyway.
 		wait, cancel := context.WithTimeout(ctx, keysWait)
 		defer cancel()
 		if d = g.keys.Wait(wait); d == nil {
 			return nil, errKeysUnknown
 		}
 	}
-	if d.Open() {
-		if !originOf(ctx).listener.anonymous {
-			return nil, errNoCredentials
-		}
+	return d, nil
+}
+
+func unauthenticated(why string) error {
+	return reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "%s", why)
+}
+
+// identify returns who makes a call. All protocols put a key or token into the metadata of gRPC. It
+// takes precedence over a certificate, which may be that of a proxy.
+func (g gate) identify(ctx context.Context) (*access.Identity, error) {
+	if g.keys == nil {
 		return access.Everybody, nil
+	}
+	from := originOf(ctx)
+	if g.rules == nil {
+		switch d, err := g.directory(ctx); {
+		case err != nil:
+			return nil, err
+		case d.Open() && from.listener.anonymous:
+			return access.Everybody, nil
+		case d.Open():
+			return nil, unauthenticated("this address needs an API key, but there is none yet; run on the node's machine: switchyard access bootstrap")
+		}
 	}
 	values := metadata.ValueFromIncomingContext(ctx, "authorization")
 	if len(values) == 0 {
-		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "this server needs an API key")
+		return g.byCertificate(from)
 	}
-	scheme, key, _ := strings.Cut(values[0], " ")
+	scheme, secret, _ := strings.Cut(values[0], " ")
 	if !strings.EqualFold(scheme, "bearer") {
-		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the authorization header must be: Bearer KEY")
+		return nil, unauthenticated("the authorization header must be: Bearer KEY")
 	}
-	id := d.ByKey(strings.TrimSpace(key))
+	if secret = strings.TrimSpace(secret); g.tokens != nil && !strings.HasPrefix(secret, access.KeyPrefix) {
+		return g.tokens.Identify(ctx, secret)
+	}
+	d, err := g.directory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	id := d.ByKey(secret)
 	if id == nil {
-		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the API key is not valid: it is mistyped, revoked or expired")
+		return nil, unauthenticated("the API key is not valid: it is mistyped, revoked or expired")
+	}
+	g.keys.Used(id.KeyID, from.remote.Addr())
+	return id, nil
+}
+
+// byCertificate returns the owner of a connection's certificate.
+func (g gate) byCertificate(from *origin) (*access.Identity, error) {
+	if from.certificate == nil || g.rules == nil {
+		return nil, unauthenticated("this server needs an API key or another credential")
+	}
+	id := from.certified.Load()
+	if id == nil {
+		name := certs.Name(from.certificate)
+		id = &access.Identity{Name: name, Credential: access.Certificate, Expires: from.certificate.NotAfter, Grants: g.rules.ForCertificate(name)}
+		from.certified.Store(id)
+	}
+	if time.Now().After(id.Expires) {
+		// The client probably has a renewed certificate, which it can only show in a new handshake.
+		from.conn.Close()
+		return nil, unauthenticated("the certificate has expired")
 	}
 	return id, nil
 }
 
-// admit returns why a call to the cluster may not be made, or nil.
-func (g gate) admit(ctx context.Context, right access.Right) error {
+// admit returns why a call to the cluster may not be made, or else a function that takes its
+// request and outcome for the audit log.
+func (g gate) admit(ctx context.Context, method string, right access.Right) (ended func(req any, err error), err error) {
+	method = method[strings.LastIndexByte(method, '/')+1:]
+	changes := access.Changes(method, right)
 	if err := g.adminOnly(ctx); err != nil {
-		return err
+		// The command line finds the admin address by a refused read, which is no news.
+		if changes {
+			g.auditCall(ctx, nil, method, nil)(err)
+		}
+		return nil, err
 	}
-	return g.authorize(ctx, right)
+	id, err := g.authorize(ctx, method, right)
+	return func(req any, err error) {
+		if changes {
+			g.auditCall(ctx, id, method, req)(err)
+		}
+	}, err
 }
 
-// authorize returns an error unless the caller has a right to the cluster.
-func (g gate) authorize(ctx context.Context, right access.Right) error {
-	if from := originOf(ctx); g.keys != nil && g.keys.Directory() == nil && from.listener.anonymous && from.sameMachine() {
+// authorize returns the caller, and an error unless it has a right to the cluster.
+func (g gate) authorize(ctx context.Context, method string, right access.Right) (*access.Identity, error) {
+	if from := originOf(ctx); !g.closed() && from.listener.anonymous && from.sameMachine() {
 		// Somebody has to create the store before there can be keys. Who is on this machine already
 		// could do more harm than that.
-		return nil
+		return access.Everybody, nil
 	}
 	id, err := g.identify(ctx)
-	if errors.Is(err, errKeysUnknown) {
-		return reason.New(codes.Unavailable, reason.NotReady, nil,
+	if errors.Is(err, errKeysUnknown) && !g.closed() {
+		return nil, reason.New(codes.Unavailable, reason.NotReady, nil,
 			"this node has not reached the store yet, so it takes operators' commands only from its own machine, or with the key of access.root_key_file")
 	}
-	if err != nil {
-		return err
+	if err == nil && !id.Has(right) {
+		err = reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right.String()},
+			"the %s %q does not have the right %q", id.Credential, id.Name, right)
 	}
-	if !id.Has(right) {
-		return reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right.String()},
-			"the API key %q does not have the right %q", id.Name, right)
+	if audit.Refusal(err) {
+		g.auditCall(ctx, id, method, nil)(err)
 	}
-	return nil
+	return id, err
 }
 
 // admission returns the right that a method needs before its handler runs, by its full name,
@@ -144,18 +219,24 @@ func admission(method string) (right access.Right, needed bool) {
 
 // stream admits calls of streaming methods.
 func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	if right, needed := admission(info.FullMethod); needed {
-		if err := g.admit(stream.Context(), right); err != nil {
-			return err
-		}
+	right, needed := admission(info.FullMethod)
+	if !needed {
+		return handler(srv, stream)
 	}
-	return handler(srv, stream)
+	ended, err := g.admit(stream.Context(), info.FullMethod, right)
+	if err != nil {
+		return err
+	}
+	audited := &auditedStream{ServerStream: stream}
+	err = handler(srv, audited)
+	ended(audited.request, err)
+	return err
 }
 
 // register makes r serve the keys, if there are any.
 func (g gate) register(r grpc.ServiceRegistrar) {
 	if g.keys != nil {
-		v1.RegisterAccessServiceServer(r, g.keys)
+		v1.RegisterAccessServiceServer(r, accessService{g.keys, g.audit})
 	}
 }
 
@@ -212,4 +293,8 @@ func (f *followedKeys) follow() {
 func (f *followedKeys) stop() {
 	f.cancel()
 	f.running.Wait()
+	// A store that is out of reach must not delay the stop for the sake of the last uses.
+	ctx, cancel := context.WithTimeout(context.Background(), minStopTime/4)
+	defer cancel()
+	_ = f.StoreUses(ctx)
 }

@@ -87,9 +87,14 @@ func httpOf(t *testing.T, method string) (verb, path string, ok bool) {
 // TestAccess_everyMethodNeedsItsRightOverEveryProtocol goes through the table of all methods. Whoever lacks the
 // right learns nothing but that; whoever has it gets past the check, and may fail later.
 func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
-	s, stop := startReal(t, func(c *Config) { c.Memory, c.BucketCount = true, 16 })
-	defer func() { require.NoError(t, stop()) }()
-	_, admin := addKey(t, s, "", "", access.Admin)
+	issuer, token := startIssuer(t)
+	s := startSmall(t, func(c *Config) {
+		c.Access.OIDC = issuer
+		for right := access.Add; right <= access.Admin; right <<= 1 {
+			c.Access.Rules = append(c.Access.Rules, AccessRule{Claim: "sub", Value: right.String(), Can: []string{right.String()}, Namespace: "*"})
+		}
+	})
+	_, admin := addKey(t, s, token("admin"), "", access.Admin)
 	everything := access.Add | access.Work | access.Read | access.Payloads | access.Manage | access.Operate
 	_, elsewhere := addKey(t, s, admin, "other", everything&^access.Operate)
 	_, otherQueue := addKey(t, s, admin, "ns", everything&^access.Operate, "other")
@@ -124,6 +129,8 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 			"another namespace":          {elsewhere, codes.PermissionDenied},
 			"the right to another queue": {otherQueue, codes.PermissionDenied},
 			"all other rights":           {without[need.Right], codes.PermissionDenied},
+			"a token without the right":  {token("payloads"), codes.PermissionDenied},
+			"a token with the right":     {token(need.Right.String()), codes.OK},
 			"the right":                  {with[need.Right], codes.OK},
 		} {
 			if c.key == otherQueue && need.Scope == access.ToNamespace {

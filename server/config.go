@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 )
@@ -90,17 +91,6 @@ type Config struct {
 	Limits api.Limits `yaml:"limits"`
 }
 
-// AccessConfig decides who may do what.
-type AccessConfig struct {
-	// RootKeyFile has an API key with all rights, which is always valid. With it, nobody can do
-	// anything without a key from the first start on.
-	RootKeyFile string `yaml:"root_key_file"`
-	// AllowAnonymous gives other machines full access as long as there are no credentials.
-	AllowAnonymous bool `yaml:"allow_anonymous"`
-	// Hosts are further names by which HTTP clients reach a node without TLS or credentials.
-	Hosts []string `yaml:"hosts"`
-}
-
 // ConnectionsConfig limits the connections of clients. When a limit is reached, new connections
 // replace idle ones. If none is idle, they are refused.
 type ConnectionsConfig struct {
@@ -113,7 +103,7 @@ type ConnectionsConfig struct {
 
 // LogConfig has the settings of the log.
 type LogConfig struct {
-	// Level is "debug", "info", "warn" or "error".
+	// Level is "debug", "info", "audit", "warn" or "error".
 	Level string `yaml:"level"`
 	// Format is "text" or "json".
 	Format string `yaml:"format"`
@@ -240,7 +230,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("roles: %q is not a role; use frontend, matching and storage", r)
 		}
 	}
-	if err := cmp.Or(c.Admin.validate(), c.validateCluster()); err != nil {
+	if err := cmp.Or(c.Admin.validate(), c.validateAccess(), c.validateCluster()); err != nil {
 		return err
 	}
 	if t := c.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "") {
@@ -316,12 +306,14 @@ func (c LogConfig) level() (slog.Level, error) {
 		return slog.LevelDebug, nil
 	case "info":
 		return slog.LevelInfo, nil
+	case "audit":
+		return audit.Level, nil
 	case "warn":
 		return slog.LevelWarn, nil
 	case "error":
 		return slog.LevelError, nil
 	}
-	return 0, fmt.Errorf("%q is unknown; use debug, info, warn or error", c.Level)
+	return 0, fmt.Errorf("%q is unknown; use debug, info, audit, warn or error", c.Level)
 }
 
 // checkAddress returns an error unless address is host:port.

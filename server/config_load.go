@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
 )
 
 // envPrefix begins the environment variable of every setting.
@@ -127,6 +129,17 @@ func checkKeys(node *yaml.Node, t reflect.Type, prefix string) error {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
 	}
+	if t.Kind() == reflect.Slice {
+		if node.Kind != yaml.SequenceNode {
+			return fmt.Errorf("line %d: %s must be a list", node.Line, strings.TrimSuffix(prefix, "."))
+		}
+		for _, item := range node.Content {
+			if err := checkKeys(item, t.Elem(), prefix); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 	if node.Kind != yaml.MappingNode {
 		return fmt.Errorf("line %d: %s must contain settings with values", node.Line, strings.TrimSuffix(prefix, "."))
 	}
@@ -140,7 +153,8 @@ func checkKeys(node *yaml.Node, t reflect.Type, prefix string) error {
 		if !ok {
 			return fmt.Errorf("line %d: unknown setting %q%s", key.Line, prefix+key.Value, nearest(prefix+key.Value))
 		}
-		if ft.Kind() == reflect.Struct && value.Tag != "!!null" {
+		nested := ft.Kind() == reflect.Struct || ft.Kind() == reflect.Slice && ft.Elem().Kind() == reflect.Struct
+		if nested && value.Tag != "!!null" {
 			if err := checkKeys(value, ft, prefix+key.Value+"."); err != nil {
 				return err
 			}
@@ -238,6 +252,13 @@ func set(v reflect.Value, text string) error {
 				*p = append(*p, part)
 			}
 		}
+	case *[]AccessRule:
+		*p = nil
+		dec := yaml.NewDecoder(strings.NewReader(text))
+		dec.KnownFields(true)
+		if err := dec.Decode(p); !errors.Is(err, io.EOF) {
+			return err
+		}
 	case *float64:
 		n, err := strconv.ParseFloat(text, 64)
 		if err != nil {
@@ -262,7 +283,7 @@ func (c Config) NewLogger(w io.Writer) (*slog.Logger, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log.level: %w", err)
 	}
-	o := &slog.HandlerOptions{Level: level}
+	o := &slog.HandlerOptions{Level: level, ReplaceAttr: audit.NameLevel}
 	if c.Log.Format == "json" {
 		return slog.New(slog.NewJSONHandler(w, o)), nil
 	}

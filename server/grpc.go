@@ -127,9 +127,11 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 			}
 		}()
 		if needed {
-			if err := r.gate.admit(ctx, right); err != nil {
+			ended, err := r.gate.admit(ctx, name, right)
+			if err != nil {
 				return nil, err
 			}
+			interceptor = auditedUnary(ended) // The servers have none of their own.
 		}
 		return handler(srv, ctx, func(m any) error {
 			in := received{message: m, limit: r.limits.RequestBytes}

@@ -29,9 +29,9 @@ func connect(t testing.TB, s *Server) *grpc.ClientConn {
 	return connectTo(t, s.Addr())
 }
 
-func connectTo(t testing.TB, address string) *grpc.ClientConn {
+func connectTo(t testing.TB, address string, opts ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(address, append([]grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}

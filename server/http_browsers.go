@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
 )
 
 var (
@@ -50,6 +51,9 @@ func guardBrowsers(next http.Handler, o httpOptions) http.Handler {
 		default:
 			next.ServeHTTP(w, r)
 			return
+		}
+		if audit.Refusal(err) {
+			o.gate.auditCall(r.Context(), nil, r.URL.Path, nil)(err)
 		}
 		// The body is not worth waiting for.
 		w.Header().Set("Connection", "close")

@@ -20,7 +20,7 @@ func handleOperators(mux *http.ServeMux, o httpOptions) {
 				err = o.gate.adminOnly(ctx)
 			}
 			if err == nil && right != 0 {
-				err = o.gate.authorize(ctx, right)
+				_, err = o.gate.authorize(ctx, path, right)
 			}
 			if err != nil {
 				writeError(w, o.logger, err)

@@ -89,7 +89,8 @@ type listener struct {
 }
 
 func newListener(l net.Listener, c Config, admin bool) *listener {
-	return &listener{Listener: l, admin: admin, anonymous: IsLoopback(l.Addr().String()) || c.Access.AllowAnonymous || c.TLS.CA != ""}
+	certified := c.TLS.CA != "" && !c.Access.CertificateOptional
+	return &listener{Listener: l, admin: admin, anonymous: IsLoopback(l.Addr().String()) || c.Access.AllowAnonymous || certified}
 }
 
 // Addr returns the address on which the node serves clients.

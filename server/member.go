@@ -82,7 +82,7 @@ type member struct {
 func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functions *storage.Registry) (_ core, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
-	security, err := newTransport(c.Cluster.TLS, logger)
+	security, err := newTransport(c.Cluster.TLS, c.Roles, logger)
 	if err != nil {
 		return nil, err
 	}

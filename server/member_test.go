@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,14 +11,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
@@ -28,8 +30,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/store"
-
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // timeout bounds every wait for a condition.
@@ -446,10 +446,14 @@ func TestCluster_nodesSpeakMutualTLS(t *testing.T) {
 	if _, err := v1.NewStorageServiceClient(conn).StorageInfo(ctx, &v1.StorageInfoRequest{}); status.Code(err) != codes.Unavailable {
 		t.Errorf("without a certificate: %v", err)
 	}
-	// Nor does a client, although the same authority has signed its certificate.
-	if err := verifyNode(tls.ConnectionState{PeerCertificates: []*x509.Certificate{{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}}}); err == nil {
-		t.Error("the certificate of a client is accepted")
+	// Nor does a client, although the same authority has signed its certificate. Only storage nodes vote.
+	for uri, want := range map[string]codes.Code{"": codes.Unavailable, certs.NodeURI(RoleFrontend): codes.PermissionDenied} {
+		config := clientTLS(t, files, certs.Request{Name: "x", Hosts: []string{"127.0.0.1"}, URI: uri})
+		conn := connectTo(t, c.nodes["n1"].member.address(), grpc.WithTransportCredentials(credentials.NewTLS(config)))
+		require.Equal(t, want, overGRPC(ctx, t, conn, v1.RaftService_RequestVote_FullMethodName, ""), uri)
 	}
+	_, err = newTransport(TLSConfig(files), []string{"other"}, nil)
+	require.ErrorContains(t, err, "does not name the role")
 }
 
 func TestCluster_aNodeOfAnotherClusterIsRefused(t *testing.T) {

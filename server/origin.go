@@ -2,20 +2,26 @@ package server
 
 import (
 	"context"
+	"crypto/x509"
 	"net"
 	"net/netip"
+	"sync/atomic"
 
 	"google.golang.org/grpc/peer"
 
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // origin is the connection on which a call arrived. All protocols put it into the context as gRPC
 // does, so that the gate has one way to find it.
 type origin struct {
+	conn          net.Conn
 	listener      *listener
 	local, remote netip.AddrPort
 	encrypted     bool
+	certificate   *x509.Certificate               // the client's, if it has shown a valid one
+	certified     atomic.Pointer[access.Identity] // its owner, from the first call on
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -29,7 +35,10 @@ func newOrigin(c net.Conn) *origin {
 	if !ok {
 		return unknownOrigin
 	}
-	o := &origin{listener: p.Tag().(*listener), encrypted: p.TLS() != nil}
+	o := &origin{conn: c, listener: p.Tag().(*listener), encrypted: p.TLS() != nil}
+	if o.encrypted && len(p.TLS().VerifiedChains) > 0 {
+		o.certificate = p.TLS().PeerCertificates[0]
+	}
 	// The addresses of TCP connections always parse.
 	o.local, _ = netip.ParseAddrPort(c.LocalAddr().String())
 	o.remote, _ = netip.ParseAddrPort(c.RemoteAddr().String())

@@ -22,6 +22,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/access/tokens"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/port"
@@ -56,6 +57,7 @@ type Server struct {
 	logger   *slog.Logger
 	core     core
 	frontend *frontend.Frontend
+	tokens   *tokens.Verifier // nil without an issuer
 	health   *health.Server
 	grpc     *grpc.Server
 	link     *link.Server
@@ -97,7 +99,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
-	secure, err := publicTLS(config.TLS, logger)
+	secure, err := publicTLS(config.TLS, config.Access.CertificateOptional, logger)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -132,11 +134,15 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		config: config, logger: logger, core: node, listeners: listeners, tls: secure, registry: registry,
 		health: health.NewServer(), failedStopLimit: failedStopLimit,
 	}
-	gate := gate{keys: node.Keys(), adminAddress: s.AdminAddr()}
+	gate, err := newGate(config, node.Keys(), s.AdminAddr(), logger)
+	if err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
+	s.tokens = gate.tokens
 	if err := s.refuseOpen(gate); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s.frontend, err = frontend.New(frontend.Options{Backend: node, Identify: gate.identify, Limits: config.Limits, Logger: logger, Registerer: registry})
+	s.frontend, err = frontend.New(frontend.Options{Backend: node, Identify: gate.identify, Audit: gate.auditCall, Limits: config.Limits, Logger: logger, Registerer: registry})
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -204,6 +210,13 @@ func (s *Server) Run(ctx context.Context) error {
 	ports, err := s.openPorts()
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
+	}
+	if s.tokens != nil {
+		follow, stop := context.WithCancel(ctx)
+		var following sync.WaitGroup
+		following.Go(func() { s.tokens.Follow(follow) })
+		defer following.Wait()
+		defer stop()
 	}
 	ended := make(chan error, 3*len(ports))
 	for _, p := range ports {

@@ -3,23 +3,28 @@ package server
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/tap"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
 // publicTLS has the certificates for clients, nil when the address is not encrypted.
-func publicTLS(c TLSConfig, logger *slog.Logger) (*tls.Config, error) {
+func publicTLS(c TLSConfig, optional bool, logger *slog.Logger) (*tls.Config, error) {
 	if c == (TLSConfig{}) {
 		return nil, nil
 	}
@@ -30,6 +35,9 @@ func publicTLS(c TLSConfig, logger *slog.Logger) (*tls.Config, error) {
 	auth := tls.NoClientCert
 	if c.CA != "" {
 		auth = tls.RequireAndVerifyClientCert
+		if optional {
+			auth = tls.VerifyClientCertIfGiven
+		}
 	}
 	return source.Server(certs.ServerOptions{MinVersion: tls.VersionTLS12, ClientAuth: auth, Protocols: protocolsFor}), nil
 }
@@ -70,13 +78,22 @@ type transport struct {
 }
 
 // newTransport reads the certificates, if there are any.
-func newTransport(c TLSConfig, logger *slog.Logger) (transport, error) {
+func newTransport(c TLSConfig, roles []string, logger *slog.Logger) (transport, error) {
 	if c == (TLSConfig{}) {
 		return transport{dial: []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}}, nil
 	}
 	source, err := certs.Open(certs.Files{Cert: c.Cert, Key: c.Key, CA: c.CA}, logger)
 	if err != nil {
 		return transport{}, fmt.Errorf("cluster.tls: %w", err)
+	}
+	own, err := source.Leaf()
+	if err != nil {
+		return transport{}, fmt.Errorf("cluster.tls: %w", err)
+	}
+	for _, role := range roles {
+		if !slices.Contains(certs.Roles(own), role) {
+			return transport{}, fmt.Errorf("cluster.tls: %s does not name the role %s; it needs the URI %s, which \"switchyard cert node\" adds", c.Cert, role, certs.NodeURI(roles...))
+		}
 	}
 	server := source.Server(certs.ServerOptions{
 		MinVersion: tls.VersionTLS13,
@@ -85,19 +102,32 @@ func newTransport(c TLSConfig, logger *slog.Logger) (transport, error) {
 		Verify:     verifyNode,
 	})
 	return transport{
-		serve:  []grpc.ServerOption{grpc.Creds(credentials.NewTLS(server))},
+		serve:  []grpc.ServerOption{grpc.Creds(credentials.NewTLS(server)), grpc.InTapHandle(checkRole)},
 		dial:   []grpc.DialOption{grpc.WithTransportCredentials(freshCreds{source})},
 		secure: true,
 	}, nil
 }
 
-// verifyNode refuses certificates of clients, which the same authority may have signed: only
-// those of nodes are for servers too.
+// verifyNode refuses certificates of clients, which the same authority may have signed.
 func verifyNode(s tls.ConnectionState) error {
-	if len(s.PeerCertificates) > 0 && slices.Contains(s.PeerCertificates[0].ExtKeyUsage, x509.ExtKeyUsageServerAuth) {
-		return nil
+	if len(s.PeerCertificates) == 0 || certs.Roles(s.PeerCertificates[0]) == nil {
+		return errors.New("not a node certificate: it names no roles")
 	}
-	return errors.New("not a node certificate: it lacks the extended key usage serverAuth")
+	return nil
+}
+
+// checkRole lets only storage nodes replicate the log and transfer buckets.
+func checkRole(ctx context.Context, call *tap.Info) (context.Context, error) {
+	service, _, _ := strings.Cut(strings.TrimPrefix(call.FullMethodName, "/"), "/")
+	if service != v1.RaftService_ServiceDesc.ServiceName && service != v1.TransferService_ServiceDesc.ServiceName {
+		return ctx, nil
+	}
+	if p, ok := peer.FromContext(ctx); ok {
+		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && slices.Contains(certs.Roles(info.State.PeerCertificates[0]), RoleStorage) {
+			return ctx, nil
+		}
+	}
+	return ctx, reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "the certificate does not name the role storage")
 }
 
 // freshCreds dial with the certificates that the files have at that moment. gRPC's own keep
@@ -105,7 +135,9 @@ func verifyNode(s tls.ConnectionState) error {
 type freshCreds struct{ source *certs.Source }
 
 func (f freshCreds) now() credentials.TransportCredentials {
-	return credentials.NewTLS(f.source.Client(tls.VersionTLS13))
+	config := f.source.Client(tls.VersionTLS13)
+	config.VerifyConnection = verifyNode
+	return credentials.NewTLS(config)
 }
 
 // ClientHandshake implements credentials.TransportCredentials.

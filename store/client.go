@@ -32,8 +32,8 @@ type Options struct {
 	// enough, because the client learns the others from it.
 	Addresses []string
 	// TLS is required if the cluster uses cluster.tls. It needs RootCAs that
-	// have signed the certificates of the nodes, and a certificate that the
-	// nodes accept. With nil, connections are not encrypted.
+	// have signed the certificates of the nodes, and a node's certificate
+	// of any role. With nil, connections are not encrypted.
 	TLS *tls.Config
 	// Timeout limits Dial and each call if their context has no deadline. The
 	// default is DefaultTimeout.

@@ -36,7 +36,7 @@ environment variable SWITCHYARD_API_KEY. docs/security.md explains the rights.`,
 	asGroup(c)
 	asGroup(key)
 	key.AddCommand(newKeyAddCommand(a), newKeyListCommand(a), newKeyRevokeCommand(a), newKeyNewCommand(a))
-	c.AddCommand(key)
+	c.AddCommand(key, newAccessBootstrapCommand(a), newAuditCommand(a))
 	return c
 }
 
@@ -88,15 +88,7 @@ only to those of --queue. The first key must have the right admin.`,
 				req.ValidFor = durationpb.New(valid)
 			}
 			return a.callAccess(c.Context(), func(ctx context.Context, service v1.AccessServiceClient) error {
-				resp, err := service.CreateKey(ctx, req)
-				if err != nil {
-					return err
-				}
-				if a.json() {
-					return a.printJSON(map[string]string{"id": resp.GetKey().GetId(), "key": resp.GetSecret()})
-				}
-				_, err = fmt.Fprintln(a.stdout, resp.GetSecret())
-				return err
+				return a.createKey(ctx, service, req)
 			})
 		},
 	}
@@ -104,6 +96,42 @@ only to those of --queue. The first key must have the right admin.`,
 	c.Flags().StringSliceVar(&queues, "queue", nil, "`QUEUES` to which the rights are limited; a name can end with *")
 	c.Flags().DurationVar(&valid, "valid-for", 0, "`DURATION` after which the key expires (default never)")
 	return c
+}
+
+// createKey creates a key and prints it.
+func (a *app) createKey(ctx context.Context, service v1.AccessServiceClient, req *v1.CreateKeyRequest) error {
+	resp, err := service.CreateKey(ctx, req)
+	if err != nil {
+		return err
+	}
+	if a.json() {
+		return a.printJSON(map[string]string{"id": resp.GetKey().GetId(), "key": resp.GetSecret()})
+	}
+	_, err = fmt.Fprintln(a.stdout, resp.GetSecret())
+	return err
+}
+
+func newAccessBootstrapCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "bootstrap",
+		Short: "Create the first API key, which has all rights",
+		Long: `Create the first API key and print it. It has all rights, and cannot be shown
+again. From then on, every call needs a key. Run this on a node's machine.`,
+		Example: `  export SWITCHYARD_API_KEY=$(switchyard access bootstrap)`,
+		Args:    exactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.callAccess(c.Context(), func(ctx context.Context, service v1.AccessServiceClient) error {
+				list, err := service.ListKeys(ctx, &v1.ListKeysRequest{})
+				if err != nil {
+					return err
+				}
+				if len(list.GetKeys()) > 0 {
+					return &exitError{code: exitRefused, err: errors.New("there are API keys already; create more with: switchyard access key add")}
+				}
+				return a.createKey(ctx, service, &v1.CreateKeyRequest{Name: "admin", Grants: []*v1.Grant{{Rights: access.Admin.Proto()}}})
+			})
+		},
+	}
 }
 
 func newKeyListCommand(a *app) *cobra.Command {
@@ -122,16 +150,20 @@ func newKeyListCommand(a *app) *cobra.Command {
 					return a.printJSON(keyViews(resp.GetKeys()))
 				}
 				if len(resp.GetKeys()) == 0 {
-					_, err := fmt.Fprintln(a.stdout, "There are no API keys: everybody who can connect can do everything.")
+					_, err := fmt.Fprintln(a.stdout, "There are no API keys. Create the first one with: switchyard access bootstrap")
 					return err
 				}
-				t := a.newTable("ID", "NAME", "RIGHTS", "CREATED", "EXPIRES")
+				t := a.newTable("ID", "NAME", "RIGHTS", "CREATED", "EXPIRES", "LAST USED")
 				for _, k := range keyViews(resp.GetKeys()) {
 					expires := "never"
 					if k.Expires != nil {
 						expires = k.Expires.Local().Format(time.DateTime)
 					}
-					t.row(k.ID, printable(k.Name, 40), printable(strings.Join(k.Grants, "; "), 80), k.Created.Local().Format(time.DateTime), expires)
+					used := "never"
+					if k.LastUsed != nil {
+						used = k.LastUsed.Local().Format(time.DateTime) + " from " + k.LastAddress
+					}
+					t.row(k.ID, printable(k.Name, 40), printable(strings.Join(k.Grants, "; "), 80), k.Created.Local().Format(time.DateTime), expires, used)
 				}
 				return t.flush()
 			})
@@ -146,6 +178,9 @@ type keyView struct {
 	Grants  []string   `json:"grants"`
 	Created time.Time  `json:"created"`
 	Expires *time.Time `json:"expires,omitempty"`
+
+	LastUsed    *time.Time `json:"last_used,omitempty"`
+	LastAddress string     `json:"last_address,omitempty"`
 }
 
 func keyViews(keys []*v1.AccessKey) []keyView {
@@ -155,6 +190,9 @@ func keyViews(keys []*v1.AccessKey) []keyView {
 		if at := k.GetExpireTime(); at != nil {
 			t := at.AsTime()
 			v.Expires = &t
+		}
+		if at := k.GetLastUseTime(); at != nil {
+			v.LastUsed, v.LastAddress = new(at.AsTime()), k.GetLastUseAddress()
 		}
 		for _, g := range k.GetGrants() {
 			v.Grants = append(v.Grants, access.GrantOf(g).String())
@@ -170,7 +208,7 @@ func newKeyRevokeCommand(a *app) *cobra.Command {
 		Use:   "revoke [ID]",
 		Short: "Revoke an API key",
 		Long: `Revoke an API key. Within a second, all servers reject it. With --all, all keys are
-revoked; afterwards, everybody who can connect can do everything.`,
+revoked; afterwards, a node without other credentials is open on loopback again.`,
 		Example: `  switchyard access key revoke m2xqk4tz`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

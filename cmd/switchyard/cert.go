@@ -6,11 +6,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/server"
 )
 
 // The files of the authority in the directory of --dir.
@@ -81,6 +84,8 @@ func newCertCACommand(a *app) *cobra.Command {
 
 func newCertNodeCommand(a *app) *cobra.Command {
 	var flags certFlags
+	var roles []string
+	all := server.DefaultConfig().Roles
 	c := &cobra.Command{
 		Use:   "node NAME HOST...",
 		Short: "Make the certificate of a node",
@@ -94,9 +99,13 @@ and IP addresses at which clients and other nodes reach it.`,
 			return nil
 		},
 		RunE: func(_ *cobra.Command, args []string) error {
-			return a.issueCert(&flags, certs.Request{Name: args[0], Hosts: args[1:]})
+			if len(roles) == 0 || slices.ContainsFunc(roles, func(r string) bool { return !slices.Contains(all, r) }) {
+				return usagef("--roles must be some of %s", strings.Join(all, ", "))
+			}
+			return a.issueCert(&flags, certs.Request{Name: args[0], Hosts: args[1:], URI: certs.NodeURI(roles...)})
 		},
 	}
+	c.Flags().StringSliceVar(&roles, "roles", all, "`ROLES` that the node may have")
 	flags.add(c, 365)
 	return c
 }

@@ -46,6 +46,10 @@ func (a *app) completeQueue(c *cobra.Command, args []string, typed string) ([]st
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
+	// Only now are the flags of the line that is being typed known.
+	if a.applyProfile(c) != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
 	parent := c.Context()
 	if parent == nil {
 		parent = context.Background()

@@ -34,8 +34,8 @@ func (a *app) dialAt(address string, opts ...switchyard.DialOption) (*switchyard
 		}
 		opts = append(opts, switchyard.WithTLS(config))
 	}
-	if key := a.getenv("SWITCHYARD_API_KEY"); key != "" {
-		opts = append(opts, switchyard.WithAPIKey(key))
+	if a.apiKey != "" {
+		opts = append(opts, switchyard.WithAPIKey(a.apiKey))
 	}
 	client, err := switchyard.Dial(address, opts...)
 	if err != nil {

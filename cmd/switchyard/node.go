@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -77,14 +76,14 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 	f.DurationVar(&flags.SyncInterval, "sync-interval", def.SyncInterval, "time between syncs with --durability interval")
 	f.BoolVar(&flags.Access.AllowAnonymous, "allow-anonymous", false, "give other machines full access while there is no API key")
 	f.BoolVar(&flags.Pprof, "pprof", false, "serve /debug/pprof")
-	f.StringVar(&flags.Log.Level, "log-level", "warn", "debug, info, warn or error")
+	f.StringVar(&flags.Log.Level, "log-level", "warn", "debug, info, audit, warn or error")
 	f.StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
 	return c
 }
 
 // notForServers refuses the global flags of clients, which would have no effect on a server.
 func notForServers(c *cobra.Command, instead string) error {
-	for _, name := range []string{"address", "admin-address", "namespace", "timeout", "output"} {
+	for _, name := range []string{"address", "admin-address", "profile", "namespace", "timeout", "output"} {
 		if !c.Flags().Changed(name) {
 			continue
 		}
@@ -135,11 +134,15 @@ const readyInterval = 2 * time.Millisecond
 // serve runs a server until it is interrupted. banner, if any, is called when
 // the server takes calls.
 func (a *app) serve(parent context.Context, cfg server.Config, addressFile string, banner func(server.Config, string)) error {
+	logger, err := cfg.NewLogger(a.stderr)
+	if err != nil {
+		return err
+	}
 	ctx, now, stop := interrupts(parent)
 	defer stop()
 	started, done := make(chan *server.Server, 1), make(chan error, 1)
 	go func() {
-		s, err := server.New(cfg, newLogger(cfg.Log, a)) // may take a while: it recovers the data
+		s, err := server.New(cfg, logger) // may take a while: it recovers the data
 		if err != nil {
 			done <- serverProblem(cfg, err)
 			return
@@ -167,7 +170,7 @@ func (a *app) serve(parent context.Context, cfg server.Config, addressFile strin
 		addr := s.Addr()
 		s = nil // it is announced once
 		if addressFile != "" {
-			if err := writeWhole(addressFile, addr+"\n"); err != nil {
+			if err := writeWhole(addressFile, addr+"\n", 0o644); err != nil {
 				stop()
 				return errors.Join(err, <-done)
 			}
@@ -202,26 +205,14 @@ func serverProblem(cfg server.Config, err error) error {
 	return &exitError{code: code, err: err}
 }
 
-func newLogger(cfg server.LogConfig, a *app) *slog.Logger {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(cfg.Level)); err != nil {
-		level = slog.LevelInfo // Validate has refused what is not a level
-	}
-	opts := &slog.HandlerOptions{Level: level}
-	if cfg.Format == "json" {
-		return slog.New(slog.NewJSONHandler(a.stderr, opts))
-	}
-	return slog.New(slog.NewTextHandler(a.stderr, opts))
-}
-
 // writeWhole writes a file so that a reader sees nothing or all of it.
-func writeWhole(name, text string) error {
+func writeWhole(name, text string, mode os.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(name), ".switchyard-*")
 	if err != nil {
 		return err
 	}
 	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Chmod(0o644), f.Close()); err == nil {
+	if err = errors.Join(err, f.Chmod(mode), f.Close()); err == nil {
 		err = os.Rename(f.Name(), name)
 	}
 	if err != nil {

@@ -29,6 +29,8 @@ type app struct {
 	timeout      time.Duration
 
 	ca, cert, key string // files for TLS
+	apiKey        string
+	profile       string
 }
 
 const defaultTimeout = 15 * time.Second
@@ -54,9 +56,11 @@ interrupted.`,
 	asGroup(root)
 	root.SetFlagErrorFunc(flagError)
 
+	a.apiKey = a.getenv("SWITCHYARD_API_KEY") // It has no flag, which other users could see.
 	f := root.PersistentFlags()
 	f.StringVar(&a.address, "address", envOr(a.getenv, "SWITCHYARD_ADDRESS", defaultAddress()), "`HOST:PORT` of the server, or https://HOST:PORT for TLS (env SWITCHYARD_ADDRESS)")
 	f.StringVar(&a.adminAddress, "admin-address", a.getenv("SWITCHYARD_ADMIN_ADDRESS"), "`HOST:PORT` for operators' commands; by default derived from --address (env SWITCHYARD_ADMIN_ADDRESS)")
+	f.StringVar(&a.profile, "profile", a.getenv("SWITCHYARD_PROFILE"), "`NAME` of saved connection settings (env SWITCHYARD_PROFILE)")
 	f.StringVar(&a.ca, "ca", a.getenv("SWITCHYARD_CA"), "`FILE` with the certificates that sign the server's; implies TLS (env SWITCHYARD_CA)")
 	f.StringVar(&a.cert, "client-cert", a.getenv("SWITCHYARD_CLIENT_CERT"), "`FILE` with a certificate for the server, if it asks for one (env SWITCHYARD_CLIENT_CERT)")
 	f.StringVar(&a.key, "client-key", a.getenv("SWITCHYARD_CLIENT_KEY"), "`FILE` with the private key of --client-cert (env SWITCHYARD_CLIENT_KEY)")
@@ -64,11 +68,11 @@ interrupted.`,
 	f.VarP(newChoice(&a.output, "table", "json"), "output", "o", "`FORMAT` of the output: table or json")
 	f.DurationVar(&a.timeout, "timeout", defaultTimeout, "time limit for each call to the server")
 
-	root.PersistentPreRunE = func(*cobra.Command, []string) error {
+	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		if a.timeout <= 0 {
 			return usagef("--timeout must be more than 0, not %v", a.timeout)
 		}
-		return nil
+		return a.applyProfile(c)
 	}
 
 	root.AddGroup(
@@ -88,7 +92,7 @@ interrupted.`,
 			root.AddCommand(c)
 		}
 	}
-	root.AddCommand(newVersionCommand(a), newGuardCommand(a))
+	root.AddCommand(newVersionCommand(a), newProfileCommand(a), newGuardCommand(a))
 	a.addCompletion(root)
 	return root
 }

@@ -141,7 +141,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 	p := a.newProgress(f.progress, time.Second, 200*time.Millisecond, func() string { return h.line(queue) })
 	h.stdout = p.beside(a.stdout)
 	h.runner = &taskcmd.Runner{
-		Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.address),
+		Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.address, "SWITCHYARD_PROFILE="+a.profile),
 		Stderr: p.beside(a.stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
 	}
 	worker := switchyard.NewWorker(client, queue, h, switchyard.WorkerOptions{

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -63,10 +64,25 @@ type Identity struct {
 	// Name is shown in logs and lists.
 	Name   string
 	Grants []Grant
+	// Credential is what it has shown, and KeyID the ID of that if it is an API key.
+	Credential Credential
+	KeyID      string
+	// Expires is when its certificate or token expires. For an API key it is zero; see Valid.
+	Expires time.Time
 	// Valid ends when the identity is revoked or expires; nil stands for never.
 	Valid  context.Context
 	revoke context.CancelFunc
 }
+
+// Credential is a kind of proof of identity.
+type Credential string
+
+// The kinds of credentials.
+const (
+	APIKey      Credential = "API key"
+	Certificate Credential = "certificate"
+	Token       Credential = "token"
+)
 
 // Everybody is the identity of those who have shown nothing while nothing is needed.
 var Everybody = &Identity{Name: "", Grants: []Grant{{Rights: Admin}}}
@@ -112,7 +128,7 @@ func (g *Grant) includes(queue string) bool {
 		return true
 	}
 	for _, q := range g.Queues {
-		if prefix, ok := strings.CutSuffix(q, "*"); q == queue || ok && strings.HasPrefix(queue, prefix) {
+		if matches(q, queue) {
 			return true
 		}
 	}

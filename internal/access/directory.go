@@ -49,7 +49,7 @@ func NewDirectory(entries []Entry, now time.Time, before *Directory) *Directory 
 			}
 		}
 		if id == nil {
-			id = &Identity{Name: e.Name, Grants: e.Grants}
+			id = &Identity{Name: e.Name, Grants: e.Grants, Credential: APIKey, KeyID: e.ID}
 			id.Valid, id.revoke = context.WithCancel(context.Background())
 		}
 		d.keys[e.ID] = known{entry: e, identity: id}

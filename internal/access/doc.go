@@ -1,7 +1,7 @@
 // Package access decides who may do what. It is pure: it knows neither connections nor the
 // store.
 //
-// An [Identity] is somebody who has shown a key or a certificate. Its grants say what it may do
+// An [Identity] is somebody who has shown a key, a certificate or a token. Its grants say what it may do
 // with which queues, and what it may do to the cluster. [Needs] has what each method of the API
 // needs. As long as a [Directory] has no identity, everybody may do everything; from the first one
 // on, only those may who are in it.

@@ -1,6 +1,10 @@
 package access
 
-import v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+import (
+	"strings"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
 
 // Scope says to what a method needs its right.
 type Scope int
@@ -76,4 +80,12 @@ var Needs = map[string]Need{
 	v1.AccessService_CreateKey_FullMethodName: {Admin, ToCluster},
 	v1.AccessService_ListKeys_FullMethodName:  {Admin, ToCluster},
 	v1.AccessService_RevokeKey_FullMethodName: {Admin, ToCluster},
+
+	v1.AccessService_ListAuditEvents_FullMethodName: {Admin, ToCluster},
+}
+
+// Changes reports whether a method, by its short name, changes queues, the cluster or credentials.
+// The everyday calls of producers and workers do not count.
+func Changes(method string, need Right) bool {
+	return need&(Manage|Admin) != 0 && !strings.HasPrefix(method, "List") && !strings.HasPrefix(method, "Describe")
 }

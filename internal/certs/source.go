@@ -104,6 +104,11 @@ func (s *Source) current() *pair {
 	return s.now
 }
 
+// Leaf returns the certificate that is in use.
+func (s *Source) Leaf() (*x509.Certificate, error) {
+	return x509.ParseCertificate(s.current().cert.Certificate[0])
+}
+
 func sameFiles(a, b [3][]byte) bool {
 	return bytes.Equal(a[0], b[0]) && bytes.Equal(a[1], b[1]) && bytes.Equal(a[2], b[2])
 }

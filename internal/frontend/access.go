@@ -30,7 +30,7 @@ type address interface {
 	GetQueue() string
 }
 
-// authorize returns who makes a call, or why it may not be made. It comes before everything that
+// authorize returns who makes a call, if known, and why it may not be made. It comes before everything that
 // could tell whether the queue exists.
 func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Identity, error) {
 	if f.identify == nil {
@@ -54,8 +54,8 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 	if need.Scope == access.ToNamespace && id.MaySome(need.Right, namespace) || need.Scope == access.ToQueue && id.May(need.Right, namespace, queue) {
 		return id, nil
 	}
-	return nil, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": need.Right.String()},
-		"the API key %q does not have the right %q here", id.Name, need.Right)
+	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": need.Right.String()},
+		"the %s %q does not have the right %q here", id.Credential, id.Name, need.Right)
 }
 
 // hide removes from an answer what its caller may not see: queues, and what tasks carry.

@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
 )
 
 // Options is what a Frontend is made of.
@@ -28,6 +29,9 @@ type Options struct {
 	// Identify returns who makes a call, access.Everybody when nobody has to say it, or an error.
 	// With nil, everybody may do everything.
 	Identify func(context.Context) (*access.Identity, error)
+	// Audit is told of calls that are refused or change queues, and returns a function that takes
+	// their outcome. Optional.
+	Audit func(ctx context.Context, who *access.Identity, method string, req any) func(error)
 	// Logger gets faults of the server; nil discards them.
 	Logger *slog.Logger
 	// Registerer gets the metrics; nil means a registry of the frontend's own.
@@ -42,6 +46,7 @@ type Frontend struct {
 
 	backend  Backend
 	identify func(context.Context) (*access.Identity, error)
+	audit    func(context.Context, *access.Identity, string, any) func(error)
 	limits   limits
 	logger   *slog.Logger
 	metrics  *metrics
@@ -73,7 +78,7 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, identify: o.Identify, limits: limits{o.Limits}, logger: o.Logger}
+	f := &Frontend{backend: o.Backend, identify: o.Identify, audit: o.Audit, limits: limits{o.Limits}, logger: o.Logger}
 	f.draining, f.drain = context.WithCancel(context.Background())
 	m, err := newMetrics(o.Registerer, f)
 	if err != nil {
@@ -105,8 +110,9 @@ type call struct {
 	start   time.Time
 	bytes   int64
 	cancel  context.CancelFunc
-	// identity is who makes the call. It is nil when the call was not admitted.
+	// identity is who makes the call. It is nil when the caller is not known.
 	identity *access.Identity
+	audit    func(error) // takes the outcome; nil for most calls
 }
 
 // begin admits a call or returns why not. Its caller defers end in either case.
@@ -115,7 +121,11 @@ type call struct {
 func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Context, call, error) {
 	c := call{f: f, method: m, start: time.Now()}
 	var err error
-	if c.identity, err = f.authorize(ctx, m, req); err != nil {
+	c.identity, err = f.authorize(ctx, m, req)
+	if f.audit != nil && (audit.Refusal(err) || err == nil && access.Changes(methodNames[m], needs[m].Right)) {
+		c.audit = f.audit(ctx, c.identity, methodNames[m], req)
+	}
+	if err != nil {
 		return ctx, c, err
 	}
 	if e := f.unavailable.Load(); e != nil {
@@ -140,6 +150,8 @@ func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Contex
 		ctx, cancel = context.WithCancel(ctx)
 		stop := context.AfterFunc(c.identity.Valid, cancel)
 		c.cancel = func() { stop(); cancel() }
+	} else if waits && m != mCall && !c.identity.Expires.IsZero() {
+		ctx, c.cancel = context.WithDeadline(ctx, c.identity.Expires)
 	}
 	if !waits {
 		if _, ok := ctx.Deadline(); !ok {
@@ -175,6 +187,9 @@ func (c *call) end(err *error) {
 	}
 	if c.counter != nil {
 		c.counter.Add(-1)
+	}
+	if c.audit != nil {
+		c.audit(*err)
 	}
 	took := time.Since(c.start)
 	if *err == nil {

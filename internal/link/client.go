@@ -302,6 +302,9 @@ func (x *clientConn) authorize(ctx context.Context) error {
 	}
 	value, err := x.c.opts.Authorization(ctx)
 	if err != nil {
+		if _, ok := gstatus.FromError(err); ok {
+			return err
+		}
 		return gstatus.Errorf(codes.Unauthenticated, "cannot get the authorization: %v", err)
 	}
 	if known := x.authorized.Load(); known != nil && *known == value {

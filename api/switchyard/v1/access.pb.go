@@ -168,9 +168,12 @@ type AccessKey struct {
 	Grants     []*Grant               `protobuf:"bytes,3,rep,name=grants,proto3" json:"grants,omitempty"`
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
 	// When the key expires. Absent if it does not.
-	ExpireTime    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expire_time,json=expireTime,proto3" json:"expire_time,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ExpireTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expire_time,json=expireTime,proto3" json:"expire_time,omitempty"`
+	// When and from which IP address the key was last used, to within 10 seconds. Absent if never.
+	LastUseTime    *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_use_time,json=lastUseTime,proto3" json:"last_use_time,omitempty"`
+	LastUseAddress string                 `protobuf:"bytes,7,opt,name=last_use_address,json=lastUseAddress,proto3" json:"last_use_address,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *AccessKey) Reset() {
@@ -236,6 +239,20 @@ func (x *AccessKey) GetExpireTime() *timestamppb.Timestamp {
 		return x.ExpireTime
 	}
 	return nil
+}
+
+func (x *AccessKey) GetLastUseTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastUseTime
+	}
+	return nil
+}
+
+func (x *AccessKey) GetLastUseAddress() string {
+	if x != nil {
+		return x.LastUseAddress
+	}
+	return ""
 }
 
 type CreateKeyRequest struct {
@@ -523,6 +540,222 @@ func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_access_proto_rawDescGZIP(), []int{7}
 }
 
+// AuditEvent is an attempt to change something, or a call that was refused.
+type AuditEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Time  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// The name of the caller. Empty if it showed no valid credential.
+	Identity string `protobuf:"bytes,2,opt,name=identity,proto3" json:"identity,omitempty"`
+	// What the caller showed: "API key", "certificate" or "token".
+	Credential string `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
+	// The ID of the API key, if it was one.
+	KeyId string `protobuf:"bytes,4,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	// The IP address of the caller.
+	Address string `protobuf:"bytes,5,opt,name=address,proto3" json:"address,omitempty"`
+	// The method, such as "PurgeQueue", or the path of a page.
+	Method string `protobuf:"bytes,6,opt,name=method,proto3" json:"method,omitempty"`
+	// The request as JSON, without payloads, cut off after 1,024 bytes. For a refused call, it has at
+	// most the namespace and the queue.
+	Request string `protobuf:"bytes,7,opt,name=request,proto3" json:"request,omitempty"`
+	Allowed bool   `protobuf:"varint,8,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	// The reason of the error. Empty if the call succeeded.
+	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
+	// How many refusals before this one were left out because there were too many.
+	Skipped       int64 `protobuf:"varint,10,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditEvent) Reset() {
+	*x = AuditEvent{}
+	mi := &file_switchyard_v1_access_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditEvent) ProtoMessage() {}
+
+func (x *AuditEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_access_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
+func (*AuditEvent) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_access_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AuditEvent) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *AuditEvent) GetIdentity() string {
+	if x != nil {
+		return x.Identity
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetAllowed() bool {
+	if x != nil {
+		return x.Allowed
+	}
+	return false
+}
+
+func (x *AuditEvent) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetSkipped() int64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+type ListAuditEventsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many events to return at most. 0 means all that the node has kept.
+	Last          uint32 `protobuf:"varint,1,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAuditEventsRequest) Reset() {
+	*x = ListAuditEventsRequest{}
+	mi := &file_switchyard_v1_access_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAuditEventsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAuditEventsRequest) ProtoMessage() {}
+
+func (x *ListAuditEventsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_access_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAuditEventsRequest.ProtoReflect.Descriptor instead.
+func (*ListAuditEventsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_access_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ListAuditEventsRequest) GetLast() uint32 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+type ListAuditEventsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The oldest comes first.
+	Events        []*AuditEvent `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAuditEventsResponse) Reset() {
+	*x = ListAuditEventsResponse{}
+	mi := &file_switchyard_v1_access_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAuditEventsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAuditEventsResponse) ProtoMessage() {}
+
+func (x *ListAuditEventsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_access_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAuditEventsResponse.ProtoReflect.Descriptor instead.
+func (*ListAuditEventsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_access_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ListAuditEventsResponse) GetEvents() []*AuditEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
 var File_switchyard_v1_access_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_access_proto_rawDesc = "" +
@@ -531,7 +764,7 @@ const file_switchyard_v1_access_proto_rawDesc = "" +
 	"\x05Grant\x12,\n" +
 	"\x06rights\x18\x01 \x03(\x0e2\x14.switchyard.v1.RightR\x06rights\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06queues\x18\x03 \x03(\tR\x06queues\"\xd7\x01\n" +
+	"\x06queues\x18\x03 \x03(\tR\x06queues\"\xc1\x02\n" +
 	"\tAccessKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -539,7 +772,9 @@ const file_switchyard_v1_access_proto_rawDesc = "" +
 	"\vcreate_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"createTime\x12;\n" +
 	"\vexpire_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"expireTime\"\x8c\x01\n" +
+	"expireTime\x12>\n" +
+	"\rlast_use_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\vlastUseTime\x12(\n" +
+	"\x10last_use_address\x18\a \x01(\tR\x0elastUseAddress\"\x8c\x01\n" +
 	"\x10CreateKeyRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x06grants\x18\x02 \x03(\v2\x14.switchyard.v1.GrantR\x06grants\x126\n" +
@@ -553,7 +788,26 @@ const file_switchyard_v1_access_proto_rawDesc = "" +
 	"\x10RevokeKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03all\x18\x02 \x01(\bR\x03all\"\x13\n" +
-	"\x11RevokeKeyResponse*\x97\x01\n" +
+	"\x11RevokeKeyResponse\"\xa7\x02\n" +
+	"\n" +
+	"AuditEvent\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1a\n" +
+	"\bidentity\x18\x02 \x01(\tR\bidentity\x12\x1e\n" +
+	"\n" +
+	"credential\x18\x03 \x01(\tR\n" +
+	"credential\x12\x15\n" +
+	"\x06key_id\x18\x04 \x01(\tR\x05keyId\x12\x18\n" +
+	"\aaddress\x18\x05 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06method\x18\x06 \x01(\tR\x06method\x12\x18\n" +
+	"\arequest\x18\a \x01(\tR\arequest\x12\x18\n" +
+	"\aallowed\x18\b \x01(\bR\aallowed\x12\x16\n" +
+	"\x06reason\x18\t \x01(\tR\x06reason\x12\x18\n" +
+	"\askipped\x18\n" +
+	" \x01(\x03R\askipped\",\n" +
+	"\x16ListAuditEventsRequest\x12\x12\n" +
+	"\x04last\x18\x01 \x01(\rR\x04last\"L\n" +
+	"\x17ListAuditEventsResponse\x121\n" +
+	"\x06events\x18\x01 \x03(\v2\x19.switchyard.v1.AuditEventR\x06events*\x97\x01\n" +
 	"\x05Right\x12\x15\n" +
 	"\x11RIGHT_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tRIGHT_ADD\x10\x01\x12\x0e\n" +
@@ -564,11 +818,12 @@ const file_switchyard_v1_access_proto_rawDesc = "" +
 	"\x0eRIGHT_PAYLOADS\x10\x04\x12\x10\n" +
 	"\fRIGHT_MANAGE\x10\x05\x12\x11\n" +
 	"\rRIGHT_OPERATE\x10\x06\x12\x0f\n" +
-	"\vRIGHT_ADMIN\x10\a2\xfc\x01\n" +
+	"\vRIGHT_ADMIN\x10\a2\xde\x02\n" +
 	"\rAccessService\x12N\n" +
 	"\tCreateKey\x12\x1f.switchyard.v1.CreateKeyRequest\x1a .switchyard.v1.CreateKeyResponse\x12K\n" +
 	"\bListKeys\x12\x1e.switchyard.v1.ListKeysRequest\x1a\x1f.switchyard.v1.ListKeysResponse\x12N\n" +
-	"\tRevokeKey\x12\x1f.switchyard.v1.RevokeKeyRequest\x1a .switchyard.v1.RevokeKeyResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\tRevokeKey\x12\x1f.switchyard.v1.RevokeKeyRequest\x1a .switchyard.v1.RevokeKeyResponse\x12`\n" +
+	"\x0fListAuditEvents\x12%.switchyard.v1.ListAuditEventsRequest\x1a&.switchyard.v1.ListAuditEventsResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_access_proto_rawDescOnce sync.Once
@@ -583,40 +838,48 @@ func file_switchyard_v1_access_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_access_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_switchyard_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_switchyard_v1_access_proto_goTypes = []any{
-	(Right)(0),                    // 0: switchyard.v1.Right
-	(*Grant)(nil),                 // 1: switchyard.v1.Grant
-	(*AccessKey)(nil),             // 2: switchyard.v1.AccessKey
-	(*CreateKeyRequest)(nil),      // 3: switchyard.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),     // 4: switchyard.v1.CreateKeyResponse
-	(*ListKeysRequest)(nil),       // 5: switchyard.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),      // 6: switchyard.v1.ListKeysResponse
-	(*RevokeKeyRequest)(nil),      // 7: switchyard.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),     // 8: switchyard.v1.RevokeKeyResponse
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 10: google.protobuf.Duration
+	(Right)(0),                      // 0: switchyard.v1.Right
+	(*Grant)(nil),                   // 1: switchyard.v1.Grant
+	(*AccessKey)(nil),               // 2: switchyard.v1.AccessKey
+	(*CreateKeyRequest)(nil),        // 3: switchyard.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),       // 4: switchyard.v1.CreateKeyResponse
+	(*ListKeysRequest)(nil),         // 5: switchyard.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),        // 6: switchyard.v1.ListKeysResponse
+	(*RevokeKeyRequest)(nil),        // 7: switchyard.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),       // 8: switchyard.v1.RevokeKeyResponse
+	(*AuditEvent)(nil),              // 9: switchyard.v1.AuditEvent
+	(*ListAuditEventsRequest)(nil),  // 10: switchyard.v1.ListAuditEventsRequest
+	(*ListAuditEventsResponse)(nil), // 11: switchyard.v1.ListAuditEventsResponse
+	(*timestamppb.Timestamp)(nil),   // 12: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),     // 13: google.protobuf.Duration
 }
 var file_switchyard_v1_access_proto_depIdxs = []int32{
 	0,  // 0: switchyard.v1.Grant.rights:type_name -> switchyard.v1.Right
 	1,  // 1: switchyard.v1.AccessKey.grants:type_name -> switchyard.v1.Grant
-	9,  // 2: switchyard.v1.AccessKey.create_time:type_name -> google.protobuf.Timestamp
-	9,  // 3: switchyard.v1.AccessKey.expire_time:type_name -> google.protobuf.Timestamp
-	1,  // 4: switchyard.v1.CreateKeyRequest.grants:type_name -> switchyard.v1.Grant
-	10, // 5: switchyard.v1.CreateKeyRequest.valid_for:type_name -> google.protobuf.Duration
-	2,  // 6: switchyard.v1.CreateKeyResponse.key:type_name -> switchyard.v1.AccessKey
-	2,  // 7: switchyard.v1.ListKeysResponse.keys:type_name -> switchyard.v1.AccessKey
-	3,  // 8: switchyard.v1.AccessService.CreateKey:input_type -> switchyard.v1.CreateKeyRequest
-	5,  // 9: switchyard.v1.AccessService.ListKeys:input_type -> switchyard.v1.ListKeysRequest
-	7,  // 10: switchyard.v1.AccessService.RevokeKey:input_type -> switchyard.v1.RevokeKeyRequest
-	4,  // 11: switchyard.v1.AccessService.CreateKey:output_type -> switchyard.v1.CreateKeyResponse
-	6,  // 12: switchyard.v1.AccessService.ListKeys:output_type -> switchyard.v1.ListKeysResponse
-	8,  // 13: switchyard.v1.AccessService.RevokeKey:output_type -> switchyard.v1.RevokeKeyResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	12, // 2: switchyard.v1.AccessKey.create_time:type_name -> google.protobuf.Timestamp
+	12, // 3: switchyard.v1.AccessKey.expire_time:type_name -> google.protobuf.Timestamp
+	12, // 4: switchyard.v1.AccessKey.last_use_time:type_name -> google.protobuf.Timestamp
+	1,  // 5: switchyard.v1.CreateKeyRequest.grants:type_name -> switchyard.v1.Grant
+	13, // 6: switchyard.v1.CreateKeyRequest.valid_for:type_name -> google.protobuf.Duration
+	2,  // 7: switchyard.v1.CreateKeyResponse.key:type_name -> switchyard.v1.AccessKey
+	2,  // 8: switchyard.v1.ListKeysResponse.keys:type_name -> switchyard.v1.AccessKey
+	12, // 9: switchyard.v1.AuditEvent.time:type_name -> google.protobuf.Timestamp
+	9,  // 10: switchyard.v1.ListAuditEventsResponse.events:type_name -> switchyard.v1.AuditEvent
+	3,  // 11: switchyard.v1.AccessService.CreateKey:input_type -> switchyard.v1.CreateKeyRequest
+	5,  // 12: switchyard.v1.AccessService.ListKeys:input_type -> switchyard.v1.ListKeysRequest
+	7,  // 13: switchyard.v1.AccessService.RevokeKey:input_type -> switchyard.v1.RevokeKeyRequest
+	10, // 14: switchyard.v1.AccessService.ListAuditEvents:input_type -> switchyard.v1.ListAuditEventsRequest
+	4,  // 15: switchyard.v1.AccessService.CreateKey:output_type -> switchyard.v1.CreateKeyResponse
+	6,  // 16: switchyard.v1.AccessService.ListKeys:output_type -> switchyard.v1.ListKeysResponse
+	8,  // 17: switchyard.v1.AccessService.RevokeKey:output_type -> switchyard.v1.RevokeKeyResponse
+	11, // 18: switchyard.v1.AccessService.ListAuditEvents:output_type -> switchyard.v1.ListAuditEventsResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_access_proto_init() }
@@ -630,7 +893,7 @@ func file_switchyard_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_access_proto_rawDesc), len(file_switchyard_v1_access_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	AccessService_CreateKey_FullMethodName = "/switchyard.v1.AccessService/CreateKey"
-	AccessService_ListKeys_FullMethodName  = "/switchyard.v1.AccessService/ListKeys"
-	AccessService_RevokeKey_FullMethodName = "/switchyard.v1.AccessService/RevokeKey"
+	AccessService_CreateKey_FullMethodName       = "/switchyard.v1.AccessService/CreateKey"
+	AccessService_ListKeys_FullMethodName        = "/switchyard.v1.AccessService/ListKeys"
+	AccessService_RevokeKey_FullMethodName       = "/switchyard.v1.AccessService/RevokeKey"
+	AccessService_ListAuditEvents_FullMethodName = "/switchyard.v1.AccessService/ListAuditEvents"
 )
 
 // AccessServiceClient is the client API for AccessService service.
@@ -39,6 +40,8 @@ type AccessServiceClient interface {
 	// RevokeKey deletes a key. Within a second, all nodes refuse calls with it, and end those that
 	// wait. The last key with the right RIGHT_ADMIN can only be revoked together with all others.
 	RevokeKey(ctx context.Context, in *RevokeKeyRequest, opts ...grpc.CallOption) (*RevokeKeyResponse, error)
+	// ListAuditEvents returns the latest changes and refusals that this node has seen since it started.
+	ListAuditEvents(ctx context.Context, in *ListAuditEventsRequest, opts ...grpc.CallOption) (*ListAuditEventsResponse, error)
 }
 
 type accessServiceClient struct {
@@ -79,6 +82,16 @@ func (c *accessServiceClient) RevokeKey(ctx context.Context, in *RevokeKeyReques
 	return out, nil
 }
 
+func (c *accessServiceClient) ListAuditEvents(ctx context.Context, in *ListAuditEventsRequest, opts ...grpc.CallOption) (*ListAuditEventsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListAuditEventsResponse)
+	err := c.cc.Invoke(ctx, AccessService_ListAuditEvents_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AccessServiceServer is the server API for AccessService service.
 // All implementations must embed UnimplementedAccessServiceServer
 // for forward compatibility.
@@ -94,6 +107,8 @@ type AccessServiceServer interface {
 	// RevokeKey deletes a key. Within a second, all nodes refuse calls with it, and end those that
 	// wait. The last key with the right RIGHT_ADMIN can only be revoked together with all others.
 	RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error)
+	// ListAuditEvents returns the latest changes and refusals that this node has seen since it started.
+	ListAuditEvents(context.Context, *ListAuditEventsRequest) (*ListAuditEventsResponse, error)
 	mustEmbedUnimplementedAccessServiceServer()
 }
 
@@ -112,6 +127,9 @@ func (UnimplementedAccessServiceServer) ListKeys(context.Context, *ListKeysReque
 }
 func (UnimplementedAccessServiceServer) RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeKey not implemented")
+}
+func (UnimplementedAccessServiceServer) ListAuditEvents(context.Context, *ListAuditEventsRequest) (*ListAuditEventsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListAuditEvents not implemented")
 }
 func (UnimplementedAccessServiceServer) mustEmbedUnimplementedAccessServiceServer() {}
 func (UnimplementedAccessServiceServer) testEmbeddedByValue()                       {}
@@ -188,6 +206,24 @@ func _AccessService_RevokeKey_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AccessService_ListAuditEvents_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListAuditEventsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServiceServer).ListAuditEvents(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AccessService_ListAuditEvents_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServiceServer).ListAuditEvents(ctx, req.(*ListAuditEventsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AccessService_ServiceDesc is the grpc.ServiceDesc for AccessService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -206,6 +242,10 @@ var AccessService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RevokeKey",
 			Handler:    _AccessService_RevokeKey_Handler,
+		},
+		{
+			MethodName: "ListAuditEvents",
+			Handler:    _AccessService_ListAuditEvents_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

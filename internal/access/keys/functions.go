@@ -27,6 +27,7 @@ const hash uint32 = 0x61636373
 const (
 	fnCreate = "access.key.create"
 	fnRevoke = "access.key.revoke"
+	fnUse    = "access.key.use"
 )
 
 // version begins every row and the arguments of every function.
@@ -53,6 +54,7 @@ var (
 func Register(r *storage.Registry) {
 	r.RegisterVersioned(fnCreate, create, known)
 	r.RegisterVersioned(fnRevoke, revoke, known)
+	r.RegisterVersioned(fnUse, use, known)
 }
 
 // known returns an error for arguments of a later version; see storage.Registry.RegisterVersioned.

@@ -57,6 +57,7 @@ type Service struct {
 	root      []access.Entry
 	directory atomic.Pointer[access.Directory]
 	known     chan struct{} // closed when there is a directory
+	uses      sync.Map      // from the ID of a key to the row of a use that is not stored yet
 
 	mu      sync.Mutex     // held by who reads the keys
 	entries []access.Entry // those read last
@@ -109,8 +110,11 @@ func (s *Service) publish() {
 	}
 }
 
-// Follow reads the keys again and again until ctx ends.
+// Follow reads the keys again and again, and stores their uses, until ctx ends.
 func (s *Service) Follow(ctx context.Context) {
+	var storing sync.WaitGroup
+	defer storing.Wait()
+	storing.Go(func() { s.keepStoringUses(ctx) })
 	failing := false
 	for {
 		err := s.Read(ctx)
@@ -241,6 +245,9 @@ func (s *Service) ListKeys(ctx context.Context, _ *v1.ListKeysRequest) (*v1.List
 	resp := &v1.ListKeysResponse{}
 	for _, k := range found {
 		resp.Keys = append(resp.Keys, k.key)
+	}
+	if err := s.addUses(ctx, resp.Keys); err != nil {
+		return nil, userError(err)
 	}
 	return resp, nil
 }

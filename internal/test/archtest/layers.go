@@ -55,8 +55,10 @@ var Switchyard = Rules{
 		"internal/port": 1,
 
 		// Who may do what; and where the keys are kept.
-		"internal/access":      1,
-		"internal/access/keys": 4,
+		"internal/access":        1,
+		"internal/access/keys":   4,
+		"internal/access/tokens": 2,
+		"internal/access/audit":  2,
 
 		"internal/frontend": 5,
 		"internal/admin":    5,
@@ -121,7 +123,7 @@ var Switchyard = Rules{
 			"internal/matching/depth",
 		},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
-		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                      // the engine in tests only
+		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
 		"internal/matching/queues":    {"internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/partition": {"internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/allowance", "internal/matching/routing"},

@@ -32,7 +32,7 @@ func NewCertificates(t testing.TB) Certificates {
 	write(files.CA, caKey, made)
 	authority, err := certs.OpenAuthority(files.CA, caKey)
 	check(err)
-	made, err = authority.Issue(certs.Request{Name: "node", Hosts: []string{"127.0.0.1"}, Valid: time.Hour}, time.Now())
+	made, err = authority.Issue(certs.Request{Name: "node", Hosts: []string{"127.0.0.1"}, URI: certs.NodeURI("frontend", "matching", "storage"), Valid: time.Hour}, time.Now())
 	check(err)
 	write(files.Cert, files.Key, made)
 	return files

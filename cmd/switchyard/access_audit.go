@@ -1,0 +1,62 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// auditView is an event as "access audit" shows it, with the names of the audit file.
+type auditView struct {
+	Time       time.Time `json:"time"`
+	Identity   string    `json:"identity"`
+	Credential string    `json:"credential"`
+	KeyID      string    `json:"key_id"`
+	Address    string    `json:"address"`
+	Method     string    `json:"method"`
+	Request    string    `json:"request"`
+	Allowed    bool      `json:"allowed"`
+	Reason     string    `json:"reason"`
+	Skipped    int64     `json:"skipped"`
+}
+
+func newAuditCommand(a *app) *cobra.Command {
+	req := &v1.ListAuditEventsRequest{}
+	c := &cobra.Command{
+		Use:     "audit",
+		Short:   "Show the latest changes and refused calls that a node has seen",
+		Example: `  switchyard access audit --last 20`,
+		Args:    exactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.callAccess(c.Context(), func(ctx context.Context, service v1.AccessServiceClient) error {
+				resp, err := service.ListAuditEvents(ctx, req)
+				if err != nil {
+					return err
+				}
+				return a.printAudit(resp.GetEvents())
+			})
+		},
+	}
+	c.Flags().Uint32Var(&req.Last, "last", 50, "number of events; 0 for all that the node has kept")
+	return c
+}
+
+func (a *app) printAudit(events []*v1.AuditEvent) error {
+	if a.json() {
+		views := make([]auditView, len(events))
+		for i, e := range events {
+			views[i] = auditView{e.Time.AsTime(), e.Identity, e.Credential, e.KeyId, e.Address, e.Method, e.Request, e.Allowed, e.Reason, e.Skipped}
+		}
+		return a.printJSON(views)
+	}
+	t := a.newTable("TIME", "WHO", "FROM", "METHOD", "RESULT", "REQUEST")
+	for _, e := range events {
+		t.row(e.Time.AsTime().Local().Format(time.DateTime), printable(cmp.Or(e.Identity, "-"), 40), e.Address,
+			printable(e.Method, 40), cmp.Or(e.Reason, "ok"), printable(e.Request, 80))
+	}
+	return t.flush()
+}

@@ -1,0 +1,19 @@
+package access
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRules_matchWholeValuesOfClaims(t *testing.T) {
+	var claims map[string]any
+	require.NoError(t, json.Unmarshal([]byte(`{"sub":"not admin","scope":"a b","groups":[{},"ops"],"k.io":{"ns":"shop"}}`), &claims))
+	for rule, want := range map[string]int{"sub=not admin": 1, "sub=admin": 0, "scope=b": 1, "groups=ops": 1, "groups=op": 0, "k.io.ns=shop": 1, "ns=shop": 0} {
+		claim, value, _ := strings.Cut(rule, "=")
+		require.Len(t, Rules{{Claim: claim, Value: value}, {Certificate: "*"}}.ForClaims(claims), want, rule)
+	}
+	require.Empty(t, Rules{{Claim: "sub", Value: "x"}}.ForCertificate(""))
+}

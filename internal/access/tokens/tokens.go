@@ -1,0 +1,211 @@
+package tokens
+
+import (
+	"context"
+	"crypto"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/go-jose/go-jose/v4"
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/access"
+)
+
+const (
+	fetchEvery     = 5 * time.Minute
+	fetchPause     = time.Second
+	fetchTime      = 5 * time.Second
+	maxKeySetBytes = 1 << 20
+	maxTokenBytes  = 16 << 10
+	maxCached      = 10_000
+)
+
+// algorithms are those with public keys. Others would let whoever can verify a token make one.
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
+}
+
+var errNoKeys = reason.New(codes.Unavailable, reason.NotReady, nil, "the node cannot get the keys of the token's issuer; see its log")
+
+// Options of New. All are required.
+type Options struct {
+	// Issuer is the URL of the issuer, and Audience what tokens must be made for.
+	Issuer, Audience string
+	// Rules give rights to claims.
+	Rules  access.Rules
+	Client *http.Client
+	Logger *slog.Logger
+}
+
+// Verifier verifies tokens while Follow runs. It is safe for concurrent use.
+type Verifier struct {
+	opts    Options
+	wanted  chan struct{} // asks for a fetch
+	current atomic.Pointer[keySet]
+}
+
+// keySet is the outcome of a fetch, and the tokens that were verified since.
+type keySet struct {
+	byID     map[string][]crypto.PublicKey
+	fresh    bool // The fetch succeeded.
+	replaced chan struct{}
+
+	mu       sync.RWMutex
+	verified map[[sha256.Size]byte]*access.Identity
+}
+
+func newKeySet(byID map[string][]crypto.PublicKey, fresh bool) *keySet {
+	return &keySet{byID: byID, fresh: fresh, replaced: make(chan struct{}), verified: map[[sha256.Size]byte]*access.Identity{}}
+}
+
+// New returns a verifier. It does not contact the issuer.
+func New(o Options) *Verifier {
+	v := &Verifier{opts: o, wanted: make(chan struct{}, 1)}
+	v.current.Store(newKeySet(nil, false))
+	return v
+}
+
+// Identify returns the owner of a token.
+func (v *Verifier) Identify(ctx context.Context, token string) (*access.Identity, error) {
+	if len(token) > maxTokenBytes {
+		return nil, invalid("it is too long")
+	}
+	set, sum := v.current.Load(), sha256.Sum256([]byte(token))
+	set.mu.RLock()
+	id := set.verified[sum]
+	set.mu.RUnlock()
+	if id != nil && time.Now().Before(id.Expires) {
+		return id, nil
+	}
+	id, err := v.verify(ctx, set, token)
+	if err != nil {
+		return nil, err
+	}
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if len(set.verified) >= maxCached {
+		clear(set.verified)
+	}
+	set.verified[sum] = id
+	return id, nil
+}
+
+func (v *Verifier) verify(ctx context.Context, set *keySet, token string) (*access.Identity, error) {
+	signed, err := jose.ParseSignedCompact(token, algorithms)
+	if err != nil {
+		return nil, invalid("it is neither an API key nor a JWT that is signed with a private key")
+	}
+	header := signed.Signatures[0].Header
+	if set.byID[header.KeyID] == nil {
+		if set = v.next(ctx, set); set == nil || !set.fresh {
+			return nil, errNoKeys
+		}
+	}
+	verified, err := oidc.NewVerifier(v.opts.Issuer, &oidc.StaticKeySet{PublicKeys: set.byID[header.KeyID]},
+		&oidc.Config{ClientID: v.opts.Audience, SupportedSigningAlgs: []string{header.Algorithm}}).Verify(ctx, token)
+	var claims map[string]any
+	if err == nil {
+		err = verified.Claims(&claims)
+	}
+	if err != nil {
+		return nil, invalid(err.Error())
+	}
+	return &access.Identity{Name: verified.Subject, Credential: access.Token, Expires: verified.Expiry, Grants: v.opts.Rules.ForClaims(claims)}, nil
+}
+
+func invalid(why string) error {
+	return reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the token is not valid: %.200s", why)
+}
+
+// next asks for a fetch and returns the keys that replace set, or nil if that takes too long.
+func (v *Verifier) next(ctx context.Context, set *keySet) *keySet {
+	select {
+	case v.wanted <- struct{}{}:
+	default:
+	}
+	select {
+	case <-set.replaced:
+		return v.current.Load()
+	case <-ctx.Done():
+	case <-time.After(fetchPause + fetchTime):
+	}
+	return nil
+}
+
+// Follow fetches the issuer's keys until ctx ends.
+func (v *Verifier) Follow(ctx context.Context) {
+	defer v.opts.Client.CloseIdleConnections()
+	wait := func(d time.Duration, early <-chan struct{}) {
+		select {
+		case <-time.After(d):
+		case <-early:
+		case <-ctx.Done():
+		}
+	}
+	for first := true; ctx.Err() == nil; first = false {
+		old := v.current.Load()
+		byID, err := v.fetch(ctx)
+		if err != nil {
+			byID = old.byID
+			if (first || old.fresh) && ctx.Err() == nil {
+				v.opts.Logger.Warn("cannot get the keys of the OIDC issuer; those known stay in use", "issuer", v.opts.Issuer, "err", err)
+			}
+		}
+		v.current.Store(newKeySet(byID, err == nil))
+		close(old.replaced)
+		wait(fetchPause, nil)
+		wait(fetchEvery-fetchPause, v.wanted)
+	}
+}
+
+// fetch returns the issuer's keys by their IDs. The empty ID has all, for tokens that name none.
+func (v *Verifier) fetch(ctx context.Context) (map[string][]crypto.PublicKey, error) {
+	ctx, cancel := context.WithTimeout(oidc.ClientContext(ctx, v.opts.Client), fetchTime)
+	defer cancel()
+	provider, err := oidc.NewProvider(ctx, v.opts.Issuer)
+	if err != nil {
+		return nil, err
+	}
+	var config oidc.ProviderConfig
+	if err := provider.Claims(&config); err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, config.JWKSURL, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := v.opts.Client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", config.JWKSURL, resp.Status)
+	}
+	var set struct{ Keys []json.RawMessage }
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxKeySetBytes)).Decode(&set); err != nil {
+		return nil, fmt.Errorf("%s: %w", config.JWKSURL, err)
+	}
+	byID := map[string][]crypto.PublicKey{}
+	for _, raw := range set.Keys {
+		// A key of an unknown type must not spoil the others.
+		var key jose.JSONWebKey
+		if json.Unmarshal(raw, &key) == nil && key.IsPublic() && key.Use != "enc" {
+			for _, id := range slices.Compact([]string{"", key.KeyID}) {
+				byID[id] = append(byID[id], key.Key)
+			}
+		}
+	}
+	return byID, nil
+}

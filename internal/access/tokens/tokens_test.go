@@ -1,0 +1,115 @@
+package tokens
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/coreos/go-oidc/v3/oidc/oidctest"
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+const issuerURL = "https://issuer.example"
+
+// issuer answers without a network, with the key of one name, or not at all if that is empty.
+type issuer struct {
+	key      atomic.Value
+	requests atomic.Int64
+}
+
+func keyOf(name string) ed25519.PrivateKey {
+	return ed25519.NewKeyFromSeed(fmt.Appendf(nil, "%32s", name))
+}
+
+func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
+	i.requests.Add(1)
+	name := i.key.Load().(string)
+	if name == "" {
+		return nil, errors.New("down")
+	}
+	s := oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: keyOf(name).Public(), KeyID: name, Algorithm: oidc.EdDSA}}}
+	s.SetIssuer(issuerURL)
+	w := httptest.NewRecorder()
+	s.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+func claimsFor(from, audience string, valid time.Duration) string {
+	return fmt.Sprintf(`{"iss":%q,"aud":%q,"sub":"ann","exp":%d}`, from, audience, time.Now().Add(valid).Unix())
+}
+
+func sign(key, claims string) string {
+	return oidctest.SignIDToken(keyOf(key), key, oidc.EdDSA, claims)
+}
+
+// follow returns an issuer with the key "a", and a function that tells why a token is refused.
+func follow(t *testing.T) (*issuer, func(token string) string) {
+	i := &issuer{}
+	i.key.Store("a")
+	v := New(Options{Issuer: issuerURL, Audience: "us", Client: &http.Client{Transport: i}, Logger: slog.New(slog.DiscardHandler)})
+	go v.Follow(t.Context())
+	return i, func(token string) string {
+		_, err := v.Identify(t.Context(), token)
+		return reason.Of(err)
+	}
+}
+
+func TestVerifier_refusesForgedAndExpiredTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, refusal := follow(t)
+		good := claimsFor(issuerURL, "us", time.Minute)
+		for name, token := range map[string]string{
+			"nonsense":                   "a.b.c",
+			"another issuer":             sign("a", claimsFor("https://other.example", "us", time.Minute)),
+			"another audience":           sign("a", claimsFor(issuerURL, "them", time.Minute)),
+			"no expiry":                  sign("a", strings.Replace(good, "exp", "x", 1)),
+			"an unknown key":             sign("b", good),
+			"a wrong signature":          oidctest.SignIDToken(keyOf("b"), "a", oidc.EdDSA, good),
+			"the public key as a secret": oidctest.SignIDToken([]byte(keyOf("a")[32:]), "a", "HS256", good),
+			"the algorithm none":         "eyJhbGciOiJub25lIn0." + strings.Split(sign("a", good), ".")[1] + ".",
+		} {
+			require.Equal(t, reason.Unauthenticated, refusal(token), name)
+		}
+		time.Sleep(10 * fetchPause)
+		require.Empty(t, refusal(sign("a", good)))
+		time.Sleep(time.Minute)
+		require.Equal(t, reason.Unauthenticated, refusal(sign("a", good)), "it has expired in the cache")
+	})
+}
+
+func TestVerifier_followsRotationAndOutlastsTheIssuer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		i, refusal := follow(t)
+		good := claimsFor(issuerURL, "us", time.Hour)
+		require.Empty(t, refusal(sign("a", good)))
+		i.key.Store("b")
+		require.Empty(t, refusal(sign("b", good)), "a new key works at the first try")
+
+		i.key.Store("")
+		require.Equal(t, reason.NotReady, refusal(sign("c", good)))
+		require.Empty(t, refusal(sign("b", good)))
+
+		i.key.Store("c")
+		time.Sleep(fetchEvery + fetchPause)
+		before := i.requests.Load()
+		var flood sync.WaitGroup
+		for range 20 {
+			flood.Go(func() { refusal(sign("unknown", good)) })
+		}
+		require.Equal(t, reason.Unauthenticated, refusal(sign("b", good)), "the key was withdrawn")
+		flood.Wait()
+		require.LessOrEqual(t, i.requests.Load()-before, int64(4))
+	})
+}

@@ -1,0 +1,49 @@
+package server
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/access/keys"
+)
+
+// auditCall returns a function that records the outcome of a call.
+func (g gate) auditCall(ctx context.Context, who *access.Identity, method string, req any) func(error) {
+	return func(err error) { g.audit.Record(who, originOf(ctx).remote.Addr(), method, req, err) }
+}
+
+// auditedUnary returns an interceptor that passes a call's request and outcome to ended.
+func auditedUnary(ended func(req any, err error)) grpc.UnaryServerInterceptor {
+	return func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		resp, err := handler(ctx, req)
+		ended(req, err)
+		return resp, err
+	}
+}
+
+// auditedStream remembers the request of a streaming call.
+type auditedStream struct {
+	grpc.ServerStream
+	request any
+}
+
+// RecvMsg implements grpc.ServerStream.
+func (s *auditedStream) RecvMsg(m any) error {
+	s.request = m
+	return s.ServerStream.RecvMsg(m)
+}
+
+// accessService serves the cluster's keys and the node's audit log.
+type accessService struct {
+	*keys.Service
+	log *audit.Log
+}
+
+// ListAuditEvents implements v1.AccessServiceServer.
+func (s accessService) ListAuditEvents(_ context.Context, req *v1.ListAuditEventsRequest) (*v1.ListAuditEventsResponse, error) {
+	return &v1.ListAuditEventsResponse{Events: s.log.Last(req.GetLast())}, nil
+}

@@ -1,0 +1,80 @@
+package switchyard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+// tokenRetry is the shortest time between two calls of a TokenSource.
+const tokenRetry = time.Second
+
+// TokenSource returns a bearer token, such as a JWT from an OpenID Connect issuer, and the time at
+// which it expires. The zero time stands for never.
+type TokenSource func(context.Context) (token string, expires time.Time, err error)
+
+// WithTokenSource sends a token with every call, in place of an API key. The client keeps a token
+// for half of its remaining lifetime, and then asks source again, one call at a time. If that
+// fails, it uses the old token until it expires; after that, calls are retried as if the server
+// were unavailable.
+func WithTokenSource(source TokenSource) DialOption {
+	return WithAPIKeySource(newTokenCache(source).get)
+}
+
+type tokenCache struct {
+	source   TokenSource
+	renewing chan struct{} // full while source runs
+	current  atomic.Pointer[cachedToken]
+}
+
+type cachedToken struct {
+	text           string
+	renew, expires time.Time
+	err            error // why the last renewal failed
+}
+
+func newTokenCache(source TokenSource) *tokenCache {
+	c := &tokenCache{source: source, renewing: make(chan struct{}, 1)}
+	c.current.Store(&cachedToken{})
+	return c
+}
+
+func (c *tokenCache) get(ctx context.Context) (string, error) {
+	t, now := c.current.Load(), time.Now()
+	if now.Before(t.expires) && (now.Before(t.renew) || len(c.renewing) > 0) {
+		return t.text, nil
+	}
+	select {
+	case c.renewing <- struct{}{}:
+		defer func() { <-c.renewing }()
+	case <-ctx.Done():
+		return "", status.FromContextError(ctx.Err()).Err()
+	}
+	if t = c.current.Load(); !time.Now().Before(t.renew) {
+		t = c.renewed(ctx, t)
+		c.current.Store(t)
+	}
+	if !time.Now().Before(t.expires) {
+		return "", reason.New(codes.Unavailable, reason.NotReady, nil, "cannot get a token: %v", cmp.Or(t.err, errors.New("the source's token has expired")))
+	}
+	return t.text, nil
+}
+
+func (c *tokenCache) renewed(ctx context.Context, old *cachedToken) *cachedToken {
+	text, expires, err := c.source(ctx)
+	now := time.Now()
+	if err != nil {
+		return &cachedToken{text: old.text, expires: old.expires, renew: now.Add(tokenRetry), err: err}
+	}
+	if expires.IsZero() {
+		expires = now.AddDate(100, 0, 0)
+	}
+	return &cachedToken{text: text, expires: expires, renew: now.Add(max(expires.Sub(now)/2, tokenRetry))}
+}
