@@ -98,7 +98,7 @@ type Engine struct {
 	runners  map[routing.Partition]*runner
 	deleting map[routing.Partition]struct{} // being deleted: not to be loaded
 	stopping bool
-	seed     *rand.Rand // for uids and the partitions' randomness; under mu
+	seed     *rand.Rand // for uids; under mu
 
 	janitorStop chan struct{}
 	janitorDone chan struct{}

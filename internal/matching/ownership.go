@@ -129,7 +129,7 @@ func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) 
 	o.forwards, o.endForwards = context.WithCancel(e.forwards)
 	o.offers, o.endOffers = context.WithCancel(o.forwards)
 	uid := max(e.seed.Uint64(), 1)
-	rng := rand.New(rand.NewPCG(e.seed.Uint64(), e.seed.Uint64()))
+	rng := unpredictable()
 	e.runners[id] = o
 	e.mu.Unlock()
 

@@ -129,8 +129,8 @@ func (c *Partition) lease(t *task, p *Poll) {
 	if d == 0 {
 		d = c.queue.LeaseTime
 	}
-	c.nonce++
-	l.Nonce, l.Duration, l.Deadline = c.nonce, int64(d), c.time()+int64(d)
+	// A random nonce keeps workers from guessing the tokens of others, and an old token from matching a later lease.
+	l.Nonce, l.Duration, l.Deadline = c.rng.Uint64(), int64(d), c.time()+int64(d)
 	// There is no grace: this partition has measured the whole lease itself. See loadLeases.
 	l.ends = l.Deadline
 	b.PutRow(rows.SpaceLeases, c.m.UID, t.seq, &l.Lease)

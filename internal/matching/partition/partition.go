@@ -65,7 +65,6 @@ type Partition struct {
 	looks   uint64
 	touched map[uint64]uint64
 
-	nonce uint64 // of the last lease
 	// The clocks, all in unix nanoseconds. now is monotonic; wall may jump. The partition's own time is now + ahead,
 	// and drift is how far the wall clock is ahead of that. See time.go.
 	now, wall, ahead int64
@@ -95,7 +94,8 @@ type Partition struct {
 }
 
 // New returns a partition that continues from what the store has. now is the monotonic clock and wall the wall clock,
-// both in unix nanoseconds. f applies if the partition has a parent. rng decides only the jitter of retries.
+// both in unix nanoseconds. f applies if the partition has a parent. rng decides the jitter of retries and the
+// nonces of leases, so in a server it must be unpredictable.
 func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f Forwarding, rng *rand.Rand, from rows.Loaded) *Partition {
 	c := &Partition{
 		id: id, key: id.Key(), hash: id.Hash(), limits: limits.WithDefaults(), rng: rng, queue: q, m: from.Meta,
@@ -104,9 +104,6 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 		ahead: from.Time.At(wall, now) - now, noted: from.Time,
 	}
 	c.drift = Drift(c.wall, c.time())
-	// A lease token must never match a later lease. The range id makes the nonces of each owner differ from all earlier
-	// ones without a counter in the store.
-	c.nonce = c.m.RangeID << 32
 	c.limitStored = from.Limit
 	c.ready.init(now)
 	c.ready.usedUp = usedUpKeys{from.Limit.Keys, c.ahead}
