@@ -9,6 +9,10 @@ import (
 // settings.
 const MaxFairnessKeys = 1000
 
+// PageBytes is the size at which a page of a list ends, even if it has fewer
+// entries than were requested.
+const PageBytes = 1 << 20
+
 // Limits limits requests, and the work in progress on a node or on a frontend
 // in another process. The yaml names are the names of the settings.
 type Limits struct {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/backoff"
@@ -316,7 +317,7 @@ func deadChunk(v rows.View, o *runner, from, before uint64, limit int) (c chunk,
 		return c, err
 	}
 	c.before = cmp.Or(before, m.NextSeq)
-	found, next, err := rows.DeadTasks(v, o.uid, from, limit)
+	found, next, err := rows.DeadTasks(v, o.uid, from, limit, api.PageBytes)
 	if c.next = next; next == 0 {
 		c.next = c.before
 	}
@@ -346,7 +347,7 @@ func (e *Engine) ListPartitionDeadTasks(ctx context.Context, preq *v1.ListPartit
 	}
 	resp, err := viewDurable(ctx, e, id, func(v *storage.View, o *runner) (*v1.ListDeadTasksResponse, error) {
 		page := &v1.ListDeadTasksResponse{}
-		tasks, next, err := rows.DeadTasks(v, o.uid, from, int(req.GetPageSize()))
+		tasks, next, err := rows.DeadTasks(v, o.uid, from, int(req.GetPageSize()), api.PageBytes)
 		for i := range tasks {
 			page.Tasks = append(page.Tasks, taskProto(&tasks[i], o, e.now()))
 		}

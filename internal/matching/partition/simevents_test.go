@@ -194,7 +194,7 @@ func (s *sim) lookAndChange() {
 				s.fatalf("waiting: %v", err)
 			}
 		default:
-			dead, _, err := rows.DeadTasks(v, r.UID, 0, 5)
+			dead, _, err := rows.DeadTasks(v, r.UID, 0, 5, 1<<20)
 			if err != nil {
 				s.fatalf("dead: %v", err)
 			}

@@ -11,7 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/backoff"
@@ -209,10 +211,10 @@ func (q *Queues) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksRequest
 		n, inner = int32(binary.BigEndian.Uint32(b)), string(b[4:])
 	}
 	resp := &v1.ListDeadTasksResponse{}
-	last := CountsOf(row).GetRead() - 1
+	last, size := CountsOf(row).GetRead()-1, 0
 	for ; n <= last; n++ {
 		room := int(req.GetPageSize()) - len(resp.GetTasks())
-		if room <= 0 {
+		if room <= 0 || size >= api.PageBytes {
 			resp.NextPageToken = deadPageToken(list, n, inner)
 			break
 		}
@@ -221,6 +223,7 @@ func (q *Queues) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksRequest
 		err := q.callRemaining(ctx, id, func(peer v1.MatchingServiceServer) error {
 			got, err := peer.ListPartitionDeadTasks(ctx, &v1.ListPartitionDeadTasksRequest{Partition: n, Request: part})
 			resp.Tasks = append(resp.Tasks, got.GetResponse().GetTasks()...)
+			size += proto.Size(got.GetResponse())
 			inner = got.GetResponse().GetNextPageToken()
 			return err
 		})

@@ -235,9 +235,10 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 			from = append(from, 0)
 		}
 		var bad error
+		size := 0
 		err = v.Scan(rows.SpaceQueues, from, append([]byte(ns), 1), false, func(_, value []byte) bool {
 			// A token only if there is another queue, so that the last page is never an empty one.
-			if len(p.rows) >= int(req.GetPageSize()) {
+			if len(p.rows) >= int(req.GetPageSize()) || size >= api.PageBytes {
 				last := p.rows[len(p.rows)-1].GetName()
 				p.next = pageToken("queues of "+ns, []byte(last))
 				return false
@@ -247,6 +248,7 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 				return false
 			}
 			p.rows = append(p.rows, row)
+			size += len(value)
 			return true
 		})
 		if err == nil {

@@ -53,6 +53,8 @@ type Found struct {
 	Deadline  int64 // of the lease, on the partition's clock, in nanoseconds
 	Identity  string
 	DeadAt    int64 // unix nanoseconds
+
+	bodyBytes int // as stored
 }
 
 // FindTask looks up a task by its id. ok is false if the id is not stored: it was never added, or its task ended and
@@ -164,6 +166,6 @@ func (f *Found) fillBody(v View, uid uint64) (bool, error) {
 	if err := f.Body.Decode(bytes.Clone(value)); err != nil {
 		return false, err
 	}
-	f.ID, f.AddedAt = f.Body.ID, f.Body.AddedAt
+	f.ID, f.AddedAt, f.bodyBytes = f.Body.ID, f.Body.AddedAt, len(value)
 	return true, nil
 }

@@ -52,8 +52,8 @@ func scanPriority(v View, uid uint64, begin Position, reverse bool, fn func(p Po
 }
 
 // DeadTasks returns up to limit dead tasks in the order of their sequence numbers, starting at from. next is where the
-// next page starts, or 0 if there is none.
-func DeadTasks(v View, uid, from uint64, limit int) (out []Found, next uint64, err error) {
+// next page starts, or 0 if there is none. The page also ends once it has reached maxBytes.
+func DeadTasks(v View, uid, from uint64, limit, maxBytes int) (out []Found, next uint64, err error) {
 	type row struct {
 		seq uint64
 		DeadRow
@@ -80,7 +80,11 @@ func DeadTasks(v View, uid, from uint64, limit int) (out []Found, next uint64, e
 		return nil, 0, err
 	}
 	// Users see dead tasks with their payload, and a redrive or purge needs the id, which is only in the body.
+	size := 0
 	for _, r := range rows {
+		if size >= maxBytes {
+			return out, r.seq, nil
+		}
 		f := Found{StoredTask: StoredTask{Seq: r.seq, Loc: r.Loc, State: StoredDead}, Attempt: r.Attempt, LastError: r.LastError, DeadAt: r.DeadAt}
 		if ok, err := f.fillBody(v, uid); err != nil {
 			return nil, 0, err
@@ -89,6 +93,7 @@ func DeadTasks(v View, uid, from uint64, limit int) (out []Found, next uint64, e
 			return nil, 0, Corrupt("dead task without a body")
 		}
 		out = append(out, f)
+		size += f.bodyBytes + len(f.LastError)
 	}
 	return out, next, nil
 }

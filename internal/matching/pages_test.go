@@ -1,0 +1,54 @@
+package matching
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func TestListDeadTasks_pagesAreLimitedInBytes(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	var want, got []string
+	for range 5 {
+		want = append(want, f.add("q", spec(strings.Repeat("x", api.PageBytes/2)))[0].GetId())
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.poll("q", 1, time.Minute, 0)[0].GetLeaseToken(), NotRetryable: true})
+	}
+	for token, more := "", true; more; more = token != "" {
+		page, err := f.ListDeadTasks(f.ctx, &v1.ListDeadTasksRequest{Namespace: "default", Queue: "q", PageSize: 1000, PageToken: token})
+		require.NoError(t, err)
+		require.Less(t, proto.Size(page), 2*api.PageBytes)
+		for _, task := range page.GetTasks() {
+			got = append(got, task.GetId())
+		}
+		token = page.GetNextPageToken()
+	}
+	require.Equal(t, want, got)
+
+	// A redrive reads the same pages, and must not stop after the first.
+	redriven, err := f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", All: true})
+	require.NoError(t, err)
+	require.EqualValues(t, len(want), redriven.GetRedriven())
+}
+
+func TestListQueues_pagesAreLimitedInBytes(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	config := &v1.QueueConfig{}
+	for i := range api.MaxFairnessKeys {
+		config.FairnessKeys = append(config.FairnessKeys, &v1.FairnessKey{Key: fmt.Sprintf("%0250d", i)})
+	}
+	for i := range 6 {
+		_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: fmt.Sprint("q", i), Config: config})
+		require.NoError(t, err)
+	}
+	page, err := f.ListQueues(f.ctx, &v1.ListQueuesRequest{Namespace: "default", PageSize: 1000})
+	require.NoError(t, err)
+	require.Less(t, len(page.GetQueues()), 6)
+	require.NotEmpty(t, page.GetNextPageToken())
+}
