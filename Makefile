@@ -15,7 +15,7 @@ SHELL  := /bin/bash
 PROCESS_TESTS := ./internal/test/crashtest/... ./internal/test/faults/... ./internal/test/model/... \
 	./internal/measure/simulate/... ./internal/matching/partition/...
 
-# Longer fuzzing: make fuzz FUZZTIME=1m
+# Longer fuzzing: make fuzz FUZZTIME=1m, or FUZZTIME=10000000x for a number of runs. FUZZ=Port selects tests by name.
 FUZZTIME ?= 10s
 
 .DEFAULT_GOAL := help
@@ -122,12 +122,16 @@ mutants: ## Put known faults back, one at a time: the scenarios must catch each 
 model: ## Random programs over all features of a queue against a small model, on one node and on three, 5 minutes each
 	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -model.time 5m
 
+.PHONY: attacks
+attacks: ## Hostile clients against a real process: its resident memory must stay within the budget
+	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks
+
 .PHONY: verify
-verify: chaos model mutants ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: attacks chaos model mutants ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME
-	@scripts/fuzz.sh $(FUZZTIME)
+	@scripts/fuzz.sh $(FUZZTIME) '$(FUZZ)'
 
 .PHONY: bench
 bench: ## Go benchmarks of the packages (the comparison with others: bench/README.md)

@@ -211,7 +211,7 @@ func admission(method string) (right access.Right, needed bool) {
 	switch {
 	case ok && need.Scope == access.ToCluster:
 		return need.Right, true
-	case ok, strings.HasPrefix(method, "/grpc.health."):
+	case ok, isHealth(method):
 		return 0, false
 	}
 	return access.Operate, true // reflection

@@ -65,7 +65,7 @@ func messagesOf(t *testing.T, method string) (req, resp proto.Message, streams b
 }
 
 // httpOf returns how a method is called over HTTP; not ok when it is not.
-func httpOf(t *testing.T, method string) (verb, path string, ok bool) {
+func httpOf(t testing.TB, method string) (verb, path string, ok bool) {
 	t.Helper()
 	var doc struct {
 		Paths map[string]map[string]struct{ OperationID string }

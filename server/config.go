@@ -99,6 +99,12 @@ type ConnectionsConfig struct {
 	Max int `yaml:"max"`
 	// PerAddress is the maximum number of connections from a single IP address.
 	PerAddress int `yaml:"per_address"`
+	// MemoryBytes is the memory for the requests and responses of all connections.
+	MemoryBytes int64 `yaml:"memory_bytes"`
+	// MemoryBytesEach is the same for a single connection, which never gets more than half of MemoryBytes.
+	MemoryBytesEach int64 `yaml:"memory_bytes_each"`
+	// TransferTimeout is how long a client may take to send a request or to read a response.
+	TransferTimeout time.Duration `yaml:"transfer_timeout"`
 }
 
 // LogConfig has the settings of the log.
@@ -181,7 +187,7 @@ func DefaultConfig() Config {
 		BucketCount:      3000,
 		AutoCreateQueues: true,
 		ShutdownTimeout:  10 * time.Second,
-		Connections:      ConnectionsConfig{Max: 50_000, PerAddress: 10_000},
+		Connections:      ConnectionsConfig{Max: 50_000, PerAddress: 10_000, MemoryBytes: 1 << 30, MemoryBytesEach: 512 << 20, TransferTimeout: time.Minute},
 		Log:              LogConfig{Level: "info", Format: "text"},
 		Matching: MatchingConfig{
 			Spread:        SpreadConfig{Size: routing.DefaultBatchSize},
@@ -266,6 +272,9 @@ func (c Config) validateRanges() error {
 		between("shutdown_timeout", c.ShutdownTimeout, 0, time.Hour),
 		between("connections.max", c.Connections.Max, 1, 10_000_000),
 		between("connections.per_address", c.Connections.PerAddress, 1, 10_000_000),
+		between("connections.memory_bytes", c.Connections.MemoryBytes, 16<<20, 1<<40),
+		between("connections.memory_bytes_each", c.Connections.MemoryBytesEach, 8<<20, 1<<40),
+		between("connections.transfer_timeout", c.Connections.TransferTimeout, time.Second, time.Hour),
 		between("bucket_count", c.BucketCount, 1, 1_000_000),
 
 		between("storage.block_cache_bytes", c.Storage.BlockCacheBytes, 1<<20, 1<<40),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"path"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -18,10 +19,12 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/reflection"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
@@ -36,7 +39,7 @@ const (
 	pingTimeout   = 10 * time.Second
 	pingEvery     = 5 * time.Second // how often a client may ping
 	helloTimeout  = 10 * time.Second
-	maxHeaderList = 64 << 10
+	maxHeaderList = 16 << 10
 )
 
 // newGRPCServer makes the gRPC server with the services of the API, health and
@@ -58,11 +61,11 @@ func newGRPCServer(f *frontend.Frontend, cluster v1.ClusterServiceServer, gate g
 		// A worker's machine that vanished is found out, and its polls end.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery, PermitWithoutStream: true}),
-		grpc.ChainStreamInterceptor(recoverStream(logger), gate.stream),
+		grpc.ChainStreamInterceptor(recoverStream(logger), meterStreaming(f.Limits()), gate.stream),
 		grpc.UnknownServiceHandler(unknownMethod),
 		grpc.WaitForHandlers(true),
 	)
-	r := registerAPI(s, f, gate, logger)
+	r := registerAPI(meteredServer{s}, f, gate, logger)
 	gate.register(r)
 	healthpb.RegisterHealthServer(r, checker)
 	if cluster != nil {
@@ -77,7 +80,7 @@ func newGRPCServer(f *frontend.Frontend, cluster v1.ClusterServiceServer, gate g
 func newLinkServer(f *frontend.Frontend, gate gate, logger *slog.Logger) *link.Server {
 	s := link.NewServer(link.ServerOptions{
 		Codec: newCodec(), MaxMessage: receiveBytes(f.Limits()), Unknown: unknownMethodError, Logger: logger,
-		ConnContext: withOrigin,
+		ConnContext: withOrigin, Meter: gate.meterLink,
 	})
 	registerAPI(s, f, gate, logger)
 	return s
@@ -120,6 +123,7 @@ func (r registrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
 // reaches the decoding, which an interceptor does not.
 func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHandler {
 	right, needed := admission("/" + name)
+	cost, frontends := costOf("/"+name, r.limits), ofFrontend("/"+name)
 	return func(srv any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (resp any, err error) {
 		defer func() {
 			if p := recover(); p != nil {
@@ -133,9 +137,16 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 			}
 			interceptor = auditedUnary(ended) // The servers have none of their own.
 		}
+		if frontends {
+			if err := r.gate.screen(ctx, path.Base(name)); err != nil {
+				return nil, err
+			}
+		}
+		in := &received{cost: cost, account: originOf(ctx).account}
+		defer in.work.Release()
 		return handler(srv, ctx, func(m any) error {
-			in := received{message: m, limit: r.limits.RequestBytes}
-			if err := dec(&in); err != nil {
+			in.message = m
+			if err := dec(in); err != nil {
 				return err
 			}
 			return in.err
@@ -147,7 +158,10 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 // fails; so ours does not fail, but keeps the error for guard.
 type received struct {
 	message any
-	limit   int // bytes
+	cost    *cost
+	account *budget.Account
+	work    budget.Hold // from decoding until the call ends
+	prefix  [5]byte     // of a gRPC message; it is here to save an allocation
 	err     error
 }
 
@@ -156,17 +170,37 @@ type codec struct{ encoding.CodecV2 }
 
 func newCodec() codec { return codec{encoding.GetCodecV2(protocodec.Name)} }
 
+// Marshal implements encoding.CodecV2.
+func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+	if r, ok := v.(*response); ok {
+		return r.data[:], nil
+	}
+	return c.CodecV2.Marshal(v)
+}
+
 // Unmarshal implements encoding.CodecV2.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	in, ok := v.(*received)
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	if data.Len() > in.limit {
-		in.err = requestTooLarge(in.limit)
-		return nil
+	whole := data.MaterializeToBuffer(poolFor(data.Len()))
+	defer whole.Free()
+	in.decode(whole.ReadOnlyData())
+	return nil
+}
+
+// decode decodes data if it is within the limits and the budget has room for the result.
+func (in *received) decode(data []byte) {
+	c := in.cost
+	if len(data) > c.limits.RequestBytes {
+		in.err = requestTooLarge(c.limits.RequestBytes)
+		return
 	}
-	if err := c.CodecV2.Unmarshal(data, in.message); err != nil {
+	if in.work, in.err = admitWork(in.account, c.request.Proto(data, &c.limits), c.response); in.err != nil {
+		return
+	}
+	if err := proto.Unmarshal(data, in.message.(proto.Message)); err != nil {
 		if text := err.Error(); strings.Contains(text, "UTF-8") {
 			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
 				"a string in the request is not valid UTF-8; only payloads and lease tokens may contain arbitrary bytes")
@@ -174,7 +208,6 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot decode the request: %s", text)
 		}
 	}
-	return nil
 }
 
 func panicked(logger *slog.Logger, name string, p any) error {

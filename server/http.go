@@ -28,8 +28,6 @@ import (
 
 const (
 	httpHeaderTimeout = 10 * time.Second
-	httpBodyTimeout   = 60 * time.Second
-	httpWriteTimeout  = 60 * time.Second
 	httpIdleTimeout   = 2 * time.Minute
 	httpHeaderBytes   = 64 << 10
 )
@@ -74,8 +72,7 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 		return nil, err
 	}
 	mux := http.NewServeMux()
-	limits := o.frontend.Limits()
-	mux.Handle("/v1/", guardHTTP(gateway, limits, o.logger))
+	mux.Handle("/v1/", guardHTTP(gateway, o))
 	mux.HandleFunc("/openapi.json", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Write(api.OpenAPI())
@@ -88,6 +85,7 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 		Handler:           guardBrowsers(mux, o),
 		ConnContext:       withOrigin,
 		ReadHeaderTimeout: httpHeaderTimeout,
+		ReadTimeout:       o.config.Connections.TransferTimeout,
 		IdleTimeout:       httpIdleTimeout,
 		MaxHeaderBytes:    httpHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(o.logger.Handler(), slog.LevelDebug),
@@ -103,34 +101,19 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 // guardHTTP reads the body whole and within a limit and a deadline before next
 // sees the request. That it is read to its end lets net/http notice when the
 // client hangs up, which ends the request's context and so a waiting poll.
-func guardHTTP(next http.Handler, limits api.Limits, logger *slog.Logger) http.Handler {
-	// Bytes in JSON are base64, 4 for 3.
-	limit := int64(limits.RequestBytes)/3*4 + 64<<10
+func guardHTTP(next http.Handler, o httpOptions) http.Handler {
+	limits, logger := o.frontend.Limits(), o.logger
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := http.NewResponseController(w)
-		now := time.Now()
-		if err := errors.Join(
-			c.SetReadDeadline(now.Add(httpBodyTimeout)),
-			c.SetWriteDeadline(now.Add(httpBodyTimeout+max(limits.PollWait, limits.RequestTimeout)+httpWriteTimeout)),
-		); err != nil {
+		if err := o.gate.screen(withAuthorization(r), r.URL.Path); err != nil {
 			writeError(w, logger, err)
 			return
 		}
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+		body, work, err := admitBody(w, r, &limits)
 		if err != nil {
-			var tooLong *http.MaxBytesError
-			if errors.As(err, &tooLong) {
-				writeError(w, logger, requestTooLarge(limits.RequestBytes))
-				return
-			}
-			w.Header().Set("Connection", "close")
-			writeError(w, logger, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot read the request body: %v", err))
-			return
-		}
-		if err := c.SetReadDeadline(time.Time{}); err != nil {
 			writeError(w, logger, err)
 			return
 		}
+		defer work.Release()
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		defer func() {
 			if p := recover(); p != nil {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"net/http"
 	"net/http/pprof"
 
@@ -10,11 +11,19 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
+// withAuthorization returns the context of a request with its credential where the gate looks for it.
+func withAuthorization(r *http.Request) context.Context {
+	if values := r.Header.Values("Authorization"); len(values) > 0 {
+		return metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": values})
+	}
+	return r.Context()
+}
+
 // handleOperators adds the pages for health, metrics and profiles.
 func handleOperators(mux *http.ServeMux, o httpOptions) {
 	handle := func(path string, adminOnly bool, right access.Right, next http.HandlerFunc) {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-			ctx := metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")})
+			ctx := withAuthorization(r)
 			var err error
 			if adminOnly {
 				err = o.gate.adminOnly(ctx)

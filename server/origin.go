@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
@@ -22,6 +23,9 @@ type origin struct {
 	encrypted     bool
 	certificate   *x509.Certificate               // the client's, if it has shown a valid one
 	certified     atomic.Pointer[access.Identity] // its owner, from the first call on
+
+	account   *budget.Account
+	streaming atomic.Int32 // streaming calls in progress
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -35,7 +39,7 @@ func newOrigin(c net.Conn) *origin {
 	if !ok {
 		return unknownOrigin
 	}
-	o := &origin{conn: c, listener: p.Tag().(*listener), encrypted: p.TLS() != nil}
+	o := &origin{conn: c, listener: p.Tag().(*listener), encrypted: p.TLS() != nil, account: p.Account()}
 	if o.encrypted && len(p.TLS().VerifiedChains) > 0 {
 		o.certificate = p.TLS().PeerCertificates[0]
 	}

@@ -23,6 +23,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
+	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/port"
@@ -207,7 +208,9 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.started.Swap(true) {
 		return errors.New("server: Run was called twice, or after Close")
 	}
-	ports, err := s.openPorts()
+	memory, stopWatching := s.watchMemory()
+	defer stopWatching()
+	ports, err := s.openPorts(memory)
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
@@ -259,11 +262,11 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // openPorts starts to accept connections on all listeners.
-func (s *Server) openPorts() (ports []*port.Port, err error) {
+func (s *Server) openPorts(memory *budget.Pool) (ports []*port.Port, err error) {
 	_, conns := descriptors(descriptorLimit(), s.config.Connections.Max)
 	for i, l := range s.listeners {
 		o := port.Options{
-			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: helloTimeout,
+			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: helloTimeout, Budget: memory,
 			MaxConns: conns, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns),
 			Logger: s.logger, Registerer: s.registry,
 		}

@@ -65,6 +65,7 @@ type conn struct {
 	net.Conn
 	in      *bufio.Reader
 	maxBody int
+	meter   Meter
 	// lastRead and lastWrite are unix nanoseconds.
 	lastRead, lastWrite atomic.Int64
 
@@ -76,7 +77,7 @@ type conn struct {
 }
 
 func newConn(c net.Conn, maxBody int) *conn {
-	x := &conn{Conn: c, in: bufio.NewReaderSize(c, bufferSize), maxBody: maxBody}
+	x := &conn{Conn: c, in: bufio.NewReaderSize(c, bufferSize), maxBody: maxBody, meter: unmetered{}}
 	now := time.Now().UnixNano()
 	x.lastRead.Store(now)
 	x.lastWrite.Store(now)
@@ -84,29 +85,53 @@ func newConn(c net.Conn, maxBody int) *conn {
 }
 
 // readFrame reads the next frame. Only one goroutine at a time may call it.
-func (c *conn) readFrame() (f frame, err error) {
+func (c *conn) readFrame() (frame, error) {
+	f, n, err := c.readHead()
+	if err != nil {
+		return f, err
+	}
+	return c.readBody(f, n)
+}
+
+// readHead reads a frame up to its body, and returns the length of the body.
+func (c *conn) readHead() (f frame, length int, err error) {
 	head, err := c.in.Peek(frameHead)
 	if err != nil {
 		if err == io.EOF && len(head) > 0 {
 			err = io.ErrUnexpectedEOF
 		}
-		return f, err
+		return f, 0, err
 	}
 	n := int64(binary.BigEndian.Uint32(head)) - (frameHead - 4)
 	f.kind, f.call = kind(head[4]), binary.BigEndian.Uint64(head[5:])
 	if n < 0 || n > int64(c.maxBody) {
-		return f, fmt.Errorf("link: a frame of %d bytes; the limit is %d", n, c.maxBody)
+		return f, 0, fmt.Errorf("link: a frame of %d bytes; the limit is %d", n, c.maxBody)
 	}
 	_, _ = c.in.Discard(frameHead)
+	return f, int(n), nil
+}
+
+func (c *conn) readBody(f frame, n int) (frame, error) {
 	pool := mem.DefaultBufferPool()
-	b := pool.Get(int(n))
+	b := pool.Get(n)
 	if _, err := io.ReadFull(c.in, *b); err != nil {
 		pool.Put(b)
 		return f, err
 	}
 	f.body = mem.NewBuffer(b, pool)
-	c.lastRead.Store(time.Now().UnixNano())
+	c.noteRead()
 	return f, nil
+}
+
+func (c *conn) noteRead() { c.lastRead.Store(time.Now().UnixNano()) }
+
+// trim drops the buffers that a connection keeps for its next frames, so that an idle one takes little memory.
+func (c *conn) trim() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.writing {
+		c.unsent, c.spare = nil, nil
+	}
 }
 
 // send writes a frame made of parts. If another goroutine is writing, send leaves the frame to that
@@ -136,6 +161,7 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 	c.unsent = b
 	if c.writing {
 		c.mu.Unlock()
+		c.meter.Queued(2 * n) // a buffer that grows exists twice
 		return nil
 	}
 	// Frames that arrive during a write go out together with the next one. So a busy connection needs far

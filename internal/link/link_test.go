@@ -388,7 +388,7 @@ func (l *oneConn) Accept() (net.Conn, error) {
 func (l *oneConn) Close() error   { return nil }
 func (l *oneConn) Addr() net.Addr { return &net.TCPAddr{} }
 
-func FuzzParseRequest(f *testing.F) {
+func FuzzPortLinkRequest(f *testing.F) {
 	f.Add(append(appendRequestHead(nil, time.Second, "/a/b"), "message"...))
 	f.Add([]byte{0, 0, 0, 0, 9, 'x'})
 	f.Fuzz(func(t *testing.T, body []byte) {

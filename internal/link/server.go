@@ -31,6 +31,8 @@ type ServerOptions struct {
 	ConnContext func(context.Context, net.Conn) context.Context
 	// Unknown makes the error for a method that no service has. Optional.
 	Unknown func(method string) error
+	// Meter returns the meter of a new connection. Optional.
+	Meter func(net.Conn) Meter
 	// Logger takes what goes wrong on connections, at debug level, and panics.
 	// Default: nothing.
 	Logger *slog.Logger
@@ -96,6 +98,9 @@ func (s *Server) Serve(l net.Listener) error {
 			ctx = s.opts.ConnContext(ctx, nc)
 		}
 		c := &serverConn{conn: newConn(nc, s.opts.MaxMessage+requestHead+maxMethod), s: s, ctx: ctx, cancel: cancel, calls: map[uint64]context.CancelFunc{}}
+		if s.opts.Meter != nil {
+			c.meter = s.opts.Meter(nc)
+		}
 		s.mu.Lock()
 		if s.draining || s.stopped {
 			s.mu.Unlock()
@@ -221,6 +226,7 @@ func (c *serverConn) watch() {
 				c.Close()
 				return
 			}
+			c.trim()
 		}
 	}
 }
@@ -229,7 +235,7 @@ func (c *serverConn) watch() {
 // and this one runs the request's handler: it is awake already.
 func (c *serverConn) read() {
 	for {
-		f, err := c.readFrame()
+		f, err := c.nextFrame()
 		if err != nil {
 			c.end(err)
 			return
@@ -259,9 +265,7 @@ func (c *serverConn) read() {
 				c.end(errBadRequest)
 				return
 			}
-			if auth := c.auth.Load(); auth != nil {
-				ctx = metadata.NewIncomingContext(ctx, *auth)
-			}
+			ctx = c.authorized(ctx)
 			m, ok := c.s.methods[string(name)]
 			if !ok {
 				m.name = string(name)
@@ -289,6 +293,14 @@ func (c *serverConn) read() {
 	}
 }
 
+// authorized adds what the client has said about itself to ctx.
+func (c *serverConn) authorized(ctx context.Context) context.Context {
+	if auth := c.auth.Load(); auth != nil {
+		return metadata.NewIncomingContext(ctx, *auth)
+	}
+	return ctx
+}
+
 func (c *serverConn) handle(ctx context.Context, cancel context.CancelFunc, f frame, m method, message []byte) {
 	defer func() {
 		c.cmu.Lock()
@@ -311,11 +323,15 @@ func (c *serverConn) handle(ctx context.Context, cancel context.CancelFunc, f fr
 			return
 		}
 	}
+	c.sendError(f.call, err)
+}
+
+func (c *serverConn) sendError(call uint64, err error) {
 	b, merr := proto.Marshal(status.Convert(statusOf(err)).Proto())
 	if merr != nil {
 		b = nil
 	}
-	_ = c.send(kindError, f.call, b)
+	_ = c.send(kindError, call, b)
 }
 
 // statusOf makes a status of a context's error, as gRPC does.

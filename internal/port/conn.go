@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+
+	"github.com/switchyard-dev/switchyard/internal/budget"
 )
 
 // Conn is a connection whose protocol is known. The bytes that told it are read again.
@@ -16,6 +18,11 @@ type Conn struct {
 	first   []byte               // what was read already
 	port    *Port
 	address netip.Addr
+	account *budget.Account
+
+	mu     sync.Mutex
+	writes int         // in progress
+	unsent budget.Hold // their bytes, and what waits for them
 
 	// The port's lock protects these.
 	counted bool
@@ -28,6 +35,9 @@ func (c *Conn) TLS() *tls.ConnectionState { return c.tls }
 
 // Tag returns the Options.Tag of the port that accepted the connection.
 func (c *Conn) Tag() any { return c.port.opts.Tag }
+
+// Account returns the connection's memory budget, or nil if the port has none.
+func (c *Conn) Account() *budget.Account { return c.account }
 
 // SetIdle says whether the client waits for nothing at the moment. Idle connections are
 // closed when others need the room.
@@ -51,7 +61,37 @@ func (c *Conn) Read(p []byte) (int, error) {
 		c.first = c.first[n:]
 		return n, nil
 	}
-	return c.Conn.Read(p)
+	n, err := c.Conn.Read(p)
+	// A server that cannot write may be unable to get rid of what it reads: gRPC buffers the
+	// data of a refused call until the refusal has been sent.
+	c.Queued(n)
+	return n, err
+}
+
+// Write implements net.Conn. Until it returns, p counts against the connection's budget, so a
+// client that does not read is disconnected whatever protocol it speaks.
+func (c *Conn) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	c.writes++
+	c.account.Charge(&c.unsent, len(p))
+	c.mu.Unlock()
+	n, err := c.Conn.Write(p)
+	c.mu.Lock()
+	if c.writes--; c.writes == 0 {
+		c.unsent.Release()
+	}
+	c.mu.Unlock()
+	return n, err
+}
+
+// Queued counts n more bytes against the connection's budget until the write in progress, if
+// there is one, has ended.
+func (c *Conn) Queued(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.writes > 0 {
+		c.account.Charge(&c.unsent, n)
+	}
 }
 
 // Close implements net.Conn.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
@@ -37,6 +38,8 @@ type Options struct {
 	// MaxConns is the maximum number of open connections, and MaxConnsPerAddress that of a
 	// single IP address. Required.
 	MaxConns, MaxConnsPerAddress int
+	// Budget limits the memory of the connections; nil for no limit.
+	Budget *budget.Pool
 	// Logger gets what goes wrong. Required.
 	Logger *slog.Logger
 	// Registerer gets the metrics; nil for nobody.
@@ -189,6 +192,8 @@ func (p *Port) admit(nc net.Conn) *Conn {
 	p.open++
 	p.perAddress[c.address]++
 	c.counted = true
+	// Closing a TLS connection would wait for a client that does not read.
+	c.account = p.opts.Budget.Open(c.address.String(), func() { nc.Close() })
 	c.silent = p.silent.PushBack(c)
 	p.wg.Add(1)
 	p.mu.Unlock()
@@ -216,6 +221,7 @@ func (p *Port) forget(c *Conn) {
 		return
 	}
 	c.counted = false
+	c.account.Close()
 	if c.silent != nil {
 		p.silent.Remove(c.silent)
 		c.silent = nil

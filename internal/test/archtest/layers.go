@@ -52,7 +52,9 @@ var Switchyard = Rules{
 		"internal/storehook": 4,
 
 		// Connections of clients: TLS, limits, and which protocol each speaks.
-		"internal/port": 1,
+		"internal/port": 2,
+		// The memory that clients can make a node use.
+		"internal/budget": 1,
 
 		// Who may do what; and where the keys are kept.
 		"internal/access":        1,
@@ -82,6 +84,8 @@ var Switchyard = Rules{
 		"internal/test/history":  0,
 		"internal/test/grpctest": 0,
 		"internal/test/await":    0,
+		// Clients that try to exhaust a node.
+		"internal/test/hostile": 1,
 		// Clients whose requests are recorded, for tests that judge histories.
 		"internal/test/recorded": 1,
 		// Whole replica sets in one process, for tests and measurements.

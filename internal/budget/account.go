@@ -1,0 +1,150 @@
+package budget
+
+import (
+	"sync"
+	"time"
+)
+
+// Account is the budget of a connection. It is safe for concurrent use. A nil account has no limits.
+type Account struct {
+	pool       *Pool
+	address    string
+	disconnect func()
+
+	mu     sync.Mutex
+	used   [kinds]amount
+	began  map[int64]int // tick → the number of unfinished transfers that began in it
+	closed bool
+}
+
+// Hold is memory that counts against an account until it is released. The zero value holds nothing. It is not safe for
+// concurrent use.
+type Hold struct {
+	account *Account
+	kind    kind
+	bytes   amount
+	began   int64
+}
+
+// Work holds n bytes for a call in progress, or returns OVERLOADED.
+func (a *Account) Work(n int) (Hold, error) { return a.take(work, int64(n)) }
+
+// Receive holds n bytes for a request that is about to be read, or returns OVERLOADED. A small one is never refused.
+func (a *Account) Receive(n int) (h Hold, err error) {
+	if n > Small {
+		return a.take(transfer, int64(n))
+	}
+	a.Charge(&h, n)
+	return h, nil
+}
+
+func (a *Account) take(k kind, n int64) (Hold, error) {
+	if a == nil || n == 0 {
+		return Hold{}, nil
+	}
+	p := a.pool
+	bytes := p.counted(n)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.closed || a.used[k].connection+bytes.connection > p.connection.ceiling(n) {
+		return Hold{}, p.connection.refuse()
+	}
+	for {
+		used := p.used[k].Load()
+		if used+bytes.node > p.node.ceiling(n) {
+			if k == transfer {
+				p.crowded.Store(true)
+			}
+			return Hold{}, p.node.refuse()
+		}
+		if p.used[k].CompareAndSwap(used, used+bytes.node) {
+			break
+		}
+	}
+	h := Hold{kind: k}
+	a.add(&h, bytes)
+	return h, nil
+}
+
+// Charge adds n bytes that cannot be refused, such as a response, to h, which is a transfer of this account or holds nothing. If
+// that exceeds a budget, this connection or slower ones are closed.
+func (a *Account) Charge(h *Hold, n int) {
+	if a == nil || n == 0 {
+		return
+	}
+	p := a.pool
+	bytes := p.counted(int64(n))
+	a.mu.Lock()
+	if a.closed {
+		a.mu.Unlock()
+		return
+	}
+	a.add(h, bytes)
+	own, all := a.used[transfer].connection, p.used[transfer].Add(bytes.node)
+	a.mu.Unlock()
+	if own > p.connection.share {
+		a.evict(causeMemory)
+	} else if all > p.node.share {
+		p.makeRoom()
+	}
+}
+
+// add adds n bytes to h. Its caller holds the lock.
+func (a *Account) add(h *Hold, n amount) {
+	if h.account == nil && h.kind == transfer {
+		h.began = a.pool.now.Load()
+		a.began[h.began]++
+	}
+	h.account = a
+	h.bytes.add(n)
+	a.used[h.kind].add(n)
+}
+
+// Release gives the memory back. Afterwards, h holds nothing.
+func (h *Hold) Release() {
+	a := h.account
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if h.kind == transfer {
+		if a.began[h.began]--; a.began[h.began] == 0 {
+			delete(a.began, h.began)
+		}
+	}
+	if h.kind == work || !a.closed {
+		a.used[h.kind].add(amount{-h.bytes.node, -h.bytes.connection})
+		a.pool.used[h.kind].Add(-h.bytes.node)
+	}
+	*h = Hold{}
+}
+
+// Close gives back the memory of all transfers, and reports whether the account was open. Work counts until it is released,
+// because calls can outlive their connection.
+func (a *Account) Close() bool {
+	if a == nil {
+		return false
+	}
+	a.pool.mu.Lock()
+	delete(a.pool.accounts, a)
+	a.pool.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	open := !a.closed
+	a.pool.used[transfer].Add(-a.used[transfer].node)
+	a.closed, a.used[transfer] = true, amount{}
+	return open
+}
+
+func (a *Account) evict(cause string) {
+	if !a.Close() {
+		return
+	}
+	p := a.pool
+	p.closed.WithLabelValues(cause).Inc()
+	a.disconnect()
+	if now, quiet := p.now.Load(), p.quiet.Load(); now >= quiet && p.quiet.CompareAndSwap(quiet, now+int64(time.Minute/tick)) {
+		p.logger.Warn("closed the connection of a client that sends or reads too slowly", "address", a.address, "cause", cause)
+	}
+}

@@ -1,0 +1,107 @@
+package budget
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+const mib = 1 << 20
+
+type client struct {
+	*Account
+	gone atomic.Bool
+}
+
+// withClients runs test in virtual time. The node has 16 MiB of each kind, and each client 8 MiB.
+func withClients(t *testing.T, test func(t *testing.T, a, b, c *client)) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPool(Options{NodeBytes: 64 * mib, ConnectionBytes: 32 * mib, Timeout: time.Minute,
+			Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
+		go p.Watch(t.Context())
+		var all [3]client
+		for i := range all {
+			all[i].Account = p.Open("", func() { all[i].gone.Store(true) })
+		}
+		test(t, &all[0], &all[1], &all[2])
+	})
+}
+
+// refusedBy returns the setting that an error names, or "" for no error.
+func refusedBy(_ Hold, err error) string {
+	if err == nil {
+		return ""
+	}
+	return reason.From(err).Meta()["setting"]
+}
+
+func TestWork_largeRequestsLeaveRoomForSmallOnes(t *testing.T) {
+	withClients(t, func(t *testing.T, a, b, c *client) {
+		first, _ := a.Work(5 * mib)
+		require.Equal(t, "connections.memory_bytes_each", refusedBy(a.Work(2*mib)))
+		require.Empty(t, refusedBy(b.Work(7*mib)))
+		require.Equal(t, "connections.memory_bytes", refusedBy(c.Work(Small+1)))
+		require.Empty(t, refusedBy(c.Work(Small)))
+		require.Empty(t, refusedBy(c.Receive(mib)))
+		a.Close()
+		require.NotEmpty(t, refusedBy(c.Work(mib)), "work outlives its connection")
+		first.Release()
+		require.Empty(t, refusedBy(c.Work(mib)))
+	})
+}
+
+func TestWork_aRequestLargerThanTheBudgetFitsAlone(t *testing.T) {
+	withClients(t, func(t *testing.T, a, b, _ *client) {
+		require.Empty(t, refusedBy(a.Work(100*mib)))
+		require.NotEmpty(t, refusedBy(b.Work(100*mib)))
+	})
+}
+
+func TestTransfers_onlyOneThatTakesTooLongClosesItsConnection(t *testing.T) {
+	withClients(t, func(t *testing.T, stuck, busy, polling *client) {
+		late, _ := stuck.Receive(1)
+		require.Empty(t, refusedBy(polling.Work(1)))
+		var last Hold
+		for second := range 100 {
+			require.Equal(t, second > 60, stuck.gone.Load())
+			next, _ := busy.Receive(1)
+			last.Release()
+			last = next
+			time.Sleep(time.Second)
+		}
+		require.False(t, busy.gone.Load() || polling.gone.Load())
+		last.Release()
+		late.Release()
+		require.Zero(t, busy.pool.used[transfer].Load())
+	})
+}
+
+func TestTransfers_responsesDisplaceTheSlowestClient(t *testing.T) {
+	withClients(t, func(t *testing.T, slow, b, c *client) {
+		slow.Charge(new(Hold), 5*mib)
+		time.Sleep(time.Second)
+		b.Charge(new(Hold), 6*mib)
+		c.Charge(new(Hold), 6*mib)
+		require.True(t, slow.gone.Load())
+		require.False(t, b.gone.Load() || c.gone.Load())
+		c.Charge(new(Hold), 3*mib)
+		require.True(t, c.gone.Load(), "it has exceeded its own budget")
+	})
+}
+
+func TestTransfers_slowSendersGiveWayWhenOthersAreRefused(t *testing.T) {
+	withClients(t, func(t *testing.T, a, b, c *client) {
+		require.Empty(t, refusedBy(a.Receive(6*mib))+refusedBy(b.Receive(6*mib)))
+		time.Sleep(2 * patience)
+		require.NotEmpty(t, refusedBy(c.Receive(mib)))
+		time.Sleep(2 * tick)
+		require.Empty(t, refusedBy(c.Receive(mib)))
+	})
+}

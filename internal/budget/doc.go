@@ -1,0 +1,11 @@
+// Package budget limits the memory that clients can make a node use.
+//
+// A node has one [Pool], and each connection an [Account] in it. Two kinds of memory are counted, and neither can take the
+// other's share:
+//
+//   - Transfers wait for the client: requests that are still arriving, and responses that have not been read. The client decides
+//     how long that takes, so the only way to get this memory back is to close the connection.
+//   - Work waits for the node: decoded requests, and room for their responses. It ends by itself, so it is enough to refuse more.
+//
+// Large requests may fill only three quarters of a share, so that small ones still succeed during a flood.
+package budget

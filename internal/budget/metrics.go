@@ -1,0 +1,23 @@
+package budget
+
+import "github.com/prometheus/client_golang/prometheus"
+
+// registerMetrics returns the counters of refused requests.
+func (p *Pool) registerMetrics(r prometheus.Registerer) *prometheus.CounterVec {
+	for k, name := range [kinds]string{transfer: "transfer", work: "work"} {
+		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "switchyard_connections_memory_bytes", ConstLabels: prometheus.Labels{"kind": name},
+			Help: "Memory of requests and responses. Each kind may reach a quarter of connections.memory_bytes.",
+		}, func() float64 { return float64(p.used[k].Load()) }))
+	}
+	refused := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "switchyard_connections_memory_refused_total", Help: `Requests that were refused for lack of memory: limit="node" or limit="connection".`,
+	}, []string{"limit"})
+	p.closed = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "switchyard_connections_slow_closed_total", Help: `Connections that were closed for sending or reading too slowly: cause="timeout" or cause="memory".`,
+	}, []string{"cause"})
+	p.closed.WithLabelValues(causeTimeout)
+	p.closed.WithLabelValues(causeMemory)
+	r.MustRegister(refused, p.closed)
+	return refused
+}

@@ -1,0 +1,158 @@
+package budget
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// kind is a kind of memory; see the package's documentation.
+type kind int
+
+const (
+	transfer kind = iota
+	work
+	kinds
+)
+
+const (
+	// shares divides a budget. Each kind gets one share, and as much again is left for garbage, because Go's heap doubles between
+	// two collections.
+	shares = 2 * int64(kinds)
+	// tick is the unit in which the age of transfers is measured, so that calls need not read the clock.
+	tick = 250 * time.Millisecond
+	// patience replaces the timeout while requests are refused because transfers fill the node's share.
+	patience = 2 * time.Second
+)
+
+// Why a connection is closed.
+const (
+	causeTimeout = "timeout"
+	causeMemory  = "memory"
+)
+
+// Options configure a Pool. All are required.
+type Options struct {
+	// NodeBytes is the budget of all connections together, and ConnectionBytes that of each.
+	NodeBytes, ConnectionBytes int64
+	// Timeout is how long a transfer may take.
+	Timeout time.Duration
+	// Logger is told about closed connections.
+	Logger *slog.Logger
+	// Registerer gets the metrics.
+	Registerer prometheus.Registerer
+}
+
+// Pool is the budget of a node. It is safe for concurrent use.
+type Pool struct {
+	node, connection limit
+	timeout          time.Duration
+	logger           *slog.Logger
+	closed           *prometheus.CounterVec
+
+	used    [kinds]atomic.Int64
+	now     atomic.Int64 // in ticks
+	crowded atomic.Bool  // a transfer did not fit into the node's share during this tick
+	quiet   atomic.Int64 // the tick until which no further closed connection is logged
+
+	evicting sync.Mutex // keeps two goroutines from making the same room
+
+	mu       sync.Mutex
+	accounts map[*Account]struct{}
+}
+
+// NewPool creates a pool. Transfers time out only while Watch runs.
+func NewPool(o Options) *Pool {
+	p := &Pool{timeout: o.Timeout, logger: o.Logger, accounts: map[*Account]struct{}{}}
+	refused := p.registerMetrics(o.Registerer)
+	p.node = newLimit("node", "connections.memory_bytes", o.NodeBytes, refused)
+	p.connection = newLimit("connection", "connections.memory_bytes_each", min(o.ConnectionBytes, o.NodeBytes/2), refused)
+	return p
+}
+
+// Open returns the account of a new connection, which must be closed with it. disconnect closes the connection and must not
+// block. A nil pool returns a nil account.
+func (p *Pool) Open(address string, disconnect func()) *Account {
+	if p == nil {
+		return nil
+	}
+	a := &Account{pool: p, address: address, disconnect: disconnect, began: map[int64]int{}}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.accounts[a] = struct{}{}
+	return a
+}
+
+// Watch closes the connections whose transfers take too long, until ctx ends.
+func (p *Pool) Watch(ctx context.Context) {
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		p.now.Add(1)
+		crowded := p.crowded.Swap(false)
+		if p.used[transfer].Load() == 0 {
+			continue
+		}
+		for _, s := range p.slowestFirst() {
+			switch {
+			case s.age > p.timeout:
+				s.account.evict(causeTimeout)
+			case s.age > patience && crowded && p.used[transfer].Load() > p.node.share/4:
+				s.account.evict(causeMemory)
+			}
+		}
+	}
+}
+
+// makeRoom closes the slowest connections if transfers exceed the node's share. It frees more than necessary, so that the next
+// response does not start another search.
+func (p *Pool) makeRoom() {
+	p.evicting.Lock()
+	defer p.evicting.Unlock()
+	if p.used[transfer].Load() <= p.node.share {
+		return
+	}
+	for _, s := range p.slowestFirst() {
+		if p.used[transfer].Load() <= p.node.share/8*7 {
+			return
+		}
+		s.account.evict(causeMemory)
+	}
+}
+
+// straggler is a connection with transfers.
+type straggler struct {
+	account *Account
+	age     time.Duration // of the oldest one
+	bytes   int64
+}
+
+func (p *Pool) slowestFirst() (all []straggler) {
+	now := p.now.Load()
+	p.mu.Lock()
+	for a := range p.accounts {
+		a.mu.Lock()
+		if len(a.began) > 0 {
+			oldest := now
+			for began := range a.began {
+				oldest = min(oldest, began)
+			}
+			all = append(all, straggler{a, time.Duration(now-oldest) * tick, a.used[transfer].node})
+		}
+		a.mu.Unlock()
+	}
+	p.mu.Unlock()
+	slices.SortFunc(all, func(a, b straggler) int { return cmp.Or(cmp.Compare(b.age, a.age), cmp.Compare(b.bytes, a.bytes)) })
+	return all
+}

@@ -1,0 +1,77 @@
+package weigh
+
+import (
+	"bytes"
+
+	"github.com/switchyard-dev/switchyard/api"
+)
+
+// jsonCopies counts the body, and the copies that are made of it to convert payloads and to locate errors.
+const jsonCopies = 8
+
+// JSON weighs a request of the HTTP API.
+func JSON(data []byte, l *api.Limits) Weight {
+	w := Weight{limits: l, copies: jsonCopies * len(data)}
+	var (
+		text, key []byte // the last string, and the last one before a colon
+		depth     int
+		payload   int  // the depth of the JSON payload that is being skipped, or 0; it is stored without being decoded
+		batch     bool // the value at depth 2 is a list
+		last      byte // the last punctuation mark
+	)
+	for i := 0; i < len(data) && !w.tooHeavy(); i++ {
+		c := data[i]
+		switch c {
+		case '"':
+			text = stringAt(data[i+1:])
+			i += len(text) + 1
+			if depth == 1 && last == ':' && !isPayload(key) {
+				// A field mask is a string that is decoded into a list. Its commas may be escaped.
+				w.parts += bytes.Count(text, []byte(",")) + bytes.Count(text, []byte(`\u`))
+			}
+		case ':':
+			key = text
+		case '}', ']':
+			if depth--; depth < payload {
+				payload = 0
+			}
+		case '{', '[':
+			if depth++; payload == 0 && last == ':' && string(key) == "json" {
+				payload = depth
+			}
+			if depth == 2 {
+				if batch = c == '['; batch {
+					w.batch = key
+				}
+			}
+			fallthrough
+		case ',':
+			switch {
+			case payload > 0:
+			case depth == 2 && batch:
+				w.items++
+			default:
+				w.parts++
+			}
+		default:
+			continue
+		}
+		last = c
+	}
+	return w
+}
+
+func isPayload(key []byte) bool { return string(key) == "text" || string(key) == "json" }
+
+// stringAt returns data up to the first quotation mark that is not escaped.
+func stringAt(data []byte) []byte {
+	for i := 0; i < len(data); i++ {
+		switch data[i] {
+		case '\\':
+			i++
+		case '"':
+			return data[:i]
+		}
+	}
+	return data
+}

@@ -1,0 +1,53 @@
+package weigh
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func TestJSON_refusesBombsButNotLargePayloads(t *testing.T) {
+	limits := api.DefaultLimits()
+	for _, c := range []struct{ before, repeated, after, want string }{
+		{`{"tasks":[`, `{},`, `{}]}`, reason.BatchTooLarge},
+		{`{"tasks":[{"json":[]},`, `{},`, `{}]}`, reason.BatchTooLarge},
+		{`{"tasks":[{"headers":{`, `"":"",`, `"":""}}]}`, reason.RequestTooLarge},
+		{`{"updateMask":"`, `a\u002c`, `a"}`, reason.RequestTooLarge},
+		{``, `[`, ``, reason.RequestTooLarge},
+		{`{"tasks":[{"json": [`, `{},`, `{}]}]}`, ""},
+		{`{"json":[`, `1,`, `1]}`, ""},
+		{`{"text":"`, `\",[`, `"}`, ""},
+	} {
+		w := JSON([]byte(c.before+strings.Repeat(c.repeated, 20_000)+c.after), &limits)
+		require.Equal(t, c.want, reason.Of(w.Check()), c.before)
+	}
+}
+
+func FuzzPortWeight_countsAllThatIsDecoded(f *testing.F) {
+	f.Add([]byte("\x1a\x00\x1a\x02\x22\x00"))
+	f.Add([]byte(`{"queue":"json","tasks":[{},{"kind":"\\","headers":{"json":"b","c":"d"}}]}`))
+	limits := api.DefaultLimits()
+	shape := ShapeOf((&v1.AddTasksRequest{}).ProtoReflect().Descriptor())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		check := func(w Weight, decode func([]byte, proto.Message) error) {
+			var req v1.AddTasksRequest
+			_ = decode(data, &req) // what it has built before an error takes memory too
+			headers := 0
+			for _, task := range req.Tasks {
+				headers += len(task.Headers)
+			}
+			if w.Check() == nil && (w.items < len(req.Tasks) || w.parts < headers) {
+				t.Fatalf("%d tasks with %d headers weigh %+v", len(req.Tasks), headers, w)
+			}
+		}
+		check(shape.Proto(data, &limits), proto.Unmarshal)
+		check(JSON(data, &limits), protojson.Unmarshal)
+	})
+}

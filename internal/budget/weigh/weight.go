@@ -1,0 +1,50 @@
+package weigh
+
+import (
+	"strconv"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+const (
+	// itemBytes is the memory of an item and its result, and partBytes that of a part, both without their strings.
+	itemBytes = 512
+	partBytes = 96
+	// partsPerItem is more than an item has besides its headers, and spareParts more than the settings of a queue have.
+	partsPerItem = 32
+	spareParts   = 16 * api.MaxFairnessKeys
+)
+
+// Weight describes a request.
+type Weight struct {
+	limits *api.Limits
+	batch  []byte // the name of the list that has the items
+	items  int    // elements of the request's own lists
+	parts  int    // everything else that is allocated separately, such as headers
+	copies int    // bytes of the copies that are made of the content
+}
+
+// Bytes returns the memory that the request needs until it is answered.
+func (w *Weight) Bytes() int { return w.copies + w.items*itemBytes + w.parts*partBytes }
+
+func (w *Weight) maxParts() int { return spareParts + (w.items+1)*(w.limits.HeaderCount+partsPerItem) }
+
+// tooHeavy returns whether Check fails. Weighing stops there, so that a bomb costs little time too.
+func (w *Weight) tooHeavy() bool { return w.items > w.limits.BatchItems || w.parts > w.maxParts() }
+
+// Check returns an error if the request has more in it than any valid request can have.
+func (w *Weight) Check() error {
+	if l := w.limits; w.items > l.BatchItems {
+		field := string([]rune(string(w.batch[:min(len(w.batch), 100)]))) // in JSON, the client chooses the name
+		return reason.New(codes.InvalidArgument, reason.BatchTooLarge, map[string]string{"field": field, "limit": strconv.Itoa(l.BatchItems)},
+			"the request has more than %d %s; split it", l.BatchItems, field)
+	}
+	if most := w.maxParts(); w.parts > most {
+		return reason.New(codes.InvalidArgument, reason.RequestTooLarge, map[string]string{"limit": strconv.Itoa(most)},
+			"the request has more than %d headers and other nested values; send fewer", most)
+	}
+	return nil
+}

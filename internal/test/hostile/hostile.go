@@ -1,0 +1,97 @@
+package hostile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+)
+
+// Dial opens a connection with a small receive buffer, which stays open until the test ends.
+func Dial(t testing.TB, address string) *net.TCPConn {
+	t.Helper()
+	c, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	_ = c.SetDeadline(time.Now().Add(await.Limit))
+	tcp := c.(*net.TCPConn)
+	_ = tcp.SetReadBuffer(16 << 10)
+	return tcp
+}
+
+// Send sends data on a new connection, as far as the server takes it.
+func Send(t testing.TB, address string, data []byte) *net.TCPConn {
+	t.Helper()
+	c := Dial(t, address)
+	_, _ = c.Write(data)
+	return c
+}
+
+// EmptyTasks returns a request in protobuf that adds n empty tasks.
+func EmptyTasks(n int) []byte {
+	return append([]byte("\x12\x01q"), bytes.Repeat([]byte{0x1a, 0}, n)...)
+}
+
+// EmptyTasksJSON is EmptyTasks for the HTTP API.
+func EmptyTasksJSON(n int) []byte {
+	return fmt.Appendf(nil, `{"tasks":[%s{}]}`, bytes.Repeat([]byte("{},"), n-1))
+}
+
+// HTTP returns a request, such as "GET /", that announces missing more bytes than it has.
+func HTTP(request string, body []byte, missing int) []byte {
+	return fmt.Appendf(nil, "%s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", request, len(body)+missing, body)
+}
+
+// Link returns a connection of package link with equal calls, which announce missing more bytes than they have.
+func Link(calls int, method string, message []byte, missing int) []byte {
+	out := []byte(link.Preface)
+	for call := range calls {
+		out = binary.BigEndian.AppendUint32(out, uint32(14+len(method)+len(message)+missing))
+		out = binary.BigEndian.AppendUint64(append(out, 1), uint64(call))
+		out = append(append(append(out, 0, 0, 0, 0, byte(len(method))), method...), message...)
+	}
+	return out
+}
+
+// GRPC is Link for gRPC.
+func GRPC(calls int, method string, message []byte, missing int) []byte {
+	return Streams(calls, method, append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message)+missing)), message...), missing == 0)
+}
+
+// Streams returns an HTTP/2 connection with equal calls of gRPC, whose streams end after body if end is set. Their window is 0, so
+// the server can send errors, but no responses.
+func Streams(calls int, method string, body []byte, end bool) []byte {
+	const (
+		data, headers, settings = 0, 1, 4
+		endStream, endHeaders   = 1, 4
+		initialWindowSize       = 4
+	)
+	out := []byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+	frame := func(kind, flags byte, stream int, payload []byte) {
+		out = append(binary.BigEndian.AppendUint32(out, uint32(len(payload))<<8|uint32(kind)), flags)
+		out = append(binary.BigEndian.AppendUint32(out, uint32(stream)), payload...)
+	}
+	var fields []byte
+	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", method}, {":authority", "localhost"}, {"content-type", "application/grpc"}} {
+		fields = fmt.Appendf(fields, "\x00%c%s%c%s", len(f[0]), f[0], len(f[1]), f[1])
+	}
+	frame(settings, 0, 0, []byte{0, initialWindowSize, 0, 0, 0, 0})
+	for stream := 1; stream < 2*calls; stream += 2 {
+		frame(headers, endHeaders, stream, fields)
+		for chunk := range slices.Chunk(body, 16<<10) {
+			frame(data, 0, stream, chunk)
+		}
+		if end {
+			frame(data, endStream, stream, nil)
+		}
+	}
+	return out
+}

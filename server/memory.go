@@ -1,0 +1,117 @@
+package server
+
+import (
+	"context"
+	"net"
+	"path"
+	"strings"
+	"sync"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/budget"
+	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/port"
+)
+
+// watchMemory returns the memory budget of clients, whose timeouts apply until stop is called.
+func (s *Server) watchMemory() (pool *budget.Pool, stop func()) {
+	c := s.config.Connections
+	pool = budget.NewPool(budget.Options{
+		NodeBytes: c.MemoryBytes, ConnectionBytes: c.MemoryBytesEach, Timeout: c.TransferTimeout, Logger: s.logger, Registerer: s.registry,
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	watching.Go(func() { pool.Watch(ctx) })
+	return pool, func() { cancel(); watching.Wait() }
+}
+
+// healthBytes limits the requests of health checks, which anybody may send.
+const healthBytes = 1 << 10
+
+// cost says how the calls of a method count against the memory budget.
+type cost struct {
+	limits   api.Limits
+	request  *weigh.Shape
+	response int // see responseBytes
+}
+
+// costOf returns the cost of a registered method by its full name, "/service/method".
+func costOf(method string, limits api.Limits) *cost {
+	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(method[1:], "/", ".")))
+	if err != nil {
+		panic("server: " + method + " has no descriptor: " + err.Error())
+	}
+	switch {
+	case isHealth(method):
+		limits.RequestBytes = healthBytes
+	case !ofFrontend(method):
+		// The lists in operators' calls are not batches of tasks, so a low limit for those must not affect them.
+		limits.BatchItems = max(limits.BatchItems, api.DefaultLimits().BatchItems)
+	}
+	return &cost{limits, weigh.ShapeOf(d.(protoreflect.MethodDescriptor).Input()), responseBytes(method, &limits)}
+}
+
+func isHealth(method string) bool { return strings.HasPrefix(method, "/grpc.health.") }
+
+// ofFrontend returns whether the frontend serves a method.
+func ofFrontend(method string) bool {
+	service, _, _ := strings.Cut(method[1:], "/")
+	return service == v1.TaskService_ServiceDesc.ServiceName || service == v1.QueueService_ServiceDesc.ServiceName ||
+		service == v1.CallService_ServiceDesc.ServiceName
+}
+
+// responseBytes returns the room that a call needs in advance because it reads much more from the store than its request has.
+// Polls need none: most of them wait, and their tasks are in memory already.
+func responseBytes(method string, l *api.Limits) int {
+	switch method {
+	case v1.TaskService_GetTask_FullMethodName:
+		return l.PayloadBytes
+	case v1.QueueService_ListDeadTasks_FullMethodName:
+		return 2*api.PageBytes + l.PayloadBytes
+	case v1.QueueService_ListQueues_FullMethodName:
+		return api.PageBytes
+	}
+	return 0
+}
+
+// screen refuses a caller without a valid credential, whose request is not worth reading. The frontend checks the rights of the
+// others, because it needs the request for that.
+func (g gate) screen(ctx context.Context, method string) error {
+	_, err := g.identify(ctx)
+	if audit.Refusal(err) {
+		g.auditCall(ctx, nil, method, nil)(err)
+	}
+	return err
+}
+
+// admitWork holds the memory for a request and its response, or returns why the request must not be decoded.
+func admitWork(a *budget.Account, w weigh.Weight, response int) (budget.Hold, error) {
+	if err := w.Check(); err != nil {
+		return budget.Hold{}, err
+	}
+	return a.Work(w.Bytes() + response)
+}
+
+// linkMeter counts the memory of a connection of package link.
+type linkMeter struct {
+	*port.Conn
+	gate gate
+}
+
+// meterLink implements link.ServerOptions.Meter.
+func (g gate) meterLink(c net.Conn) link.Meter { return linkMeter{c.(*port.Conn), g} }
+
+// Receive implements link.Meter.
+func (m linkMeter) Receive(ctx context.Context, method string, n int) (func(), error) {
+	if err := m.gate.screen(ctx, path.Base(method)); err != nil {
+		return nil, err
+	}
+	hold, err := m.Account().Receive(n)
+	return hold.Release, err
+}

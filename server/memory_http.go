@@ -1,0 +1,72 @@
+package server
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/budget"
+	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
+)
+
+// admitBody reads the body of a request if there is room for it, and holds the memory that its call needs.
+func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body []byte, work budget.Hold, err error) {
+	// Bytes in JSON are base64, 4 for 3.
+	limit := int64(limits.RequestBytes)/3*4 + 64<<10
+	account, source := originOf(r.Context()).account, http.MaxBytesReader(w, r.Body, limit)
+	refuse := func(err error) ([]byte, budget.Hold, error) {
+		// Many clients read the response only after they have sent the whole request.
+		if r.Header.Get("Expect") == "" {
+			_, _ = io.Copy(io.Discard, source)
+		}
+		return nil, budget.Hold{}, err
+	}
+	if r.ContentLength > limit {
+		return refuse(requestTooLarge(limits.RequestBytes))
+	}
+	var transfer budget.Hold
+	defer transfer.Release()
+	// The spare byte lets the last read find the end. A body of unknown length grows until it fits.
+	for size := max(r.ContentLength+1, 512); err == nil; size = min(4*size, limit+1) {
+		transfer.Release()
+		if transfer, err = account.Receive(int(size)); err != nil {
+			return refuse(err)
+		}
+		body = append(make([]byte, 0, size), body...)
+		for n := 0; err == nil && len(body) < cap(body); body = body[:len(body)+n] {
+			n, err = source.Read(body[len(body):cap(body)])
+		}
+	}
+	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
+		return nil, work, requestTooLarge(limits.RequestBytes)
+	}
+	if err != io.EOF {
+		w.Header().Set("Connection", "close")
+		return nil, work, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot read the request body: %v", err)
+	}
+	work, err = admitWork(account, weigh.JSON(body, limits), jsonResponseCopies*responseBytes(readerAt(r), limits))
+	return body, work, err
+}
+
+// jsonResponseCopies counts a response, and its JSON before and after it is made compact.
+const jsonResponseCopies = 4
+
+// readerAt returns the method that a request calls if it is one of those that responseBytes knows.
+func readerAt(r *http.Request) string {
+	switch path := r.URL.Path; {
+	case r.Method != http.MethodGet:
+	case strings.HasSuffix(path, "/dead"):
+		return v1.QueueService_ListDeadTasks_FullMethodName
+	case strings.HasSuffix(path, "/queues"):
+		return v1.QueueService_ListQueues_FullMethodName
+	case strings.Contains(path, "/tasks/"):
+		return v1.TaskService_GetTask_FullMethodName
+	}
+	return ""
+}
