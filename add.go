@@ -52,7 +52,7 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 			call.recycle()
 			return AddResult{ID: id, AlreadyAdded: already && (try == 1 || task.ID != "")}, nil
 		}
-		if !c.repeats(err, try) || !a.pauseCall(ctx, call, try) {
+		if !c.repeats(err, try) || !a.pauseCall(ctx, call, err, try) {
 			call.recycle()
 			return AddResult{}, addError(ctx, queue, past.explain(err))
 		}
@@ -207,7 +207,7 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 			return past.explain(ctx.Err())
 		}
 		if err != nil {
-			if !m.adder.client.repeats(err, try) || !m.adder.pauseCall(ctx, call, try) {
+			if !m.adder.client.repeats(err, try) || !m.adder.pauseCall(ctx, call, err, try) {
 				call.recycle()
 				return past.explain(err)
 			}
@@ -219,19 +219,24 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 			outcome := &call.outcomes[i]
 			result := &m.results[item]
 			result.AlreadyAdded = outcome.alreadyAdded && (try == 1 || m.tasks[item].ID != "")
-			result.Err = outcome.err
+			if result.Err = outcome.err; overQuota(outcome.err) {
+				result.Err = past.explain(outcome.err)
+			}
 			m.known[item] = true
 			if m.adder.client.repeats(outcome.err, try) {
-				again = append(again, item)
+				again, err = append(again, item), outcome.err
 			}
 		}
-		if len(again) == 0 || !m.adder.pauseCall(ctx, call, try) {
+		if len(again) == 0 || !m.adder.pauseCall(ctx, call, err, try) {
 			call.recycle()
 			return nil
 		}
 		items = again
 		call.reset(0)
 		for _, item := range items {
+			if overQuota(m.results[item].Err) {
+				m.known[item] = false // the next try may add it without an answer
+			}
 			m.encode(call, item) // it was encoded before
 		}
 	}
@@ -426,8 +431,8 @@ func (a *adder) invoke(ctx context.Context, calls []*addCall) error {
 }
 
 // pauseCall waits before the next try of a call, and readies it.
-func (a *adder) pauseCall(ctx context.Context, call *addCall, try int) bool {
-	delay := a.client.opts.backoff.Delay(try, rand.Float64())
+func (a *adder) pauseCall(ctx context.Context, call *addCall, err error, try int) bool {
+	delay := a.client.delay(err, try)
 	if time.Until(call.deadline) <= delay || !sleep(ctx, delay) {
 		return false
 	}

@@ -68,7 +68,7 @@ func (c *Client) Call(ctx context.Context, queue string, call Call) ([]byte, err
 		case c.ctx.Err() != nil:
 			return nil, ErrClientClosed
 		// Only what certainly never reached a worker is tried again.
-		case !reason.Retryable(reason.Of(err)) || !c.pause(callCtx, try):
+		case !refusedForNow(err) || !c.pause(callCtx, err, try):
 			return nil, callError(ctx, "call queue", quote(queue), err)
 		}
 	}
@@ -105,7 +105,7 @@ func (c *Client) AddSticky(ctx context.Context, queue, worker string, tasks ...T
 		case err == nil:
 		case why == reason.StickyWorkerUnavailable:
 			return cmp.Or(unsure, err) // the caller takes it to mean that nothing was done
-		case !reason.Retryable(why):
+		case !refusedForNow(err):
 			unsure = err
 		}
 		return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
 	"sync"
@@ -133,7 +132,7 @@ func (w *CallWorker) Run(ctx context.Context) error {
 			misses = 0
 		}
 		if misses > 0 {
-			sleep(ctx, w.client.opts.backoff.Delay(misses, rand.Float64()))
+			sleep(ctx, w.client.delay(err, misses))
 		}
 	}
 }
@@ -206,7 +205,7 @@ func (w *CallWorker) serve(ctx context.Context, c *callWithDeadline) {
 				return
 			}
 		}
-		if !transient(err) || !w.client.pause(sendCtx, try) {
+		if !transient(err) || !w.client.pause(sendCtx, err, try) {
 			w.log.write(slog.LevelWarn, "answer", "cannot deliver the answer to a call", "kind", c.GetKind(), "error", err)
 			return
 		}

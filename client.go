@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -200,7 +199,7 @@ func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.
 		if c.ctx.Err() != nil {
 			return ErrClientClosed
 		}
-		if !c.repeats(err, try) || !c.pause(ctx, try) {
+		if !c.repeats(err, try) || !c.pause(ctx, err, try) {
 			return callError(ctx, op, what, past.explain(err))
 		}
 		past.note(err)
@@ -209,8 +208,8 @@ func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.
 
 // pause waits between two tries. It returns false if the context ends before the
 // wait is over.
-func (c *Client) pause(ctx context.Context, try int) bool {
-	return sleep(ctx, c.opts.backoff.Delay(try, rand.Float64()))
+func (c *Client) pause(ctx context.Context, err error, try int) bool {
+	return sleep(ctx, c.delay(err, try))
 }
 
 // sleep returns false if ctx ends, or is bound to end, before d is over.

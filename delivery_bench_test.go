@@ -41,13 +41,14 @@ func startNodes(b *testing.B, n int, disk bool) string {
 		dir := b.TempDir()
 		var gossip string
 		a, stop, err := startNode(func(c *server.Config) {
+			c.Admin.Shared = true
 			if disk {
 				c.Memory, c.DataDir = false, dir
 			}
 			if n == 1 {
 				return
 			}
-			c.BucketCount, c.Admin.Shared = 30, true
+			c.BucketCount = 30
 			c.Node.Name = fmt.Sprint("n", i)
 			c.Cluster.ID, c.Cluster.ReplicaSet, c.Cluster.AlignChanges = "bench", "s", 0
 			c.Cluster.Listen, c.Cluster.Gossip = "127.0.0.1:0", freeAddress(b)

@@ -30,6 +30,7 @@ var (
 	ErrTaskDead             = sentinel(reason.TaskDead, "the task is dead")
 	ErrPayloadTooLarge      = sentinel(reason.PayloadTooLarge, "the payload is too large")
 	ErrDiskFull             = sentinel(reason.DiskFull, "the disks of the store are nearly full")
+	ErrQuotaExceeded        = sentinel(reason.QuotaExceeded, "a quota of the namespace is used up")
 	ErrOverloaded           = sentinel(reason.Overloaded, "the server is overloaded")
 
 	// ErrLeaseLost is also the cause of the cancellation when a job's context
@@ -74,6 +75,9 @@ func transient(err error) bool {
 	if err == nil {
 		return false
 	}
+	if overQuota(err) {
+		return reason.RetryAfter(err) > 0
+	}
 	var e *Error
 	if errors.As(err, &e) {
 		return transientReason(e.Code(), e.Reason())
@@ -93,6 +97,13 @@ func transientReason(code codes.Code, r string) bool {
 		return false // an operator has to act
 	}
 	return code == codes.Unavailable || reason.Retryable(r)
+}
+
+func overQuota(err error) bool { return reason.Of(err) == reason.QuotaExceeded }
+
+// refusedForNow says whether a call had no effect and may succeed soon.
+func refusedForNow(err error) bool {
+	return reason.Retryable(reason.Of(err)) || overQuota(err) && transient(err)
 }
 
 // fullDisk says whether the server refused tasks because its disks are full.

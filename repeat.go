@@ -1,6 +1,7 @@
 package switchyard
 
 import (
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -40,6 +41,15 @@ func (c *Client) repeats(err error, try int) bool {
 	return true
 }
 
+// delay returns the pause after a try that ended with err. If the server has named one, it is
+// stretched at random, so that refused callers do not all return together.
+func (c *Client) delay(err error, try int) time.Duration {
+	if d := reason.RetryAfter(err); d > 0 {
+		return d + rand.N(d)
+	}
+	return c.opts.backoff.Delay(try, rand.Float64())
+}
+
 // pastTries is what the earlier tries of a call have found out. The last try often says the least,
 // because the deadline cuts it short.
 type pastTries struct {
@@ -50,7 +60,7 @@ type pastTries struct {
 func (p *pastTries) note(err error) {
 	if outage(err) {
 		p.outage = err
-	} else if !reason.Retryable(reason.Of(err)) {
+	} else if !refusedForNow(err) {
 		p.unsure = true
 	}
 }
@@ -58,7 +68,7 @@ func (p *pastTries) note(err error) {
 // explain returns the error of a call whose last try ended with err.
 func (p *pastTries) explain(err error) error {
 	switch e := reason.From(err); {
-	case outage(err):
+	case outage(err), overQuota(err):
 		if p.unsure {
 			return reason.Uncertain(err)
 		}

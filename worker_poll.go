@@ -3,7 +3,6 @@ package switchyard
 import (
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -51,7 +50,7 @@ func (w *Worker) poll(ctx context.Context) {
 		default:
 			misses = 0
 		}
-		if misses > 0 && !sleep(ctx, w.client.opts.backoff.Delay(misses, rand.Float64())) {
+		if misses > 0 && !sleep(ctx, w.client.delay(err, misses)) {
 			return
 		}
 	}

@@ -26,3 +26,8 @@ http:
     - {selector: switchyard.v1.QueueService.ListDeadTasks, get: "/v1/namespaces/{namespace}/queues/{queue}/dead"}
     - {selector: switchyard.v1.QueueService.RedriveDeadTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/dead:redrive", body: "*"}
     - {selector: switchyard.v1.QueueService.EndWorkerPolls, post: "/v1/namespaces/{namespace}/queues/{queue}/pollers:end", body: "*"}
+    - {selector: switchyard.v1.NamespaceService.CreateNamespace, post: "/v1/namespaces", body: "*"}
+    - {selector: switchyard.v1.NamespaceService.UpdateNamespace, patch: "/v1/namespaces/{namespace}", body: "*"}
+    - {selector: switchyard.v1.NamespaceService.DescribeNamespace, get: "/v1/namespaces/{namespace}"}
+    - {selector: switchyard.v1.NamespaceService.ListNamespaces, get: "/v1/namespaces"}
+    - {selector: switchyard.v1.NamespaceService.DeleteNamespace, delete: "/v1/namespaces/{namespace}"}

@@ -209,7 +209,7 @@ func (g gate) authorize(ctx context.Context, method string, right access.Right) 
 func admission(method string) (right access.Right, needed bool) {
 	need, ok := access.Needs[method]
 	switch {
-	case ok && need.Scope == access.ToCluster:
+	case ok && !ofFrontend(method):
 		return need.Right, true
 	case ok, isHealth(method):
 		return 0, false

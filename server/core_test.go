@@ -16,6 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/namespaces"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -47,6 +48,8 @@ func newTinyCore() *tinyCore {
 func (c *tinyCore) Cluster() v1.ClusterServiceServer { return nil }
 
 func (c *tinyCore) Keys() *keys.Service { return nil }
+
+func (c *tinyCore) Namespaces() *namespaces.Service { return nil }
 
 func (c *tinyCore) Status() error {
 	c.mu.Lock()

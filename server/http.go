@@ -71,6 +71,9 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 	if err := v1.RegisterQueueServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
 		return nil, err
 	}
+	if err := v1.RegisterNamespaceServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
+		return nil, err
+	}
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", guardHTTP(gateway, o))
 	mux.HandleFunc("/openapi.json", func(w http.ResponseWriter, r *http.Request) {
@@ -253,7 +256,7 @@ func statusOfOneTask(_ context.Context, _ http.ResponseWriter, m proto.Message) 
 // writeError answers with an error.
 func writeError(w http.ResponseWriter, logger *slog.Logger, err error) {
 	e := reason.From(err)
-	if reason.Retryable(e.Reason()) {
+	if reason.Retryable(e.Reason()) || reason.RetryAfter(e) > 0 {
 		w.Header().Set("Retry-After", "1")
 	}
 	body := errorBody{

@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/namespaces"
 )
 
 // startSmall runs a real node in memory until the test ends.
@@ -84,7 +85,7 @@ func TestAdmin_internalFunctionsCannotBeCalled(t *testing.T) {
 		_, err = stream.Recv()
 		require.Equal(t, reason.AccessDenied, reason.Of(err), name)
 	}
-	require.False(t, functions(nil).Internal("kv.put"))
+	require.False(t, functions(namespaces.New(nil), nil).Internal("kv.put"))
 }
 
 func TestAccess_exposedAddressIsNeverOpenByAccident(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
@@ -68,6 +69,7 @@ type member struct {
 
 	cluster v1.ClusterServiceServer
 	keys    *followedKeys
+	quotas  *namespaces.Service
 	deaf    atomic.Pointer[error] // why other nodes cannot reach this one any more
 	opened  atomic.Bool           // it has once seen a bucket
 	// What the node waits for, if it does.
@@ -79,14 +81,14 @@ type member struct {
 }
 
 // openMember opens the parts of a node of a cluster. It does not wait for the cluster.
-func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functions *storage.Registry) (_ core, err error) {
+func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
 	security, err := newTransport(c.Cluster.TLS, c.Roles, logger)
 	if err != nil {
 		return nil, err
 	}
-	n := &member{config: c, logger: logger}
+	n := &member{config: c, logger: logger, quotas: quotas}
 	n.outlook.Store(&outlook{waits: "this node has just started to look for it"})
 	defer func() {
 		if err != nil {
@@ -300,17 +302,22 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer) (err 
 		return fmt.Errorf("metrics of the cluster: %w", err)
 	}
 	o := matchingOptions(n.config, n.logger, reg)
-	o.Router, o.Peers, o.Owns = n.router, n.peers, n.peers.Owns
+	o.Router, o.Peers, o.Owns, o.Quota = n.router, n.peers, n.peers.Owns, n.quotas.QueueQuota
 	if !n.config.has(RoleMatching) {
-		n.Backend, err = queues.New(queues.Options{
-			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
+		q, err := queues.New(queues.Options{
+			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
 		})
+		if err == nil {
+			n.Backend = q
+			n.quotas.Start(n.router, q)
+		}
 		return err
 	}
 	if n.engine, err = matching.New(o); err != nil {
 		return err
 	}
 	n.Backend = n.engine
+	n.quotas.Start(n.router, n.engine.Queues)
 	n.peers.Attach(n.engine)
 	peers.Register(n.grpc, n.engine, n.logger)
 	return nil
@@ -321,6 +328,9 @@ func (n *member) Cluster() v1.ClusterServiceServer { return n.cluster }
 
 // Keys implements core.
 func (n *member) Keys() *keys.Service { return n.keys.Service }
+
+// Namespaces implements core.
+func (n *member) Namespaces() *namespaces.Service { return n.quotas }
 
 // rebalance begins to spread the buckets, whenever this node is the one to do so.
 func (n *member) rebalance(reg prometheus.Registerer) error {
@@ -358,6 +368,7 @@ func (n *member) close(ctx context.Context) error {
 	if n.engine != nil {
 		add(n.engine.Stop(ctx))
 	}
+	n.quotas.Stop()
 	if n.keys != nil {
 		n.keys.stop()
 	}

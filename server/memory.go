@@ -63,7 +63,7 @@ func isHealth(method string) bool { return strings.HasPrefix(method, "/grpc.heal
 func ofFrontend(method string) bool {
 	service, _, _ := strings.Cut(method[1:], "/")
 	return service == v1.TaskService_ServiceDesc.ServiceName || service == v1.QueueService_ServiceDesc.ServiceName ||
-		service == v1.CallService_ServiceDesc.ServiceName
+		service == v1.CallService_ServiceDesc.ServiceName || service == v1.NamespaceService_ServiceDesc.ServiceName
 }
 
 // responseBytes returns the room that a call needs in advance because it reads much more from the store than its request has.

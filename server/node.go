@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/admin"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
@@ -38,18 +39,24 @@ type node struct {
 	storage *storage.Storage
 	cluster v1.ClusterServiceServer
 	keys    *followedKeys
+	quotas  *namespaces.Service
 }
 
 // openNode opens what the node runs.
-func openNode(c Config, logger *slog.Logger, reg prometheus.Registerer, functions *storage.Registry) (core, error) {
-	if c.clustered() {
-		return openMember(c, logger, reg, functions)
+func openNode(c Config, logger *slog.Logger, reg prometheus.Registerer, register []func(*store.Functions)) (core, error) {
+	quotas := namespaces.New(logger)
+	if err := reg.Register(quotas); err != nil {
+		return nil, fmt.Errorf("metrics of the namespaces: %w", err)
 	}
-	return openSingle(c, logger, reg, functions)
+	functions := functions(quotas, register)
+	if c.clustered() {
+		return openMember(c, logger, reg, functions, quotas)
+	}
+	return openSingle(c, logger, reg, functions, quotas)
 }
 
 // openSingle opens the store, or makes it, and starts the queues over it.
-func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functions *storage.Registry) (_ core, err error) {
+func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
 	store, err := storage.Open(ctx, storage.Options{
@@ -78,7 +85,7 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 		return nil, err
 	}
 	o := matchingOptions(c, logger, reg)
-	o.Router = r
+	o.Router, o.Quota = r, quotas.QueueQuota
 	o.Partitions = max(o.Partitions, 1)
 	queues, err := matching.New(o)
 	if err != nil {
@@ -96,14 +103,16 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 		return nil, errors.Join(err, queues.Stop(ctx))
 	}
 	access.follow()
-	return &node{Engine: queues, storage: store, cluster: operators, keys: access}, nil
+	quotas.Start(r, queues.Queues)
+	return &node{Engine: queues, storage: store, cluster: operators, keys: access, quotas: quotas}, nil
 }
 
 // functions are what can be called in the store of a node.
-func functions(register []func(*store.Functions)) *storage.Registry {
+func functions(quotas *namespaces.Service, register []func(*store.Functions)) *storage.Registry {
 	r := storage.NewRegistry()
 	matching.RegisterFunctions(r)
 	keys.Register(r)
+	quotas.Register(r)
 	r.MarkInternal()
 	own := storehook.Functions(r).(*store.Functions)
 	for _, add := range register {
@@ -180,6 +189,9 @@ func (n *node) Cluster() v1.ClusterServiceServer { return n.cluster }
 // Keys implements core.
 func (n *node) Keys() *keys.Service { return n.keys.Service }
 
+// Namespaces implements core.
+func (n *node) Namespaces() *namespaces.Service { return n.quotas }
+
 // Status implements core.
 func (n *node) Status() error {
 	s := n.storage.Status()
@@ -208,5 +220,6 @@ func stalled(s engine.Status) error {
 // Stop implements core.
 func (n *node) Stop(ctx context.Context) error {
 	n.keys.stop()
+	n.quotas.Stop()
 	return errors.Join(n.Engine.Stop(ctx), n.storage.Close(ctx))
 }

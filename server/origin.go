@@ -21,6 +21,7 @@ type origin struct {
 	listener      *listener
 	local, remote netip.AddrPort
 	encrypted     bool
+	life          context.Context                 // ends with the connection
 	certificate   *x509.Certificate               // the client's, if it has shown a valid one
 	certified     atomic.Pointer[access.Identity] // its owner, from the first call on
 
@@ -39,7 +40,7 @@ func newOrigin(c net.Conn) *origin {
 	if !ok {
 		return unknownOrigin
 	}
-	o := &origin{conn: c, listener: p.Tag().(*listener), encrypted: p.TLS() != nil, account: p.Account()}
+	o := &origin{conn: c, listener: p.Tag().(*listener), encrypted: p.TLS() != nil, account: p.Account(), life: p.Life()}
 	if o.encrypted && len(p.TLS().VerifiedChains) > 0 {
 		o.certificate = p.TLS().PeerCertificates[0]
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/store"
 )
@@ -47,6 +48,8 @@ type core interface {
 	Cluster() v1.ClusterServiceServer
 	// Keys decide who may do what; nil lets everybody do everything.
 	Keys() *keys.Service
+	// Namespaces has the quotas; nil for none.
+	Namespaces() *namespaces.Service
 	// Stop ends waiting polls, hands back what it can, flushes and closes the
 	// store. It returns when all is done, or soon after ctx is.
 	Stop(ctx context.Context) error
@@ -83,7 +86,7 @@ type Server struct {
 // store. All nodes of a cluster must have the same functions.
 func New(config Config, logger *slog.Logger, register ...func(*store.Functions)) (*Server, error) {
 	return newServer(config, logger, func(c Config, l *slog.Logger, reg prometheus.Registerer) (core, error) {
-		return openNode(c, l, reg, functions(register))
+		return openNode(c, l, reg, register)
 	})
 }
 
@@ -143,7 +146,12 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	if err := s.refuseOpen(gate); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s.frontend, err = frontend.New(frontend.Options{Backend: node, Identify: gate.identify, Audit: gate.auditCall, Limits: config.Limits, Logger: logger, Registerer: registry})
+	front := frontend.Options{Backend: node, Identify: gate.identify, AdminOnly: gate.adminOnly, Audit: gate.auditCall, Limits: config.Limits, Logger: logger, Registerer: registry}
+	if quotas := node.Namespaces(); quotas != nil {
+		front.Namespaces = quotas
+		front.Backend = quotas.Enforce(node, func(ctx context.Context) context.Context { return originOf(ctx).life })
+	}
+	s.frontend, err = frontend.New(front)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -147,6 +149,21 @@ func infoOf(s *status.Status) *errdetails.ErrorInfo {
 	return nil
 }
 
+// RetryAfterKey is the key of the metadata that RetryAfter reads. Its value is a
+// duration such as "250ms".
+const RetryAfterKey = "retry_after"
+
+// RetryAfter returns how long to wait before a refused request is sent again,
+// or 0 if the error does not say.
+func RetryAfter(err error) time.Duration {
+	e := From(err)
+	if e == nil || e.meta[RetryAfterKey] == "" {
+		return 0
+	}
+	d, _ := time.ParseDuration(e.meta[RetryAfterKey]) // 0 if it is malformed
+	return d
+}
+
 // Item converts an error to the error of an item of a batch. It returns nil for
 // nil.
 func Item(err error) *v1.ItemError {
@@ -154,7 +171,11 @@ func Item(err error) *v1.ItemError {
 	if e == nil {
 		return nil
 	}
-	return &v1.ItemError{Code: int32(e.code), Reason: e.reason, Message: e.message}
+	item := &v1.ItemError{Code: int32(e.code), Reason: e.reason, Message: e.message}
+	if d := RetryAfter(e); d > 0 {
+		item.RetryAfter = durationpb.New(d)
+	}
+	return item
 }
 
 // FromItem returns the error of an item, or nil.
@@ -162,5 +183,9 @@ func FromItem(item *v1.ItemError) error {
 	if item == nil {
 		return nil
 	}
-	return &Error{code: codes.Code(item.GetCode()), reason: item.GetReason(), message: item.GetMessage()}
+	e := &Error{code: codes.Code(item.GetCode()), reason: item.GetReason(), message: item.GetMessage()}
+	if d := item.GetRetryAfter(); d != nil {
+		e.meta = map[string]string{RetryAfterKey: d.AsDuration().String()}
+	}
+	return e
 }

@@ -112,6 +112,21 @@ const (
 	UnknownMethod = "UNKNOWN_METHOD"
 )
 
+// Errors of namespaces.
+const (
+	// NamespaceNotFound: the namespace has not been created.
+	NamespaceNotFound = "NAMESPACE_NOT_FOUND"
+	// NamespaceAlreadyExists: the namespace has been created before.
+	NamespaceAlreadyExists = "NAMESPACE_ALREADY_EXISTS"
+	// NamespaceNotEmpty: the namespace still has queues.
+	NamespaceNotEmpty = "NAMESPACE_NOT_EMPTY"
+	// InvalidQuota: unknown or out of range.
+	InvalidQuota = "INVALID_QUOTA"
+	// QuotaExceeded: the request would exceed a quota of its namespace. Nothing
+	// was done. RetryAfter says whether and when to try again.
+	QuotaExceeded = "QUOTA_EXCEEDED"
+)
+
 // Errors of access.
 const (
 	// Unauthenticated: the server needs an API key, and the request has none or
@@ -220,6 +235,11 @@ var table = []struct {
 	{BatchTooLarge, codes.InvalidArgument},
 	{BatchEmpty, codes.InvalidArgument},
 	{UnknownMethod, codes.Unimplemented},
+	{NamespaceNotFound, codes.NotFound},
+	{NamespaceAlreadyExists, codes.AlreadyExists},
+	{NamespaceNotEmpty, codes.FailedPrecondition},
+	{InvalidQuota, codes.InvalidArgument},
+	{QuotaExceeded, codes.ResourceExhausted},
 	{Unauthenticated, codes.Unauthenticated},
 	{AccessDenied, codes.PermissionDenied},
 	{AdminOnly, codes.PermissionDenied},

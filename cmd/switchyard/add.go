@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/bulkadd"
 )
 
@@ -297,14 +298,22 @@ func addBatch(ctx context.Context, client *switchyard.Client, queue string, task
 	}
 	results, err := client.AddMany(ctx, queue, tasks)
 	var partly *switchyard.BatchError
-	if err != nil && !errors.As(err, &partly) {
+	switch {
+	case reason.Of(err) == reason.QuotaExceeded:
+		// The client has waited for as long as it may, and the following batches would do no better.
+	case err == nil, errors.As(err, &partly):
+		err = nil
+	default:
 		return nil, err
 	}
 	outcomes := make([]bulkadd.Outcome, len(results))
 	for i, r := range results {
 		outcomes[i] = bulkadd.Outcome{AlreadyAdded: r.AlreadyAdded, Err: r.Err}
+		if r.ID == "" && r.Err == nil {
+			outcomes[i].Err = err
+		}
 	}
-	return outcomes, nil
+	return outcomes, err
 }
 
 func (a *app) printAddSummary(v addSummaryView, took time.Duration) error {

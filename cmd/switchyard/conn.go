@@ -91,8 +91,9 @@ func (a *app) reach(parent context.Context, client *switchyard.Client) error {
 // show exactly what the wire says, and do not wait for a server that is not
 // there.
 type conn struct {
-	queues v1.QueueServiceClient
-	tasks  v1.TaskServiceClient
+	queues     v1.QueueServiceClient
+	tasks      v1.TaskServiceClient
+	namespaces v1.NamespaceServiceClient
 }
 
 // failFast makes calls fail at once when no server answers.
@@ -104,7 +105,7 @@ func (a *app) withConn(fn func(*conn) error) error {
 		return err
 	}
 	defer client.Close()
-	return fn(&conn{queues: client.QueueService(), tasks: client.TaskService()})
+	return fn(&conn{queues: client.QueueService(), tasks: client.TaskService(), namespaces: v1.NewNamespaceServiceClient(client.Conn())})
 }
 
 // call opens a connection for one call, with the deadline that calls have.

@@ -97,6 +97,9 @@ func (a *app) explain(err error) (code int, text string) {
 	if hint := a.hint(e); hint != "" {
 		text += "; " + hint
 	}
+	if e.Reason() == reason.QuotaExceeded && reason.RetryAfter(e) == 0 {
+		return exitRefused, text
+	}
 	return codeOf(e.Code()), text
 }
 
@@ -142,6 +145,8 @@ func (a *app) hint(e *reason.Error) string {
 		return "change it with: switchyard queue update " + queue
 	case reason.QueueNotEmpty:
 		return "delete its tasks too with: switchyard queue delete --force " + queue
+	case reason.QuotaExceeded:
+		return "see: switchyard namespace describe " + a.namespace
 	case reason.NoMajority:
 		return "see: switchyard shard info"
 	}

@@ -52,6 +52,13 @@ var Needs = map[string]Need{
 	v1.QueueService_RedriveDeadTasks_FullMethodName: {Manage, ToQueue},
 	v1.QueueService_EndWorkerPolls_FullMethodName:   {Manage, ToQueue},
 
+	// No right within a namespace is enough to change its quotas.
+	v1.NamespaceService_CreateNamespace_FullMethodName:   {Admin, ToCluster},
+	v1.NamespaceService_UpdateNamespace_FullMethodName:   {Admin, ToCluster},
+	v1.NamespaceService_DeleteNamespace_FullMethodName:   {Admin, ToCluster},
+	v1.NamespaceService_ListNamespaces_FullMethodName:    {Operate, ToCluster},
+	v1.NamespaceService_DescribeNamespace_FullMethodName: {Read, ToNamespace},
+
 	v1.ClusterService_DescribeCluster_FullMethodName:     {Operate, ToCluster},
 	v1.ClusterService_DescribeStore_FullMethodName:       {Operate, ToCluster},
 	v1.ClusterService_DescribeBuckets_FullMethodName:     {Operate, ToCluster},

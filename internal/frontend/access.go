@@ -36,6 +36,11 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 	if f.identify == nil {
 		return access.Everybody, nil
 	}
+	if needs[m].Scope == access.ToCluster {
+		if err := f.adminOnly(ctx); err != nil {
+			return nil, err
+		}
+	}
 	id, err := f.identify(ctx)
 	if err != nil || id == access.Everybody {
 		return id, err
@@ -51,7 +56,8 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 		namespace = DefaultNamespace
 	}
 	need := needs[m]
-	if need.Scope == access.ToNamespace && id.MaySome(need.Right, namespace) || need.Scope == access.ToQueue && id.May(need.Right, namespace, queue) {
+	if need.Scope == access.ToCluster && id.Has(need.Right) ||
+		need.Scope == access.ToNamespace && id.MaySome(need.Right, namespace) || need.Scope == access.ToQueue && id.May(need.Right, namespace, queue) {
 		return id, nil
 	}
 	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": need.Right.String()},

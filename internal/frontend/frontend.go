@@ -24,11 +24,15 @@ import (
 type Options struct {
 	// Backend does the work. Required.
 	Backend Backend
+	// Namespaces gets the checked calls of NamespaceService; with nil they are not implemented.
+	Namespaces v1.NamespaceServiceServer
 	// Limits; the zero value means api.DefaultLimits.
 	Limits api.Limits
 	// Identify returns who makes a call, access.Everybody when nobody has to say it, or an error.
 	// With nil, everybody may do everything.
 	Identify func(context.Context) (*access.Identity, error)
+	// AdminOnly returns an error unless a call arrived where operators are served. Required with Identify.
+	AdminOnly func(context.Context) error
 	// Audit is told of calls that are refused or change queues, and returns a function that takes
 	// their outcome. Optional.
 	Audit func(ctx context.Context, who *access.Identity, method string, req any) func(error)
@@ -43,6 +47,10 @@ type Frontend struct {
 	v1.UnimplementedTaskServiceServer
 	v1.UnimplementedQueueServiceServer
 	v1.UnimplementedCallServiceServer
+	v1.UnimplementedNamespaceServiceServer
+
+	namespaces v1.NamespaceServiceServer
+	adminOnly  func(context.Context) error
 
 	backend  Backend
 	identify func(context.Context) (*access.Identity, error)
@@ -78,7 +86,10 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, identify: o.Identify, audit: o.Audit, limits: limits{o.Limits}, logger: o.Logger}
+	f := &Frontend{backend: o.Backend, identify: o.Identify, adminOnly: o.AdminOnly, audit: o.Audit, limits: limits{o.Limits}, logger: o.Logger}
+	if f.namespaces = o.Namespaces; f.namespaces == nil {
+		f.namespaces = v1.UnimplementedNamespaceServiceServer{}
+	}
 	f.draining, f.drain = context.WithCancel(context.Background())
 	m, err := newMetrics(o.Registerer, f)
 	if err != nil {

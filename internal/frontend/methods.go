@@ -26,6 +26,11 @@ const (
 	mRedriveDeadTasks
 	mEndWorkerPolls
 	mCall
+	mCreateNamespace
+	mUpdateNamespace
+	mDescribeNamespace
+	mListNamespaces
+	mDeleteNamespace
 	methodCount
 )
 
@@ -34,4 +39,5 @@ var methodNames = [methodCount]string{
 	"PollCalls", "AnswerCalls", "GetTask", "CancelTask",
 	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
+	"CreateNamespace", "UpdateNamespace", "DescribeNamespace", "ListNamespaces", "DeleteNamespace",
 }

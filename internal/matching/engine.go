@@ -35,6 +35,8 @@ type Options struct {
 	// AutoCreateQueues makes adding to, and polling, a queue that does not exist
 	// create it.
 	AutoCreateQueues bool
+	// Quota limits the number of queues; nil for no limit.
+	Quota queues.Quota
 	// Partitions is how many a new queue has that does not say. Default 4.
 	Partitions int
 	// Peers finds the owners of partitions; nil when all are in this process.
@@ -158,7 +160,7 @@ func New(o Options) (*Engine, error) {
 	e.peers = o.Peers
 	e.Queues, err = queues.New(queues.Options{
 		Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
-		Now: func() int64 { return e.now() },
+		Now: func() int64 { return e.now() }, Quota: o.Quota,
 	})
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package port
 
 import (
 	"container/list"
+	"context"
 	"crypto/tls"
 	"net"
 	"net/netip"
@@ -18,6 +19,8 @@ type Conn struct {
 	first   []byte               // what was read already
 	port    *Port
 	address netip.Addr
+	life    context.Context
+	end     context.CancelFunc
 	account *budget.Account
 
 	mu     sync.Mutex
@@ -38,6 +41,9 @@ func (c *Conn) Tag() any { return c.port.opts.Tag }
 
 // Account returns the connection's memory budget, or nil if the port has none.
 func (c *Conn) Account() *budget.Account { return c.account }
+
+// Life returns a context that ends when the connection is closed.
+func (c *Conn) Life() context.Context { return c.life }
 
 // SetIdle says whether the client waits for nothing at the moment. Idle connections are
 // closed when others need the room.

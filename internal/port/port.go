@@ -154,6 +154,7 @@ func (p *Port) accept() {
 // connection has to make room if there is one.
 func (p *Port) admit(nc net.Conn) *Conn {
 	c := &Conn{Conn: nc, raw: nc, port: p, address: addressOf(nc)}
+	c.life, c.end = context.WithCancel(context.Background())
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
@@ -221,6 +222,7 @@ func (p *Port) forget(c *Conn) {
 		return
 	}
 	c.counted = false
+	c.end()
 	c.account.Close()
 	if c.silent != nil {
 		p.silent.Remove(c.silent)

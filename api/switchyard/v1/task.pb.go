@@ -408,7 +408,9 @@ type ItemError struct {
 	// Machine-readable reason, as in google.rpc.ErrorInfo, such as TASK_NOT_FOUND.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Message for people.
-	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// When to try again, if the server can tell.
+	RetryAfter    *durationpb.Duration `protobuf:"bytes,4,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +464,13 @@ func (x *ItemError) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *ItemError) GetRetryAfter() *durationpb.Duration {
+	if x != nil {
+		return x.RetryAfter
+	}
+	return nil
 }
 
 type AddTasksRequest struct {
@@ -2095,11 +2104,13 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_payload_format\"Q\n" +
+	"\x0f_payload_format\"\x8d\x01\n" +
 	"\tItemError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"\x99\x01\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12:\n" +
+	"\vretry_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"retryAfter\"\x99\x01\n" +
 	"\x0fAddTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12-\n" +
@@ -2320,62 +2331,63 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	32, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
 	32, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
-	3,  // 9: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	25, // 10: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	32, // 11: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	32, // 12: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	26, // 13: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	33, // 14: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	33, // 15: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
-	0,  // 16: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	8,  // 17: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	33, // 18: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	4,  // 19: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	10, // 20: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	27, // 21: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	28, // 22: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	29, // 23: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	30, // 24: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	10, // 25: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	31, // 26: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	1,  // 27: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	33, // 28: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	33, // 29: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	33, // 30: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	33, // 31: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	33, // 32: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,  // 33: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	19, // 34: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	1,  // 35: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,  // 36: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	32, // 37: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 38: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	33, // 39: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	4,  // 40: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	32, // 41: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	33, // 42: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	4,  // 43: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	5,  // 44: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	7,  // 45: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	11, // 46: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	13, // 47: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	15, // 48: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	17, // 49: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	20, // 50: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	22, // 51: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	6,  // 52: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	9,  // 53: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	12, // 54: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	14, // 55: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	16, // 56: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	18, // 57: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	21, // 58: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	23, // 59: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	52, // [52:60] is the sub-list for method output_type
-	44, // [44:52] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	32, // 9: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	3,  // 10: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	25, // 11: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	32, // 12: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	32, // 13: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	26, // 14: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	33, // 15: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	33, // 16: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	0,  // 17: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
+	8,  // 18: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	33, // 19: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	4,  // 20: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	10, // 21: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	27, // 22: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	28, // 23: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	29, // 24: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	30, // 25: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	10, // 26: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	31, // 27: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	1,  // 28: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	33, // 29: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	33, // 30: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	33, // 31: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	33, // 32: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	33, // 33: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,  // 34: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	19, // 35: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	1,  // 36: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,  // 37: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	32, // 38: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 39: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	33, // 40: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	4,  // 41: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	32, // 42: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	33, // 43: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	4,  // 44: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	5,  // 45: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	7,  // 46: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	11, // 47: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	13, // 48: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	15, // 49: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	17, // 50: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	20, // 51: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	22, // 52: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	6,  // 53: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	9,  // 54: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	12, // 55: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	14, // 56: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	16, // 57: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	18, // 58: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	21, // 59: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	23, // 60: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	53, // [53:61] is the sub-list for method output_type
+	45, // [45:53] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }

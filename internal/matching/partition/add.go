@@ -128,6 +128,7 @@ func (c *Partition) addOne(it *AddItem) {
 	it.AddedAt = max(it.AddedAt, min(c.m.LastAdded, c.wall))
 	c.m.LastAdded = it.AddedAt
 
+	c.m.Bytes += int64(len(it.Body))
 	stored := b.PutBody(loc, c.m.UID, seq, it.Body)
 	rows.SetBodyAddedAt(stored, it.AddedAt)
 	rows.SetBodyAddedAt(it.Body, it.AddedAt) // this copy goes to the worker

@@ -111,7 +111,7 @@ func (c *Partition) lease(t *task, p *Poll) {
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
 	l := &heldLease{seq: t.seq, Lease: rows.Lease{
 		Attempt: t.attempt + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
-		Identity: p.Identity, LastError: t.lastError,
+		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)),
 	}}
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,
 	// and the flags show that without decoding the body.
@@ -167,14 +167,16 @@ func (c *Partition) expire(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
 	id, _ := rows.BodyID(t.body)
-	c.erase(b, t.seq, id, rows.BodyAddedAt(t.body), t.loc, rows.EndingExpired)
+	c.erase(b, t.seq, id, rows.BodyAddedAt(t.body), t.loc, len(t.body), rows.EndingExpired)
 	c.stats.count(c.now, StatExpired, 1)
 }
 
 // erase deletes the body of a task that has ended. Its id stays for the rest of the deduplication window, so that a
 // repeated add does not bring the task back.
-func (c *Partition) erase(b *Batch, seq uint64, id routing.TaskID, addedAt int64, loc rows.Location, how rows.Ending) {
+func (c *Partition) erase(b *Batch, seq uint64, id routing.TaskID, addedAt int64, loc rows.Location, size int, how rows.Ending) {
 	b.DeleteBody(loc, c.m.UID, seq)
+	// A task that an earlier version has added was never counted.
+	c.m.Bytes = max(c.m.Bytes-int64(size), 0)
 	if c.early()-addedAt >= rows.DedupWindow {
 		b.DeleteID(c.m.UID, id)
 		return

@@ -116,7 +116,7 @@ func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) {
 		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
 		c.m.Counts.Dead--
 	}
-	c.erase(b, t.Seq, t.ID, t.AddedAt, t.Loc, how)
+	c.erase(b, t.Seq, t.ID, t.AddedAt, t.Loc, t.Size, how)
 }
 
 // unschedule removes a scheduled task from memory, if it is there.

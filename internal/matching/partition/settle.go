@@ -116,7 +116,7 @@ func (c *Partition) park(b *Batch, l *heldLease) {
 func (c *Partition) complete(l *heldLease) {
 	b := c.open()
 	c.endLease(b, l)
-	c.erase(b, l.seq, l.ID, l.AddedAt, l.Loc, rows.EndingNone)
+	c.erase(b, l.seq, l.ID, l.AddedAt, l.Loc, int(l.Size), rows.EndingNone)
 }
 
 // failAttempt ends a lease with a failure. It returns nil if the task is dead.

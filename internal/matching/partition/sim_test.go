@@ -177,6 +177,15 @@ func (s *sim) checkStore() {
 		if m.Counts != want {
 			s.fatalf("partition %d: counts are %+v, the rows say %+v", r.ID.Number, m.Counts, want)
 		}
+		for _, space := range []shard.Space{rows.SpaceBacklog, rows.SpaceDeferred} {
+			_ = s.Store.Scan(space, rows.UIDEnd(r.UID-1), rows.UIDEnd(r.UID), false, func(_, body []byte) bool {
+				m.Bytes -= int64(len(body))
+				return true
+			})
+		}
+		if m.Bytes != 0 {
+			s.fatalf("partition %d counts %d bytes more than its bodies have", r.ID.Number, m.Bytes)
+		}
 		if n(rows.SpaceWhen) != n(rows.SpaceSchedule) {
 			s.fatalf("%d rows in when, %d in schedule", n(rows.SpaceWhen), n(rows.SpaceSchedule))
 		}

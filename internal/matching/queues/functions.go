@@ -13,16 +13,18 @@ import (
 
 // Names of the functions on the rows of queues.
 const (
-	FnQueueCreate  = "matching.queue.create"
-	FnQueueSwap    = "matching.queue.swap"
-	FnQueueDelete  = "matching.queue.delete"
-	FnStickyUse    = "matching.sticky.use"
-	FnStickyForget = "matching.sticky.forget"
+	FnQueueCreate       = "matching.queue.create"
+	FnQueueCreateWithin = "matching.queue.create_within"
+	FnQueueSwap         = "matching.queue.swap"
+	FnQueueDelete       = "matching.queue.delete"
+	FnStickyUse         = "matching.sticky.use"
+	FnStickyForget      = "matching.sticky.forget"
 )
 
 // RegisterFunctions adds the functions on the rows of queues to a store's registry.
 func RegisterFunctions(reg *storage.Registry) {
 	reg.RegisterVersioned(FnQueueCreate, createQueueRow, KnownArgs)
+	reg.RegisterVersioned(FnQueueCreateWithin, createQueueRowWithin, KnownArgs)
 	reg.RegisterVersioned(FnQueueSwap, swapQueueRow, KnownArgs)
 	reg.RegisterVersioned(FnQueueDelete, deleteQueueRow, KnownArgs)
 	reg.RegisterVersioned(FnStickyUse, useSticky, KnownArgs)

@@ -36,6 +36,8 @@ type Options struct {
 	// AutoCreateQueues makes adding to, and polling, a queue that does not exist
 	// create it.
 	AutoCreateQueues bool
+	// Quota limits the number of queues; nil for no limit.
+	Quota Quota
 	// Partitions is how many a new queue has that does not say. Default 4.
 	Partitions int
 	// Now is the wall clock, in unix nanoseconds. Nil for that of the machine.
@@ -51,6 +53,7 @@ type Queues struct {
 	peers      Peers
 	log        *slog.Logger
 	autoCreate bool
+	quota      Quota
 	partitions int
 	now        func() int64 // wall clock, unix nanoseconds
 	table      queueTable
@@ -70,10 +73,13 @@ func New(o Options) (*Queues, error) {
 	if err := checkPartitions(int32(min(max(o.Partitions, -1), routing.MaxPartitions+1))); err != nil {
 		return nil, err
 	}
+	if o.Quota == nil {
+		o.Quota = func(string) (int64, func() error) { return -1, nil }
+	}
 	if o.Now == nil {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
-	return &Queues{router: o.Router, peers: o.Peers, log: o.Logger, autoCreate: o.AutoCreateQueues, partitions: o.Partitions, now: o.Now}, nil
+	return &Queues{router: o.Router, peers: o.Peers, log: o.Logger, autoCreate: o.AutoCreateQueues, quota: o.Quota, partitions: o.Partitions, now: o.Now}, nil
 }
 
 // BucketOf is the bucket in which a partition's rows are.
@@ -229,7 +235,7 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 		rows []*v1.StoredQueue
 		next string
 	}
-	found, err := ViewRows(ctx, q.router, q.namespaceBucket(ns), router.CallMR, func(v *storage.View) (p page, err error) {
+	found, err := ViewRows(ctx, q.router, q.NamespaceBucket(ns), router.CallMR, func(v *storage.View) (p page, err error) {
 		from := queueKey(ns, string(after))
 		if len(after) > 0 {
 			from = append(from, 0)

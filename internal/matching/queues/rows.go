@@ -36,7 +36,8 @@ func DecodeRow(row []byte) (*v1.StoredQueue, error) {
 	return q, nil
 }
 
-func (q *Queues) namespaceBucket(namespace string) shard.BucketID {
+// NamespaceBucket is the bucket that has the rows of a namespace's queues.
+func (q *Queues) NamespaceBucket(namespace string) shard.BucketID {
 	return shard.BucketOf(namespaceHash(namespace), q.router.BucketCount())
 }
 
@@ -58,7 +59,7 @@ func (q *Queues) getQueueRow(ctx context.Context, namespace, queue string) (deco
 	if q.router == nil {
 		return nil, nil, errNoStore
 	}
-	stored, err = ViewRows(ctx, q.router, q.namespaceBucket(namespace), router.CallMR, func(v *storage.View) ([]byte, error) {
+	stored, err = ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) ([]byte, error) {
 		row, ok, err := v.Get(rows.SpaceQueues, queueKey(namespace, queue))
 		if err == nil && !ok {
 			err = queueNotFound(queue)
@@ -86,14 +87,14 @@ func (q *Queues) callQueueRow(ctx context.Context, fn string, queue *v1.StoredQu
 		return nil, errNoStore
 	}
 	args := QueueArgs(namespaceHash(queue.GetNamespace()), queueKey(queue.GetNamespace(), queue.GetName()), row)
-	result, err := q.router.Call(ctx, q.namespaceBucket(queue.GetNamespace()), router.CallRW, fn, args)
+	result, err := q.router.Call(ctx, q.NamespaceBucket(queue.GetNamespace()), router.CallRW, fn, args)
 	return result, q.StoreError(err)
 }
 
 // CreateOnUse creates a queue that somebody uses and that was missing a moment ago, unless the disks are
 // nearly full: the write could wait for space for as long as its caller does.
 func (q *Queues) CreateOnUse(ctx context.Context, namespace, queue string) (*v1.StoredQueue, error) {
-	if q.router.NoRoom(q.namespaceBucket(namespace)) {
+	if q.router.NoRoom(q.NamespaceBucket(namespace)) {
 		return nil, ErrNoRoom(queue)
 	}
 	row, err := q.CreateRow(ctx, namespace, queue, nil)
@@ -119,7 +120,7 @@ func (q *Queues) CreateRow(ctx context.Context, namespace, queue string, c *v1.Q
 		n = int32(q.partitions)
 	}
 	row := &v1.StoredQueue{Namespace: namespace, Name: queue, Config: c, CreatedAt: now, UpdatedAt: now, WritePartitions: n, ReadPartitions: n}
-	if err := q.callQueue(ctx, FnQueueCreate, row); err != nil {
+	if err := q.insertRow(ctx, row); err != nil {
 		if reason.Of(err) == reason.QueueAlreadyExists {
 			err = reason.New(codes.AlreadyExists, reason.QueueAlreadyExists, map[string]string{"queue": queue}, "queue %q already exists", queue)
 		}

@@ -22,6 +22,7 @@ type StoredTask struct {
 	ID      routing.TaskID
 	AddedAt int64 // unix nanoseconds
 	Loc     Location
+	Size    int // of the body, in bytes
 	// Key is the fairness key. It is set for fresh tasks only, which memory keeps by key.
 	Key   string
 	State storedState
@@ -53,8 +54,6 @@ type Found struct {
 	Deadline  int64 // of the lease, on the partition's clock, in nanoseconds
 	Identity  string
 	DeadAt    int64 // unix nanoseconds
-
-	bodyBytes int // as stored
 }
 
 // FindTask looks up a task by its id. ok is false if the id is not stored: it was never added, or its task ended and
@@ -87,7 +86,7 @@ func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err erro
 	if err := f.Body.Decode(bytes.Clone(value)); err != nil {
 		return f, false, err
 	}
-	f.Key = f.Body.FairKey
+	f.Key, f.Size = f.Body.FairKey, len(value)
 	return f, true, f.findState(v, uid)
 }
 
@@ -166,6 +165,6 @@ func (f *Found) fillBody(v View, uid uint64) (bool, error) {
 	if err := f.Body.Decode(bytes.Clone(value)); err != nil {
 		return false, err
 	}
-	f.ID, f.AddedAt, f.bodyBytes = f.Body.ID, f.Body.AddedAt, len(value)
+	f.ID, f.AddedAt, f.Size = f.Body.ID, f.Body.AddedAt, len(value)
 	return true, nil
 }

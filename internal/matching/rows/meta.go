@@ -20,8 +20,10 @@ type Meta struct {
 	NextSeq uint64
 	// LastAdded is the AddedAt of the last task, in unix nanoseconds. It keeps these times from running backwards
 	// when another owner, with another clock, takes over.
-	LastAdded  int64
-	Counts     Counts
+	LastAdded int64
+	Counts    Counts
+	// Bytes is the size of the bodies of all tasks. Those that were added under metaWithoutBytes are missing.
+	Bytes      int64
 	Priorities [MaxPriority + 1]priorityMeta
 	// Used has bit p set if Priorities[p] has ever been counted. The other priorities are not written, which keeps
 	// a row short that is part of every batch.
@@ -52,16 +54,22 @@ func (c Counts) Tasks() int64 { return c.Fresh + c.Scheduled + c.Leased + c.Dead
 
 const (
 	// MetaVersion is the first byte of a meta row.
-	MetaVersion = 3
+	MetaVersion = 4
+	// metaWithoutBytes is the version of a row whose Bytes are 0, such as the one that matching.take creates.
+	metaWithoutBytes = 3
 	// metaFixed is the length of the fields that fence: version, uid, range id and batch.
 	metaFixed = 1 + 3*8
 )
 
 // Append appends the stored form of m.
 func (m *Meta) Append(b []byte) []byte {
+	version := byte(MetaVersion)
+	if m.Bytes == 0 {
+		version = metaWithoutBytes
+	}
 	// The fields that fence have fixed positions, because MetaIdentity reads them for every write without decoding
 	// the rest.
-	b = append(b, MetaVersion)
+	b = append(b, version)
 	b = binary.BigEndian.AppendUint64(b, m.UID)
 	b = binary.BigEndian.AppendUint64(b, m.RangeID)
 	b = binary.BigEndian.AppendUint64(b, m.Batch)
@@ -71,6 +79,9 @@ func (m *Meta) Append(b []byte) []byte {
 	b = binary.AppendVarint(b, m.Counts.Scheduled)
 	b = binary.AppendVarint(b, m.Counts.Leased)
 	b = binary.AppendVarint(b, m.Counts.Dead)
+	if version == MetaVersion {
+		b = binary.AppendVarint(b, m.Bytes)
+	}
 	b = append(b, m.Used)
 	for used := m.Used; used != 0; used &= used - 1 {
 		l := &m.Priorities[bits.TrailingZeros8(used)]
@@ -86,7 +97,7 @@ func (m *Meta) Append(b []byte) []byte {
 // treat it as fatal for the member, since other members may know the version and apply the command.
 func KnownMeta(b []byte) error {
 	// An empty row is damaged, not newer. Decode reports it, which fails the call but does not stop the member.
-	if len(b) > 0 && b[0] != MetaVersion {
+	if len(b) > 0 && b[0] != MetaVersion && b[0] != metaWithoutBytes {
 		return fmt.Errorf("matching: partition meta has version %d, this program reads version %d: use the one that wrote it", b[0], MetaVersion)
 	}
 	return nil
@@ -105,6 +116,9 @@ func (m *Meta) Decode(b []byte) error {
 	m.UID, m.RangeID, m.Batch = r.U64(), r.U64(), r.U64()
 	m.NextSeq, m.LastAdded = r.uvarint(), r.varint()
 	m.Counts.Scheduled, m.Counts.Leased, m.Counts.Dead = r.varint(), r.varint(), r.varint()
+	if b[0] == MetaVersion {
+		m.Bytes = r.varint()
+	}
 	// A bit for a priority that does not exist would index Priorities out of range below.
 	if m.Used = r.Byte(); m.Used >= 1<<len(m.Priorities) {
 		return Corrupt("partition meta")
@@ -119,7 +133,7 @@ func (m *Meta) Decode(b []byte) error {
 
 // MetaIdentity reads only the fields that fence. ok is false if the row is too short or of an unknown version.
 func MetaIdentity(b []byte) (uid, rangeID, batch uint64, ok bool) {
-	if len(b) < metaFixed || b[0] != MetaVersion {
+	if len(b) < metaFixed || KnownMeta(b) != nil {
 		return 0, 0, 0, false
 	}
 	return binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:]), binary.BigEndian.Uint64(b[17:]), true

@@ -39,6 +39,8 @@ const (
 	// formatV2 extends version 1 of three rows: leases and ids add the pass of a location in the backlog, bodies
 	// add priority, fairness key and weight.
 	formatV2 = 2
+	// formatV3 adds the size of the body to version 2 of a lease.
+	formatV3 = 3
 )
 
 // Priorities run from 1, which goes first, to MaxPriority. Arrays that are indexed by priority leave element 0

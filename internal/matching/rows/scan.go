@@ -93,7 +93,7 @@ func DeadTasks(v View, uid, from uint64, limit, maxBytes int) (out []Found, next
 			return nil, 0, Corrupt("dead task without a body")
 		}
 		out = append(out, f)
-		size += f.bodyBytes + len(f.LastError)
+		size += f.Size + len(f.LastError)
 	}
 	return out, next, nil
 }
@@ -186,7 +186,7 @@ func waitingFresh(v View, m *Meta, before uint64, limit int) (tasks []StoredTask
 		if _, leased, bad = v.Get(SpaceLeases, appendSeqKey(nil, m.UID, p.Seq)); bad != nil || leased {
 			return bad == nil
 		}
-		t := StoredTask{Seq: p.Seq, Loc: Location{Priority: p.Priority, Pass: p.Pass}, State: StoredFresh, AddedAt: BodyAddedAt(body)}
+		t := StoredTask{Seq: p.Seq, Loc: Location{Priority: p.Priority, Pass: p.Pass}, State: StoredFresh, AddedAt: BodyAddedAt(body), Size: len(body)}
 		t.ID, bad = BodyID(body)
 		_, key, _ := BodyShare(body)
 		t.Key = string(key)
@@ -222,7 +222,7 @@ func waitingScheduled(v View, uid, before uint64, limit int, tasks []StoredTask)
 			return false
 		}
 		// The fairness key is not needed: memory finds a scheduled task by its time and sequence number.
-		t.AddedAt = BodyAddedAt(body)
+		t.AddedAt, t.Size = BodyAddedAt(body), len(body)
 		tasks = append(tasks, t)
 		return len(tasks) < limit
 	})

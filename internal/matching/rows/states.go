@@ -14,6 +14,7 @@ import (
 // failing or expiring a task never reads the body.
 type Lease struct {
 	Attempt int32 // of this lease, from 1 on
+	Size    int32 // of the body, in bytes
 	// Deadline is on the partition's own clock, in nanoseconds; see TimeNote.
 	Deadline int64
 	// Duration is the length of the lease in nanoseconds. An extension that names no duration repeats it.
@@ -61,14 +62,9 @@ func (p *AttemptPolicy) read(r *Reader) {
 
 // Append appends the stored form of l.
 func (l *Lease) Append(b []byte) []byte {
-	// Every task in the backlog has a pass of at least 1, so 0 means that the body is deferred and the shorter
-	// format has room for everything.
-	if l.Loc.Pass == 0 {
-		b = append(b, FormatV1, l.Loc.byte())
-	} else {
-		b = append(b, formatV2, l.Loc.byte())
-		b = binary.AppendUvarint(b, l.Loc.Pass)
-	}
+	b = append(b, formatV3, l.Loc.byte())
+	b = binary.AppendUvarint(b, l.Loc.Pass)
+	b = binary.AppendUvarint(b, uint64(l.Size))
 	b = append(b, l.ID[:]...)
 	b = binary.BigEndian.AppendUint64(b, uint64(l.AddedAt))
 	b = binary.BigEndian.AppendUint64(b, uint64(l.Deadline))
@@ -86,13 +82,16 @@ func (l *Lease) decode(b []byte) error {
 	*l = Lease{}
 	r := Reader{Rest: b}
 	version := r.Byte()
-	if version != FormatV1 && version != formatV2 {
+	if version < FormatV1 || version > formatV3 {
 		return Corrupt("lease")
 	}
 	// The pass must be set after the location, which is replaced as a whole.
 	l.Loc = locationOf(r.Byte())
-	if version == formatV2 {
+	if version >= formatV2 {
 		l.Loc.Pass = r.uvarint()
+	}
+	if version >= formatV3 {
+		l.Size = int32(r.uvarint())
 	}
 	copy(l.ID[:], r.Bytes(16))
 	l.AddedAt = int64(r.U64())

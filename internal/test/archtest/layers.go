@@ -62,6 +62,10 @@ var Switchyard = Rules{
 		"internal/access/tokens": 2,
 		"internal/access/audit":  2,
 
+		// How nodes share the quotas of a namespace; and where these are kept and enforced.
+		"internal/quota":      1,
+		"internal/namespaces": 5,
+
 		"internal/frontend": 5,
 		"internal/admin":    5,
 
@@ -134,13 +138,14 @@ var Switchyard = Rules{
 		"internal/matching/partition/partitiontest": {
 			"internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
 		},
+		"internal/namespaces":      {"internal/frontend"},
 		"internal/test/grpctest":   {"internal/certs"},
 		"internal/measure/loadgen": {"."},
 		"server":                   {"store"},
 		"retry/grpcretry":          {"balance/grpcbalance"},
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

@@ -26,7 +26,8 @@ type Outcome struct {
 // Adder sends a stream. Its fields are set before Run; one Adder runs once.
 type Adder struct {
 	// Send sends one batch and returns an outcome per item, or an error when it
-	// is not known what became of the batch. It bounds its own time.
+	// is not known what became of the batch. Outcomes together with an error
+	// are counted, and end the run. It bounds its own time.
 	Send func(ctx context.Context, items []Item) ([]Outcome, error)
 	// OnRefused is told of each item that was refused. It may be called by
 	// several goroutines at once. Nil is fine.
@@ -169,8 +170,10 @@ func (a *Adder) drain(ctx context.Context) {
 			err = errors.New("the number of results does not match the batch")
 		}
 		if err != nil {
-			a.unknown.Add(int64(len(batch)))
 			a.stop(err)
+		}
+		if len(outcomes) != len(batch) {
+			a.unknown.Add(int64(len(batch)))
 			return
 		}
 		for i, o := range outcomes {

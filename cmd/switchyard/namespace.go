@@ -1,0 +1,255 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/quota"
+)
+
+func newNamespaceCommand(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "namespace",
+		Short: "Manage namespaces and their quotas",
+		Long: `Manage namespaces and their quotas, which hold over the whole cluster. A namespace
+can be used without being created; it then has no quotas.`,
+		Example: `  switchyard namespace create shop --tasks 100000 --adds-per-second 500
+  switchyard namespace describe shop`,
+	}
+	asGroup(c)
+	c.AddCommand(newNamespaceCreateCommand(a), newNamespaceUpdateCommand(a), newNamespaceDescribeCommand(a),
+		newNamespaceListCommand(a), newNamespaceDeleteCommand(a))
+	return c
+}
+
+// callNamespaces makes one call to the admin address.
+func (a *app) callNamespaces(c *cobra.Command, fn func(context.Context, v1.NamespaceServiceClient) error) error {
+	ctx, cancel := context.WithTimeout(c.Context(), a.timeout)
+	defer cancel()
+	return a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(ctx, v1.NewNamespaceServiceClient(conn)) })
+}
+
+var quotaHelp = [quota.Resources]string{
+	quota.Queues:        "at most `N` queues",
+	quota.Tasks:         "at most `N` stored tasks, including dead ones",
+	quota.Bytes:         "total `SIZE` of stored tasks, such as 10GiB",
+	quota.Adds:          "at most `N` added tasks and calls per second",
+	quota.Polls:         "at most `N` polls per second",
+	quota.Connections:   "at most `N` connections that add, call or poll",
+	quota.InFlightAdds:  "at most `N` requests that add or call at a time",
+	quota.InFlightPolls: "at most `N` polls at a time",
+}
+
+func quotaName(r quota.Resource) string { return strings.ReplaceAll(r.String(), "_", "-") }
+
+// quotaFlags adds a flag for each quota to c. The flags fill in req.
+func quotaFlags(c *cobra.Command, req *v1.UpdateNamespaceRequest) *cobra.Command {
+	req.Quotas, req.Remove = &v1.Resources{}, &fieldmaskpb.FieldMask{}
+	m := req.Quotas.ProtoReflect()
+	for r := range quota.Resources {
+		c.Flags().Func(quotaName(r), quotaHelp[r], func(text string) error {
+			if text == "unlimited" {
+				req.Remove.Paths = append(req.Remove.Paths, r.String())
+				return nil
+			}
+			n, err := parseQuota(r, text)
+			m.Set(m.Descriptor().Fields().ByTextName(r.String()), protoreflect.ValueOfInt64(n))
+			return err
+		})
+	}
+	return c
+}
+
+func parseQuota(r quota.Resource, text string) (int64, error) {
+	shift, units := 0, ""
+	if r == quota.Bytes {
+		units = " (KiB, MiB, GiB or TiB may follow)"
+		for i, unit := range []string{"KiB", "MiB", "GiB", "TiB"} {
+			if number, ok := strings.CutSuffix(text, unit); ok {
+				text, shift = number, 10*(i+1)
+				break
+			}
+		}
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || n < 0 || n > quota.Max>>shift {
+		return 0, fmt.Errorf(`use a whole number from 0 to 10^15%s, or "unlimited"`, units)
+	}
+	return n << shift, nil
+}
+
+func newNamespaceCreateCommand(a *app) *cobra.Command {
+	var flags v1.UpdateNamespaceRequest
+	return quotaFlags(&cobra.Command{
+		Use:     "create NAME",
+		Short:   "Create a namespace with quotas",
+		Example: "  switchyard namespace create shop --queues 20 --bytes 10GiB",
+		Args:    exactArgs("NAME"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.callNamespaces(c, func(ctx context.Context, s v1.NamespaceServiceClient) error {
+				resp, err := s.CreateNamespace(ctx, &v1.CreateNamespaceRequest{Namespace: args[0], Quotas: flags.Quotas})
+				if err != nil {
+					return err
+				}
+				return a.printNamespaceChange("created", resp.GetNamespace())
+			})
+		},
+	}, &flags)
+}
+
+func newNamespaceUpdateCommand(a *app) *cobra.Command {
+	var req v1.UpdateNamespaceRequest
+	return quotaFlags(&cobra.Command{
+		Use:     "update NAME",
+		Short:   `Change the quotas that are named; "unlimited" removes one`,
+		Example: "  switchyard namespace update shop --tasks 500000 --bytes unlimited",
+		Args:    exactArgs("NAME"),
+		RunE: func(c *cobra.Command, args []string) error {
+			req.Namespace = args[0]
+			return a.callNamespaces(c, func(ctx context.Context, s v1.NamespaceServiceClient) error {
+				resp, err := s.UpdateNamespace(ctx, &req)
+				if err != nil {
+					return err
+				}
+				return a.printNamespaceChange("updated", resp.GetNamespace())
+			})
+		},
+	}, &req)
+}
+
+func newNamespaceDeleteCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "delete NAME",
+		Short: "Delete a namespace that has no queues",
+		Long: `Delete a namespace that has no queues. Whoever has a key for it can go on using it,
+without quotas, so revoke those keys first.`,
+		Example: "  switchyard namespace delete shop",
+		Args:    exactArgs("NAME"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.callNamespaces(c, func(ctx context.Context, s v1.NamespaceServiceClient) error {
+				if _, err := s.DeleteNamespace(ctx, &v1.DeleteNamespaceRequest{Namespace: args[0]}); err != nil {
+					return err
+				}
+				return a.printNamespaceChange("deleted", &v1.Namespace{Name: args[0]})
+			})
+		},
+	}
+}
+
+func newNamespaceDescribeCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "describe NAME",
+		Short:   "Show the quotas of a namespace and how much of them is used",
+		Example: "  switchyard namespace describe shop",
+		Args:    exactArgs("NAME"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
+				resp, err := conn.namespaces.DescribeNamespace(ctx, &v1.DescribeNamespaceRequest{Namespace: args[0]})
+				if err != nil {
+					return err
+				}
+				v := viewNamespace(resp.GetNamespace())
+				if v.Usage = viewAmounts(resp.GetUsage()); a.json() {
+					return a.printJSON(v)
+				}
+				t := a.newTable("QUOTA", "USED", "LIMIT")
+				for r := range quota.Resources {
+					t.row(quotaName(r), v.Usage.text(r), v.Quotas.text(r))
+				}
+				return t.flush()
+			})
+		},
+	}
+}
+
+func newNamespaceListCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List the namespaces that were created",
+		Example: "  switchyard namespace list",
+		Args:    exactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.callNamespaces(c, func(ctx context.Context, s v1.NamespaceServiceClient) error {
+				resp, err := s.ListNamespaces(ctx, &v1.ListNamespacesRequest{})
+				if err != nil {
+					return err
+				}
+				views := []namespaceView{}
+				for _, n := range resp.GetNamespaces() {
+					views = append(views, viewNamespace(n))
+				}
+				if a.json() {
+					return a.printJSON(views)
+				}
+				t := a.newTable("NAME", "QUOTAS")
+				for _, v := range views {
+					t.row(v.Name, v.Quotas.summary())
+				}
+				return t.flush()
+			})
+		},
+	}
+}
+
+func (a *app) printNamespaceChange(verb string, n *v1.Namespace) error {
+	v := viewNamespace(n)
+	if a.json() {
+		return a.printJSON(v)
+	}
+	_, err := fmt.Fprintf(a.stdout, "%s namespace %s (%s)\n", verb, v.Name, v.Quotas.summary())
+	return err
+}
+
+type namespaceView struct {
+	Name   string      `json:"name"`
+	Quotas amountsView `json:"quotas"`
+	Usage  amountsView `json:"usage,omitempty"`
+}
+
+func viewNamespace(n *v1.Namespace) namespaceView {
+	return namespaceView{Name: n.GetName(), Quotas: viewAmounts(n.GetQuotas())}
+}
+
+// amountsView has amounts by the names of their resources.
+type amountsView map[string]int64
+
+func viewAmounts(m *v1.Resources) amountsView {
+	v := amountsView{}
+	for f, n := range m.ProtoReflect().Range {
+		v[f.TextName()] = n.Int()
+	}
+	return v
+}
+
+func (v amountsView) text(r quota.Resource) string {
+	n, ok := v[r.String()]
+	switch {
+	case !ok:
+		return "unlimited"
+	case r == quota.Bytes:
+		return bytesText(uint64(n))
+	}
+	return count(n)
+}
+
+func (v amountsView) summary() string {
+	var parts []string
+	for r := range quota.Resources {
+		if _, ok := v[r.String()]; ok {
+			parts = append(parts, quotaName(r)+" "+v.text(r))
+		}
+	}
+	if parts == nil {
+		return "no quotas"
+	}
+	return strings.Join(parts, "; ")
+}

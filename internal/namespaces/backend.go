@@ -1,0 +1,138 @@
+package namespaces
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/quota"
+)
+
+// Enforce returns next with quotas on the requests that start work. Those that finish, inspect or remove it always
+// pass. connection returns a context that is the same for all requests of a connection and ends with it, or nil.
+func (s *Service) Enforce(next frontend.Backend, connection func(request context.Context) context.Context) frontend.Backend {
+	return &backend{next, s, connection}
+}
+
+type backend struct {
+	frontend.Backend
+	service    *Service
+	connection func(context.Context) context.Context
+}
+
+var (
+	onePoll = quota.Amounts{quota.Polls: 1, quota.InFlightPolls: 1}
+	oneCall = quota.Amounts{quota.Adds: 1, quota.InFlightAdds: 1}
+)
+
+func (b *backend) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
+	return admit(ctx, b, req.Namespace, &onePoll, req.Wait, req, b.Backend.PollTasks)
+}
+
+func (b *backend) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (*v1.PollCallsResponse, error) {
+	return admit(ctx, b, req.Namespace, &onePoll, req.Wait, req, b.Backend.PollCalls)
+}
+
+func (b *backend) Call(ctx context.Context, req *v1.CallRequest) (*v1.CallResponse, error) {
+	return admit(ctx, b, req.Namespace, &oneCall, req.Timeout, req, b.Backend.Call)
+}
+
+// admit passes on a request that stores nothing. The time that this takes is deducted from wait, so that the request
+// still ends before its caller's deadline.
+func admit[Req, Resp any](ctx context.Context, b *backend, namespace string, need *quota.Amounts, wait *durationpb.Duration,
+	req *Req, next func(context.Context, *Req) (*Resp, error),
+) (*Resp, error) {
+	t := b.service.tenant(namespace)
+	if t == nil {
+		return next(ctx, req)
+	}
+	began := time.Now()
+	taken, refusal, err := t.take(ctx, b.connection(ctx), quota.Demand{Fixed: *need})
+	if err != nil {
+		return nil, err
+	}
+	if refusal != nil {
+		return nil, t.refuse(refusal)
+	}
+	defer t.release(taken, quota.Amounts{})
+	if _, ok := ctx.Deadline(); ok && wait.AsDuration() > 0 {
+		left := durationpb.New(max(wait.AsDuration()-time.Since(began), time.Millisecond))
+		wait.Seconds, wait.Nanos = left.Seconds, left.Nanos
+	}
+	return next(ctx, req)
+}
+
+// AddTasks adds as many of the first tasks as the quotas allow. Otherwise a batch that is larger than a quota could
+// never be added.
+func (b *backend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
+	t := b.service.tenant(req.Namespace)
+	if t == nil {
+		return b.Backend.AddTasks(ctx, req)
+	}
+	all := req.Tasks
+	sizes := make([]int64, len(all))
+	for i, task := range all {
+		sizes[i] = int64(proto.Size(task)) // close to the stored size, which the next count puts in its place
+	}
+	taken, refusal, err := t.take(ctx, b.connection(ctx), quota.Demand{Fixed: quota.Amounts{quota.InFlightAdds: 1}, Sizes: sizes})
+	if err != nil {
+		return nil, err
+	}
+	resp := &v1.AddTasksResponse{}
+	if req.Tasks = all[:taken[quota.Tasks]]; len(req.Tasks) > 0 {
+		if resp, err = b.add(ctx, t, req, taken, sizes); err != nil || refusal == nil {
+			return resp, err
+		}
+	}
+	rest := all[len(resp.Results):]
+	// The first try of a repeated request may be what has filled the namespace. It added tasks from the front, so the
+	// search ends at the first new one.
+	for ; len(rest) > 0 && refusal.Resource.Stored() && b.alreadyAdded(ctx, t, req, rest[0].Id); rest = rest[1:] {
+		resp.Results = append(resp.Results, &v1.AddTasksResponse_Result{Id: rest[0].Id, AlreadyAdded: true})
+	}
+	if len(resp.Results) == 0 {
+		return nil, t.refuse(refusal)
+	}
+	if len(rest) > 0 {
+		refused := reason.Item(t.refuse(refusal))
+		for _, task := range rest {
+			resp.Results = append(resp.Results, &v1.AddTasksResponse_Result{Id: task.Id, Error: refused})
+		}
+	}
+	return resp, nil
+}
+
+// add adds tasks that were admitted. If the request fails, they count, because they may have been stored.
+func (b *backend) add(ctx context.Context, t *tenant, req *v1.AddTasksRequest, taken quota.Amounts, sizes []int64) (*v1.AddTasksResponse, error) {
+	stored := quota.Amounts{quota.Tasks: taken[quota.Tasks], quota.Bytes: taken[quota.Bytes]}
+	defer func() { t.release(taken, stored) }()
+	resp, err := b.Backend.AddTasks(ctx, req)
+	for i, r := range resp.GetResults() {
+		if r.GetAlreadyAdded() || r.GetError() != nil {
+			stored[quota.Tasks]--
+			stored[quota.Bytes] -= sizes[i]
+		}
+	}
+	return resp, err
+}
+
+// alreadyAdded reports whether adding a task is known to have no effect.
+func (b *backend) alreadyAdded(ctx context.Context, t *tenant, req *v1.AddTasksRequest, id string) bool {
+	if req.StickyWorker != "" {
+		return false // GetTask does not see sticky queues
+	}
+	// The lookup counts as an add, or a full namespace could flood the store with lookups.
+	taken, refusal, err := t.take(ctx, nil, quota.Demand{Fixed: oneCall})
+	if err != nil || refusal != nil {
+		return false
+	}
+	defer t.release(taken, quota.Amounts{})
+	found, err := b.GetTask(ctx, &v1.GetTaskRequest{Namespace: req.Namespace, Queue: req.Queue, Id: id})
+	return err == nil && time.Since(found.GetTask().GetAddedAt().AsTime()) < time.Duration(rows.DedupWindow)
+}
