@@ -82,7 +82,7 @@ func FuzzPortHTTP(f *testing.F) {
 
 // apiMethods returns the methods of the frontend under their full names.
 func apiMethods() (all []grpc.MethodDesc) {
-	for _, service := range []grpc.ServiceDesc{v1.TaskService_ServiceDesc, v1.QueueService_ServiceDesc, v1.CallService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{v1.TaskService_ServiceDesc, v1.QueueService_ServiceDesc, v1.CallService_ServiceDesc, v1.NamespaceService_ServiceDesc} {
 		for _, m := range service.Methods {
 			all = append(all, grpc.MethodDesc{MethodName: "/" + service.ServiceName + "/" + m.MethodName, Handler: m.Handler})
 		}
