@@ -131,11 +131,16 @@ func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 	if secret = strings.TrimSpace(secret); g.tokens != nil && !strings.HasPrefix(secret, access.KeyPrefix) {
 		return g.tokens.Identify(ctx, secret)
 	}
+	complete := g.keys.HasRead()
 	d, err := g.directory(ctx)
 	if err != nil {
 		return nil, err
 	}
 	id := d.ByKey(secret)
+	if id == nil && !complete {
+		// Workers give up when their key is refused, so a node that cannot be sure must not say so.
+		return nil, errKeysUnknown
+	}
 	if id == nil {
 		return nil, unauthenticated("the API key is not valid: it is mistyped, revoked or expired")
 	}

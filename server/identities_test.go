@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,10 +20,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
@@ -109,6 +113,15 @@ func TestAccess_lastUseOfAKeyIsStored(t *testing.T) {
 	for _, k := range list.GetKeys() {
 		require.Equal(t, k.GetId() == used, k.GetLastUseTime() != nil && k.GetLastUseAddress() == "127.0.0.1")
 	}
+}
+
+func TestAccess_keyIsNotRefusedBeforeTheKeysAreRead(t *testing.T) {
+	_, root, err := access.NewKey(strings.NewReader(strings.Repeat("r", 100)))
+	require.NoError(t, err)
+	onlyRoot, err := keys.New(keys.Options{Root: root})
+	require.NoError(t, err)
+	_, err = gate{keys: onlyRoot}.identify(metadata.NewIncomingContext(t.Context(), metadata.Pairs("authorization", "Bearer swyd_other")))
+	require.Equal(t, reason.NotReady, reason.Of(err))
 }
 
 func TestAudit_recordsEveryChangeAndRefusals(t *testing.T) {

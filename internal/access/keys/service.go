@@ -57,6 +57,7 @@ type Service struct {
 	root      []access.Entry
 	directory atomic.Pointer[access.Directory]
 	known     chan struct{} // closed when there is a directory
+	read      atomic.Bool   // The store has answered at least once.
 	uses      sync.Map      // from the ID of a key to the row of a use that is not stored yet
 
 	mu      sync.Mutex     // held by who reads the keys
@@ -91,6 +92,10 @@ func New(o Options) (*Service, error) {
 
 // Directory returns who may do what; nil when nobody has told the node yet.
 func (s *Service) Directory() *access.Directory { return s.directory.Load() }
+
+// HasRead reports whether the node has read the keys from the store. Before that, the directory may
+// lack valid ones.
+func (s *Service) HasRead() bool { return s.read.Load() }
 
 // Wait returns who may do what, as soon as the node knows it; nil when ctx ends before.
 func (s *Service) Wait(ctx context.Context) *access.Directory {
@@ -159,6 +164,7 @@ func (s *Service) Read(ctx context.Context) error {
 	} else if s.Directory() == nil || slices.ContainsFunc(s.entries, func(e access.Entry) bool { return !e.Expires.IsZero() }) {
 		s.publish() // a key may have expired
 	}
+	s.read.Store(true)
 	return nil
 }
 
