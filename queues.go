@@ -410,14 +410,25 @@ type Redrive struct {
 // RedriveDead makes dead tasks ready again, with all their attempts, and
 // returns their number. If the call had to be retried, the number may not
 // include the tasks that the first attempt redrove.
+//
+// A request with a limit is not retried, because two attempts together could
+// exceed the limit.
 func (q Queues) RedriveDead(ctx context.Context, name string, which Redrive) (int64, error) {
 	var redriven int64
-	err := q.c.do(ctx, "redrive the dead tasks of queue", quote(name), func(ctx context.Context, _ bool) error {
+	const op = "redrive the dead tasks of queue"
+	var final error
+	err := q.c.do(ctx, op, quote(name), func(ctx context.Context, _ bool) error {
 		response, err := q.c.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{
 			Namespace: q.c.opts.namespace, Queue: name, Ids: which.IDs, All: which.All, Limit: which.Limit})
 		redriven = response.GetRedriven()
+		if which.Limit > 0 {
+			final, err = callError(ctx, op, quote(name), err), nil
+		}
 		return err
 	})
+	if err == nil {
+		err = final
+	}
 	return redriven, err
 }
 

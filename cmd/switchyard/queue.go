@@ -132,6 +132,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 		t.field("Partitions", fmt.Sprintf("%d for new tasks, %d for polls", w, r))
 	}
 	scalingField(t, q, d.GetScaling())
+	scalingSettingsFields(t, d.GetSettings().GetScaling())
 	t.field("Ready", count(n.GetReady()))
 	t.field("Delayed", count(n.GetDelayed()))
 	t.field("Leased", count(n.GetLeased()))

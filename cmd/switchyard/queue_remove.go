@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
@@ -33,6 +34,7 @@ hold are not removed. The command asks for confirmation; scripts need --yes.`,
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 				resp, err := conn.queues.PurgeQueue(ctx, &v1.PurgeQueueRequest{Namespace: a.namespace, Queue: args[0], IncludeDead: dead})
 				if err != nil {
+					a.warnIfCutShort(err, "removed")
 					return err
 				}
 				if a.json() {
@@ -204,6 +206,7 @@ that may be empty.`,
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 				resp, err := conn.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit})
 				if err != nil {
+					a.warnIfCutShort(err, "redriven")
 					return err
 				}
 				if a.json() {
@@ -217,4 +220,11 @@ that may be empty.`,
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
+}
+
+// warnIfCutShort is for calls that work in chunks and have ended before the server could say how far they got.
+func (a *app) warnIfCutShort(err error, done string) {
+	if r := reason.From(err).Reason(); r == reason.DeadlineExceeded || r == reason.RequestCancelled {
+		fmt.Fprintf(a.stderr, "Some tasks may have been %s already; switchyard queue describe shows what is left.\n", done)
+	}
 }

@@ -20,8 +20,12 @@ type scalingFlags struct {
 	base, reset, capped int64
 }
 
-// scalingFlagNames are those that make up one setting: any of them replaces it all.
-var scalingFlagNames = []string{"scaling", "min-partitions", "max-partitions", "fixed-partitions", "scale-up", "scale-down", "backlog-base", "backlog-reset", "backlog-cap"}
+// scalingPaths are the fields of QueueScaling, by the flags that set them.
+var scalingPaths = map[string]string{
+	"scaling": "mode", "scale-up": "up", "scale-down": "down",
+	"min-partitions": "min_partitions", "max-partitions": "max_partitions", "fixed-partitions": "fixed_partitions",
+	"backlog-base": "backlog_base", "backlog-reset": "backlog_reset", "backlog-cap": "backlog_cap",
+}
 
 func (f *scalingFlags) add(c *cobra.Command) {
 	fs := c.Flags()
@@ -38,11 +42,12 @@ func (f *scalingFlags) add(c *cobra.Command) {
 
 // config fills in what was given and returns the paths of that.
 func (f *scalingFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []string, err error) {
-	given := false
-	for _, name := range scalingFlagNames {
-		given = given || c.Flags().Changed(name)
+	for flag, path := range scalingPaths {
+		if c.Flags().Changed(flag) {
+			paths = append(paths, "scaling."+path)
+		}
 	}
-	if !given {
+	if len(paths) == 0 {
 		return nil, nil
 	}
 	s := &v1.QueueScaling{MinPartitions: f.least, MaxPartitions: f.most, FixedPartitions: f.fixed, BacklogBase: f.base, BacklogReset: f.reset, BacklogCap: f.capped}
@@ -54,7 +59,9 @@ func (f *scalingFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []st
 	case "shadow":
 		s.Mode = v1.QueueScaling_MODE_SHADOW
 	case "":
-		return nil, fmt.Errorf("add --scaling on, off or shadow: the scaling flags are one setting")
+		if c.Name() == "create" {
+			return nil, fmt.Errorf("add --scaling on, off or shadow: the other scaling flags have no effect without it")
+		}
 	default:
 		return nil, fmt.Errorf("--scaling must be on, off or shadow, not %q", f.mode)
 	}
@@ -65,7 +72,7 @@ func (f *scalingFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []st
 		return nil, err
 	}
 	cfg.Scaling = s
-	return []string{"scaling"}, nil
+	return paths, nil
 }
 
 func scalingRules(flag string, texts []string) ([]*v1.QueueScaling_Rule, error) {
@@ -86,7 +93,7 @@ func scalingRules(flag string, texts []string) ([]*v1.QueueScaling_Rule, error) 
 func scalingField(t *table, q *v1.Queue, s *v1.QueueScalingStatus) {
 	mode := scalingMode(q.GetConfig().GetScaling().GetMode())
 	switch {
-	case mode == "" && s.GetTarget() == 0:
+	case q.GetConfig().GetScaling() == nil && s.GetTarget() == 0:
 	case s.GetTarget() > 0:
 		t.field("Scaling", fmt.Sprintf("%s, target %s (highest so far %s), %s added", mode, count(s.GetTarget()), count(s.GetLargest()), perSecond(s.GetAddRate())))
 	case s.GetShadowTarget() > 0:
@@ -96,16 +103,38 @@ func scalingField(t *table, q *v1.Queue, s *v1.QueueScalingStatus) {
 	}
 }
 
+// scalingSettingsFields writes the settings of scaling, if the queue has any.
+func scalingSettingsFields(t *table, s *v1.QueueScaling) {
+	number := func(name string, n int64) {
+		if n > 0 {
+			t.field(name, count(n))
+		}
+	}
+	rules := func(name string, all []*v1.QueueScaling_Rule) {
+		var texts []string
+		for _, r := range all {
+			texts = append(texts, fmt.Sprintf("%g/s over %v", r.GetRate(), r.GetWindow().AsDuration()))
+		}
+		t.field(name, strings.Join(texts, ", "))
+	}
+	number("Min partitions", int64(s.GetMinPartitions()))
+	number("Max partitions", int64(s.GetMaxPartitions()))
+	number("Fixed partitions", int64(s.GetFixedPartitions()))
+	rules("Scale up above", s.GetUp())
+	rules("Scale down below", s.GetDown())
+	number("Backlog base", s.GetBacklogBase())
+	number("Backlog reset", s.GetBacklogReset())
+	number("Backlog cap", s.GetBacklogCap())
+}
+
 func scalingMode(m v1.QueueScaling_Mode) string {
 	switch m {
 	case v1.QueueScaling_MODE_ON:
 		return "on"
 	case v1.QueueScaling_MODE_SHADOW:
 		return "shadow"
-	case v1.QueueScaling_MODE_OFF:
-		return "off"
 	}
-	return ""
+	return "off"
 }
 
 type ruleView struct {
@@ -142,11 +171,7 @@ func viewScaling(s *v1.QueueScaling) *scalingView {
 		}
 		return out
 	}
-	mode := scalingMode(s.GetMode())
-	if mode == "" {
-		mode = "off"
-	}
-	return &scalingView{mode, s.GetMinPartitions(), s.GetMaxPartitions(), s.GetFixedPartitions(), rules(s.GetUp()), rules(s.GetDown()),
+	return &scalingView{scalingMode(s.GetMode()), s.GetMinPartitions(), s.GetMaxPartitions(), s.GetFixedPartitions(), rules(s.GetUp()), rules(s.GetDown()),
 		s.GetBacklogBase(), s.GetBacklogReset(), s.GetBacklogCap()}
 }
 

@@ -129,7 +129,9 @@ func taskProto(f *rows.Found, o *runner, now int64) *v1.Task {
 	if t.MaxAttempts == 0 {
 		t.MaxAttempts = o.settings.Load().MaxAttempts
 	}
-	t.ExpiresAt = queues.Timestamp(f.Body.ExpiresAt)
+	if !f.Started() {
+		t.ExpiresAt = queues.Timestamp(f.Body.ExpiresAt)
+	}
 	t.Priority, t.FairnessKey, t.FairnessWeight = rows.DefaultPriority, f.Body.FairKey, 1
 	if f.Body.Priority != 0 {
 		t.Priority = int32(f.Body.Priority)

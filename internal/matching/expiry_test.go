@@ -102,3 +102,15 @@ func TestPoll_right_after_a_task_came_back_gets_the_highest_priority(t *testing.
 		}
 	}
 }
+
+func TestTask_shows_no_expiry_once_it_was_started(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	s := spec("x")
+	s.TimeToLive = durationpb.New(time.Hour)
+	f.add("q", s)
+	require.NotNil(t, f.get("q", s.GetId()).GetExpiresAt())
+	leased := f.poll("q", 1, 0, 0)
+	require.Nil(t, f.get("q", s.GetId()).GetExpiresAt())
+	f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: leased[0].GetLeaseToken()})
+	require.Nil(t, f.get("q", s.GetId()).GetExpiresAt())
+}

@@ -246,12 +246,8 @@ func givenUp(err error, id routing.Partition) bool {
 // storedID says whether a partition has or had a task so that another with its id is the
 // same.
 func storedID(v rows.View, uid uint64, id routing.TaskID, now int64) (bool, error) {
-	value, ok, err := v.Get(rows.SpaceIDs, rows.AppendIDKey(nil, uid, id))
+	row, ok, err := rows.GetID(v, uid, id)
 	if err != nil || !ok {
-		return false, err
-	}
-	var row rows.IDRow
-	if err := row.Decode(value); err != nil {
 		return false, err
 	}
 	return rows.IDKnown(v, uid, row, now)

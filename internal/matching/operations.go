@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -153,82 +152,6 @@ func (e *Engine) setDeleting(id routing.Partition, on bool) {
 	}
 }
 
-// DescribePartition implements v1.MatchingServiceServer.
-func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitionRequest) (*v1.DescribePartitionResponse, error) {
-	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition(), Sticky: req.GetStickyWorker()}
-	if err := checkNumber(id.Number); err != nil {
-		return nil, err
-	}
-	var d *partition.Describe
-	var o *runner
-	describe := func(to *runner, use bool) error {
-		o, d = to, &partition.Describe{}
-		expect(d)
-		if err := o.submit(d, use); err != nil {
-			return err
-		}
-		select {
-		case <-answerOf(d):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if d.Err != nil {
-			return d.Err
-		}
-		return e.confirm(ctx, o)
-	}
-	if req.GetOnlyIfLoaded() || e.away(id) != nil {
-		to := e.present(id)
-		if to == nil {
-			return e.describeStored(ctx, id)
-		}
-		if err := describe(to, false); err == errUnloaded || reason.Of(err) == reason.Overloaded {
-			return e.describeStored(ctx, id)
-		} else if err != nil {
-			return nil, err
-		}
-	} else if err := e.retryUnloaded(ctx, id, false, func(to *runner) error { return describe(to, true) }); err != nil {
-		return nil, err
-	}
-	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: o.partitionCounts()}
-	resp.Partition, resp.Stats, resp.Pollers = describeProto(d, id)
-	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())
-	if s := o.scaler.Load(); s != nil {
-		resp.Scaling = s.status.Load()
-	}
-	return resp, nil
-}
-
-// describeStored describes a partition that is not in memory.
-func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.DescribePartitionResponse, error) {
-	type stored struct {
-		rows.Tally
-		rangeID uint64
-	}
-	now := e.now()
-	found, err := queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
-		m, err := queues.ViewMeta(v, id)
-		if err != nil || m == nil {
-			return s, err
-		}
-		s.rangeID = m.RangeID
-		s.Tally, err = rows.TallyTasks(v, m, now)
-		return s, err
-	})
-	if err != nil {
-		return nil, e.StoreError(err)
-	}
-	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Leased: found.Leased, Dead: found.Dead}
-	stats := &v1.QueueStats{}
-	if found.Oldest != 0 {
-		stats.BacklogAge = durationpb.New(max(0, timeSince(now, found.Oldest)))
-	}
-	failure, _ := e.panics.of(id, e.monotonic())
-	return &v1.DescribePartitionResponse{
-		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure}, Stats: stats,
-	}, nil
-}
-
 // purgeChunk is how many tasks one write removes or revives.
 const purgeChunk = 1000
 
@@ -276,9 +199,17 @@ func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionReque
 		err = purge(func(v *storage.View, o *runner) (chunk, error) { return deadChunk(v, o, 0, before, purgeChunk) })
 	}
 	if err != nil {
-		return nil, err
+		return nil, failedAfter(resp.GetPurged(), err)
 	}
 	return resp, nil
+}
+
+// failedAfter keeps an error from promising that nothing was done when earlier chunks have changed tasks.
+func failedAfter(tasks int64, err error) error {
+	if err == nil || tasks == 0 {
+		return err
+	}
+	return reason.Uncertain(err)
 }
 
 // findTasks finds the tasks for one write that removes or revives them.
@@ -390,7 +321,7 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 		if err == nil && r != nil {
 			resp.Redriven += int64(r.Redriven)
 		}
-		return found, err
+		return found, failedAfter(resp.GetRedriven(), err)
 	}
 	switch {
 	case len(ids) > 0:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -50,4 +51,29 @@ func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T
 		c, m := counts(), values(t, reg)
 		return c.GetDead() == 1 && c.GetReady() == 1 && m["tasks q dead"] == 1 && m["tasks q leased"] == 0
 	})
+}
+
+func TestTasks_that_expire_behind_live_ones_go_though_nobody_uses_their_queue(t *testing.T) {
+	store := newStore(t, "")
+	uncounted := func(o *Options) { o.Owns = func(id routing.Partition) bool { return id != counted } }
+	f := newFixture(t, store, uncounted)
+	f.now = func() int64 { return time.Now().Add(-time.Hour).UnixNano() }
+	f.monotonic = f.now
+	tasks := make([]*v1.TaskSpec, 50)
+	for i := range tasks {
+		if tasks[i] = spec("x"); i >= 20 {
+			tasks[i].TimeToLive = durationpb.New(30 * time.Minute)
+		}
+	}
+	f.add("listed", tasks...)
+	f.add("measured", tasks...)
+	require.NoError(t, f.Stop(f.ctx))
+
+	f = newFixture(t, store, uncounted)
+	await.True(t, "the list leaves them out", func() bool {
+		resp, err := f.ListQueues(f.ctx, &v1.ListQueuesRequest{Namespace: "default", PageSize: 1})
+		return err == nil && resp.GetQueues()[0].GetCounts().GetReady() == 20
+	})
+	reg := f.monitor(10, always)
+	await.True(t, "the metrics leave them out", func() bool { return values(t, reg)["tasks measured ready"] == 20 })
 }

@@ -129,3 +129,25 @@ func TestPoll_without_a_wait_finds_the_first_task_of_a_queue_with_a_limit(t *tes
 	require.NoError(t, err)
 	require.Len(t, resp.GetResponse().GetTasks(), 1)
 }
+
+func TestPoll_hears_that_its_queue_was_deleted_through_another_node(t *testing.T) {
+	_, nodes := newCluster(t, 2, func(id routing.Partition) int { return int(id.Number) % 2 }, nil)
+	f := nodes[0]
+	f.makeQueue("q", 4)
+	polled := make(chan error, 4)
+	for range cap(polled) {
+		go func() {
+			_, err := f.PollTasks(f.ctx, pollRequest("q", 1, time.Minute))
+			polled <- err
+		}()
+	}
+	await.True(t, "all polls wait", func() bool {
+		pollers := f.describe("q").GetPollers()
+		return len(pollers) == 1 && int(pollers[0].GetWaiting()) == cap(polled)
+	})
+	_, err := nodes[1].DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q"})
+	require.NoError(t, err)
+	for range cap(polled) {
+		require.Equal(t, reason.QueueNotFound, reason.Of(<-polled))
+	}
+}

@@ -147,3 +147,75 @@ func TestAdd_that_is_repeated_says_which_of_two_tasks_with_one_id_is_new(t *test
 	r := f.add("q", s, spec("y"), s)
 	require.Equal(t, []bool{false, false, true}, []bool{r[0].GetAlreadyAdded(), r[1].GetAlreadyAdded(), r[2].GetAlreadyAdded()})
 }
+
+// lossy is a way to an owner that loses an answer on request, and whose partition 1 refuses purges.
+type lossy struct {
+	*Engine
+	loseNext bool
+	purged   chan struct{}
+}
+
+func newLossy(t *testing.T) (*fixture, *lossy) {
+	way := &lossy{purged: make(chan struct{})}
+	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Peers = way })
+	way.Engine = f.Engine
+	return f, way
+}
+
+func (l *lossy) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) { return l, true, nil }
+
+var errAnswerLost = reason.New(codes.Unavailable, reason.OutcomeUnknown, nil, "the answer is lost")
+
+func (l *lossy) PartitionAddTasks(ctx context.Context, req *v1.PartitionAddTasksRequest) (*v1.PartitionAddTasksResponse, error) {
+	resp, err := l.Engine.PartitionAddTasks(ctx, req)
+	if l.loseNext {
+		l.loseNext = false
+		return nil, errAnswerLost
+	}
+	return resp, err
+}
+
+func (l *lossy) RedrivePartition(ctx context.Context, req *v1.RedrivePartitionRequest) (*v1.RedrivePartitionResponse, error) {
+	resp, err := l.Engine.RedrivePartition(ctx, req)
+	if l.loseNext && !req.GetLook() {
+		l.loseNext = false
+		return nil, errAnswerLost
+	}
+	return resp, err
+}
+
+func (l *lossy) PurgePartition(ctx context.Context, req *v1.PurgePartitionRequest) (*v1.PurgePartitionResponse, error) {
+	if req.GetPartition() == 1 {
+		<-l.purged
+		return nil, errStopping
+	}
+	defer close(l.purged)
+	return l.Engine.PurgePartition(ctx, req)
+}
+
+func TestAdd_whose_answer_was_lost_tells_old_tasks_from_its_own(t *testing.T) {
+	f, way := newLossy(t)
+	old, own := spec("old"), spec("own")
+	f.add("q", old)
+	way.loseNext = true
+	r := f.add("q", old, own, own)
+	require.Equal(t, []bool{true, false, true}, []bool{r[0].GetAlreadyAdded(), r[1].GetAlreadyAdded(), r[2].GetAlreadyAdded()})
+}
+
+func TestRedrive_whose_answer_was_lost_keeps_its_limit(t *testing.T) {
+	f, way := newLossy(t)
+	f.kill("q", 5)
+	way.loseNext = true
+	_, err := f.redrive(&v1.RedriveDeadTasksRequest{All: true, Limit: 2})
+	require.Equal(t, reason.OutcomeUnknown, reason.Of(err))
+	require.EqualValues(t, 3, f.describe("q").GetCounts().GetDead())
+}
+
+func TestPurge_that_fails_partway_says_so(t *testing.T) {
+	f, _ := newLossy(t)
+	f.makeQueue("q", 2)
+	f.addTo("q", 0, spec("x"), spec("y"))
+	_, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
+	require.Equal(t, reason.OutcomeUnknown, reason.Of(err))
+	require.ErrorContains(t, err, "after 2 or more tasks")
+}

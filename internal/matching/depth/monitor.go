@@ -19,7 +19,7 @@ type Options struct {
 	Router *router.Router
 	// Chosen says whether this node is the one that measures. It must be quick. Required.
 	Chosen func() bool
-	// Load is called after a measurement that found partitions with leases and without an owner. Required.
+	// Load is called after a measurement that found partitions without an owner that have leases or expired tasks. Required.
 	Load func(context.Context, []routing.Partition)
 	// Queues is how many queues are shown by name. The others, those with the fewest tasks, are summed up.
 	Queues int

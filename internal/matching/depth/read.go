@@ -161,7 +161,7 @@ func (p *pager) partitions(from []byte) error {
 			}
 			p.cost += t.Cost
 			var flags byte
-			if t.NeedsOwner {
+			if t.NeedsOwner || t.Overdue {
 				flags = flagNeedsOwner
 			}
 			p.items = append(appendKey(p.items, batch[i].key), flags)

@@ -9,7 +9,8 @@
 // the batch size is being changed.
 //
 // Connections to a node that has left are closed after a delay, so that its last answers can
-// arrive. If the node returns before that, they are used again.
+// arrive. If the node returns before that, they are used again. The delay is short if gossip no
+// longer lists the node, so that calls do not wait for one that is frozen.
 //
 // Errors keep their reason: a [Client] returns the error that the engine on the other node
 // returned. If the connection is lost after a request that changes something was sent, the reason

@@ -23,6 +23,9 @@ import (
 
 const (
 	defaultCloseDelay = 30 * time.Second
+	// lostDelay replaces CloseDelay for a node that gossip no longer lists. It may be frozen or cut off, and the calls
+	// that wait for it go to the new owners only when its connection is closed.
+	lostDelay = time.Second
 	// settleEvery is how often the engine is told while the batch size changes.
 	settleEvery = time.Second
 )
@@ -37,7 +40,7 @@ type Options struct {
 	// BatchSize of spread routing: how many partitions of a queue are laid on successive
 	// nodes; 0 for basic routing. All nodes must have the same.
 	BatchSize routing.Gradual[int]
-	// CloseDelay is how long a connection outlives the departure of its node. Default 30 s.
+	// CloseDelay is how long a connection outlives the departure of a node that is still alive. Default 30 s.
 	CloseDelay time.Duration
 	// Logger; default slog.Default().
 	Logger *slog.Logger
@@ -335,8 +338,12 @@ func (p *Peers) closeGone(now time.Time) time.Duration {
 		if l.gone.IsZero() {
 			continue
 		}
-		if left := l.gone.Add(p.o.CloseDelay).Sub(now); left > 0 {
-			wait = min(wait, left)
+		delay := p.o.CloseDelay
+		if !slices.ContainsFunc(p.o.Members.View().Nodes(), func(n membership.Node) bool { return n.InternalAddress == address }) {
+			delay = min(delay, lostDelay)
+		}
+		if left := l.gone.Add(delay).Sub(now); left > 0 {
+			wait = min(wait, left, lostDelay) // a node can also be lost while it is leaving
 			continue
 		}
 		p.close(address, l)

@@ -360,3 +360,15 @@ func TestSetSilent_ends_calls_to_a_frozen_node_until_it_is_back(t *testing.T) {
 	p.SetSilent(nil)
 	await.NoError(t, "it is called again", func() error { _, _, err := p.Owner(id); return err })
 }
+
+func TestConnection_to_a_node_that_gossip_has_lost_is_closed_soon(t *testing.T) {
+	p := newPeers(t, Options{}, node("1"))
+	require.NoError(t, p.Close()) // the test takes the place of its goroutine
+	l, err := p.link(node("2").InternalAddress)
+	require.NoError(t, err)
+	now := time.Now()
+	p.refresh(now)
+	require.Equal(t, lostDelay, p.closeGone(now))
+	p.closeGone(now.Add(lostDelay))
+	require.Equal(t, connectivity.Shutdown, l.conn.GetState())
+}

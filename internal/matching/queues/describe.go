@@ -82,6 +82,10 @@ func inForce(c *v1.QueueConfig) *v1.QueueConfig {
 	if r.Jitter == nil {
 		r.Jitter = &d.Retry.Jitter
 	}
+	if s := out.Scaling; s != nil {
+		all := ScalingSettings(&v1.StoredQueue{Config: c}, 1).WithDefaults()
+		s.MinPartitions, s.MaxPartitions, s.BacklogReset = all.Min, all.Max, all.BacklogReset
+	}
 	return out
 }
 

@@ -172,22 +172,19 @@ func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1
 	if err != nil {
 		return nil, err
 	}
-	var mu sync.Mutex
-	resp := &v1.PurgeQueueResponse{}
-	err = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+	var done progress
+	err = q.changeEach(ctx, CountsOf(row).GetRead(), func(n int32) error {
 		id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: n}
 		return q.callRemaining(ctx, id, func(peer v1.MatchingServiceServer) error {
 			part, err := peer.PurgePartition(ctx, &v1.PurgePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: n, IncludeDead: req.GetIncludeDead()})
-			mu.Lock()
-			resp.Purged += part.GetPurged()
-			mu.Unlock()
+			done.note(part.GetPurged(), err)
 			return err
 		})
 	})
 	if err != nil {
-		return nil, err
+		return nil, done.failed("purge", err)
 	}
-	return resp, nil
+	return &v1.PurgeQueueResponse{Purged: done.tasks.Load()}, nil
 }
 
 // ListDeadTasks lists dead tasks, partition by partition, in the order in which

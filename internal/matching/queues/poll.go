@@ -8,17 +8,46 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 // PollTasks leases tasks; see TaskService. While the queue's backlogs are known, a poll may
 // wait at several partitions, one after another.
 func (q *Queues) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
+	until := time.Now().Add(req.GetWait().AsDuration())
+	resp, err := q.poll(ctx, req, until)
+	if err == nil && len(resp.GetTasks()) == 0 && q.deletedBefore(ctx, req, until) {
+		q.forgetCounts(req.GetNamespace(), req.GetQueue())
+		return nil, queueNotFound(req.GetQueue())
+	}
+	return resp, err
+}
+
+// deletedTime bounds how long a poll that has ended waits for its queue's row.
+const deletedTime = 2 * time.Second
+
+// deletedBefore reports whether a poll has ended ahead of time because its queue was deleted. Partitions end their polls
+// in the same way whenever they leave memory, so only the queue's row can tell.
+func (q *Queues) deletedBefore(ctx context.Context, req *v1.PollTasksRequest, until time.Time) bool {
+	for pause := backoff.New(firstPause, lastPause); time.Now().Before(until); {
+		read, cancel := context.WithTimeout(ctx, deletedTime)
+		row, err := q.GetRow(read, req.GetNamespace(), req.GetQueue())
+		cancel()
+		// A deletion that is under way may still be called off.
+		if !row.GetDeleting() || !pause.Sleep(ctx) {
+			return reason.Of(err) == reason.QueueNotFound
+		}
+	}
+	return false
+}
+
+func (q *Queues) poll(ctx context.Context, req *v1.PollTasksRequest, until time.Time) (*v1.PollTasksResponse, error) {
 	var turns pollTurns
 	if w := req.GetStickyWorker(); w != "" {
 		return q.pollFrom(ctx, nil, nil, routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Sticky: w}, req, &turns)
 	}
-	resp, err := q.pollInTurns(ctx, req, &turns)
+	resp, err := q.pollInTurns(ctx, req, &turns, until)
 	wait := req.GetWait().AsDuration()
 	if err != nil || len(resp.GetTasks()) > 0 || turns.stale || wait <= 0 || wait >= shortWait || ctx.Err() != nil {
 		return resp, err
@@ -36,8 +65,7 @@ func (q *Queues) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.P
 // shortWait is the wait from which on a poll finds what there is wherever it waits.
 const shortWait = time.Second
 
-func (q *Queues) pollInTurns(ctx context.Context, req *v1.PollTasksRequest, turns *pollTurns) (*v1.PollTasksResponse, error) {
-	until := time.Now().Add(req.GetWait().AsDuration())
+func (q *Queues) pollInTurns(ctx context.Context, req *v1.PollTasksRequest, turns *pollTurns, until time.Time) (*v1.PollTasksResponse, error) {
 	left := req.GetWait().AsDuration()
 	for first := true; ; first = false {
 		resp, again, err := q.pollTurn(ctx, req, turns, left, first && !req.GetQueueMustExist())

@@ -135,13 +135,8 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		if err := checkPartitions(c.GetPartitions()); err != nil {
 			return err
 		}
-		if err := checkScaling(c); err != nil {
-			return err
-		}
 		if len(req.GetUpdateMask().GetPaths()) == 0 {
 			row.Config = proto.CloneOf(c)
-			q.setPartitions(row)
-			return nil
 		}
 		if row.Config == nil {
 			row.Config = &v1.QueueConfig{}
@@ -158,7 +153,8 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 			}
 		}
 		q.setPartitions(row)
-		return nil
+		// The settings that change must fit those that stay.
+		return checkScaling(row.Config)
 	})
 	if err != nil {
 		return nil, err

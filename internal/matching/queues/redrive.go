@@ -29,9 +29,9 @@ func (q *Queues) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksR
 		err = r.all(ctx)
 	}
 	if err != nil {
-		return nil, err
+		return nil, r.done.failed("redrive", err)
 	}
-	return &v1.RedriveDeadTasksResponse{Redriven: r.redriven}, nil
+	return &v1.RedriveDeadTasksResponse{Redriven: r.done.tasks.Load()}, nil
 }
 
 // redrive is one call of RedriveDeadTasks.
@@ -39,26 +39,35 @@ type redrive struct {
 	q          *Queues
 	id         routing.Partition
 	partitions int32
-
-	mu       sync.Mutex
-	redriven int64
+	done       progress
 }
 
 // call sends a partition its part of the request. With look, nothing is redriven.
 func (r *redrive) call(ctx context.Context, n int32, part *v1.RedriveDeadTasksRequest, look bool) (resp *v1.RedrivePartitionResponse, err error) {
 	part.Namespace, part.Queue = r.id.Namespace, r.id.Queue
-	unsure := false // an earlier try may have got through
+	var unsure error // of a try that may have got through
+	// A repetition would take the next tasks, and so exceed the limit.
+	once := part.GetLimit() > 0
 	err = r.q.callRemaining(ctx, r.id.Sibling(n), func(peer v1.MatchingServiceServer) (err error) {
 		resp, err = peer.RedrivePartition(ctx, &v1.RedrivePartitionRequest{Partition: n, Request: part, Look: look})
-		unsure = unsure || reason.Of(err) == reason.OutcomeUnknown
+		if look {
+			return err
+		}
+		r.done.note(resp.GetRedriven(), err)
+		if reason.Of(err) == reason.OutcomeUnknown {
+			if unsure = err; once {
+				return nil
+			}
+		}
 		return err
 	})
-	if unsure && !look && reason.Of(err) == reason.TaskNotFound {
+	switch {
+	case unsure == nil:
+	case once:
+		err = unsure
+	case reason.Of(err) == reason.TaskNotFound:
 		err = errRedriveUnknown
 	}
-	r.mu.Lock()
-	r.redriven += resp.GetRedriven()
-	r.mu.Unlock()
 	return resp, err
 }
 
@@ -117,7 +126,7 @@ func (r *redrive) byID(ctx context.Context, ids []string, limit int64) error {
 
 // all redrives all tasks that are dead now.
 func (r *redrive) all(ctx context.Context) error {
-	return r.q.each(ctx, r.partitions, func(ctx context.Context, n int32) error {
+	return r.q.changeEach(ctx, r.partitions, func(n int32) error {
 		_, err := r.call(ctx, n, &v1.RedriveDeadTasksRequest{All: true}, false)
 		return err
 	})
@@ -126,8 +135,8 @@ func (r *redrive) all(ctx context.Context) error {
 // longest redrives the tasks that have been dead longest. Each partition says when its own died, and then each is told
 // how many of them are among the first.
 func (r *redrive) longest(ctx context.Context, limit int64) error {
-	for r.redriven < limit {
-		before := r.redriven
+	for r.done.tasks.Load() < limit {
+		before := r.done.tasks.Load()
 		var mu sync.Mutex
 		var all []death
 		err := r.q.each(ctx, r.partitions, func(ctx context.Context, n int32) error {
@@ -146,7 +155,7 @@ func (r *redrive) longest(ctx context.Context, limit int64) error {
 		for _, d := range earliest(all, limit-before) {
 			shares[d.partition]++
 		}
-		err = r.q.each(ctx, r.partitions, func(ctx context.Context, n int32) error {
+		err = r.q.changeEach(ctx, r.partitions, func(n int32) error {
 			if shares[n] == 0 {
 				return nil
 			}
@@ -158,7 +167,7 @@ func (r *redrive) longest(ctx context.Context, limit int64) error {
 		}
 		// Partitions list a limited number of tasks, so there may be more. But if nothing was found, or others have
 		// redriven it meanwhile, this is the end.
-		if r.redriven == before {
+		if r.done.tasks.Load() == before {
 			break
 		}
 	}

@@ -41,7 +41,7 @@ func TestRedrive_partitionsWorkAtTheSameTime(t *testing.T) {
 				r := &redrive{q: q, id: routing.Root("n", "q"), partitions: 4}
 				began := time.Now()
 				require.NoError(t, do(r, t.Context()))
-				require.EqualValues(t, 4, r.redriven)
+				require.EqualValues(t, 4, r.done.tasks.Load())
 				require.Equal(t, time.Second, time.Since(began))
 			})
 		})

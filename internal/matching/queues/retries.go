@@ -1,16 +1,53 @@
 package queues
 
 import (
+	"context"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // What a result means when the call was repeated, because the try before got no answer and may
 // have got through.
+
+// repeatedAdd takes back "already added" for the tasks that the partition has accepted since the call began, in unix
+// nanoseconds: an earlier try has added those. Where the store cannot tell, the partition's answer stands.
+func (q *Queues) repeatedAdd(ctx context.Context, id routing.Partition, results []*v1.AddTasksResponse_Result, began int64) {
+	if q.router == nil || !slices.ContainsFunc(results, (*v1.AddTasksResponse_Result).GetAlreadyAdded) {
+		return
+	}
+	own, _ := ViewRows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (own []int, err error) {
+		m, err := ViewMeta(v, id)
+		if err != nil || m == nil {
+			return nil, err
+		}
+		seen := map[routing.TaskID]bool{} // of two tasks with one id, only the first can be new
+		for i, r := range results {
+			task, _ := ParseUUID(r.GetId()) // the partition has parsed it
+			if r.GetAlreadyAdded() && !seen[task] {
+				row, ok, err := rows.GetID(v, m.UID, task)
+				if err != nil {
+					return nil, err
+				}
+				if ok && row.AddedAt >= began {
+					own = append(own, i)
+				}
+			}
+			seen[task] = true
+		}
+		return own, nil
+	})
+	for _, i := range own {
+		results[i].AlreadyAdded = false
+	}
+}
 
 // When the task has been completed, perhaps by an earlier lease's successor, the caller is told
 // that it has: TASK_ALREADY_COMPLETED wants nothing of it. Of the others it is not known whether

@@ -150,7 +150,7 @@ func (q *Queues) addTo(ctx context.Context, e *queueEntry, k *known, id routing.
 	}
 	var resp *v1.AddTasksResponse
 	var unsure error // of an earlier try, which may have got through
-	tries := 0
+	tries, began := 0, q.now()
 	err := q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {
 		tries++
 		r, err := peer.PartitionAddTasks(ctx, preq)
@@ -175,14 +175,7 @@ func (q *Queues) addTo(ctx context.Context, e *queueEntry, k *known, id routing.
 		return nil, err
 	}
 	if tries > 1 {
-		// Whether it was an earlier try of this very call that added them is not
-		// known; they were not there before, as far as its caller can tell. Of two with
-		// one id, that is true of the first.
-		seen := make(map[string]struct{}, len(resp.GetResults()))
-		for _, r := range resp.GetResults() {
-			_, r.AlreadyAdded = seen[r.GetId()]
-			seen[r.GetId()] = struct{}{}
-		}
+		q.repeatedAdd(ctx, id, resp.GetResults(), began)
 	}
 	return resp, nil
 }

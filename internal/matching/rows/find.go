@@ -56,15 +56,20 @@ type Found struct {
 	DeadAt    int64 // unix nanoseconds
 }
 
+// GetID reads the row of a task's id. ok is false if there is none.
+func GetID(v View, uid uint64, id routing.TaskID) (row IDRow, ok bool, err error) {
+	value, ok, err := v.Get(SpaceIDs, AppendIDKey(nil, uid, id))
+	if err == nil && ok {
+		err = row.Decode(value)
+	}
+	return row, ok, err
+}
+
 // FindTask looks up a task by its id. ok is false if the id is not stored: it was never added, or its task ended and
 // the id has been forgotten since.
 func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err error) {
-	value, ok, err := v.Get(SpaceIDs, AppendIDKey(nil, uid, id))
+	row, ok, err := GetID(v, uid, id)
 	if err != nil || !ok {
-		return f, false, err
-	}
-	var row IDRow
-	if err := row.Decode(value); err != nil {
 		return f, false, err
 	}
 	f.StoredTask = StoredTask{Seq: row.Seq, ID: id, AddedAt: row.AddedAt, Loc: row.Loc}
@@ -73,7 +78,7 @@ func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err erro
 		f.Gone, f.Ended = true, row.Ending
 		return f, true, nil
 	}
-	value, ok, err = GetBody(v, uid, &f.Loc, row.Seq)
+	value, ok, err := GetBody(v, uid, &f.Loc, row.Seq)
 	if err != nil {
 		return f, false, err
 	}

@@ -14,6 +14,9 @@ type Tally struct {
 	Oldest int64
 	// NeedsOwner says that the partition has leases and seems to have no owner. They do not expire until it has one.
 	NeedsOwner bool
+	// Overdue says that a time to live has ended and no owner has dealt with it yet. Until one does, Ready is an
+	// estimate, because only the tasks at the ends of the backlog are read.
+	Overdue bool
 	// Cost is about how many rows a scan could have read with the same effort.
 	Cost int
 }
@@ -48,6 +51,12 @@ func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 		t.drift = wall - note.At(wall, wall)
 		// While there are leases, an owner writes notes more often than this.
 		t.NeedsOwner = c.Leased > 0 && note.Passed(wall, wall) > ClockError
+		t.Cost += seekCost
+	}
+	if err == nil && c.Fresh+c.Scheduled > 0 {
+		var at int64
+		at, err = firstExpiry(v, m.UID)
+		t.Overdue = at <= wall
 		t.Cost += seekCost
 	}
 	if err == nil && c.Scheduled > 0 {

@@ -32,6 +32,12 @@ func (b *Batch) DeleteExpiries(uid uint64, end []byte) {
 	b.EndValue(v)
 }
 
+// Started reports whether a worker has had the task, after which its time to live no longer applies.
+func (t *StoredTask) Started() bool {
+	// Only such a task is scheduled on the partition's own clock; see OwnTime.
+	return t.State != StoredFresh && (t.State != StoredScheduled || t.At < 0)
+}
+
 // Expired are the tasks whose time to live is over.
 type Expired struct {
 	Tasks []StoredTask // those that no worker has started
@@ -69,9 +75,8 @@ func ExpiredTasks(v View, uid uint64, now int64, limit int) (Expired, error) {
 		if err != nil {
 			return e, err
 		}
-		// Another task may have the id by now. And a time on the partition's own clock is that of a task which a worker
-		// has had; see OwnTime.
-		if ok && !f.Gone && f.Seq == r.seq && (f.State == StoredFresh || f.State == StoredScheduled && f.At >= 0) {
+		// Another task may have the id by now.
+		if ok && !f.Gone && f.Seq == r.seq && !f.Started() {
 			e.Tasks = append(e.Tasks, f.StoredTask)
 		}
 	}

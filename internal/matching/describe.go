@@ -1,0 +1,104 @@
+package matching
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// DescribePartition implements v1.MatchingServiceServer.
+func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitionRequest) (*v1.DescribePartitionResponse, error) {
+	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition(), Sticky: req.GetStickyWorker()}
+	if err := checkNumber(id.Number); err != nil {
+		return nil, err
+	}
+	var d *partition.Describe
+	var o *runner
+	describe := func(to *runner, use bool) error {
+		o, d = to, &partition.Describe{}
+		expect(d)
+		if err := o.submit(d, use); err != nil {
+			return err
+		}
+		select {
+		case <-answerOf(d):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if d.Err != nil {
+			return d.Err
+		}
+		return e.confirm(ctx, o)
+	}
+	if req.GetOnlyIfLoaded() || e.away(id) != nil {
+		to := e.present(id)
+		if to == nil {
+			return e.describeStored(ctx, id)
+		}
+		if err := describe(to, false); err == errUnloaded || reason.Of(err) == reason.Overloaded {
+			return e.describeStored(ctx, id)
+		} else if err != nil {
+			return nil, err
+		}
+	} else if err := e.retryUnloaded(ctx, id, false, func(to *runner) error { return describe(to, true) }); err != nil {
+		return nil, err
+	}
+	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: o.partitionCounts()}
+	resp.Partition, resp.Stats, resp.Pollers = describeProto(d, id)
+	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())
+	if s := o.scaler.Load(); s != nil {
+		resp.Scaling = s.status.Load()
+	}
+	return resp, nil
+}
+
+// expiryWait is how long a description waits for a partition to be loaded and to drop its expired tasks.
+const expiryWait = 2 * time.Second
+
+// describeStored describes a partition that is not in memory. It is loaded only if tasks have expired, since the rows do
+// not tell cheaply how many. If that fails or takes long, their estimate has to do.
+func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.DescribePartitionResponse, error) {
+	type stored struct {
+		rows.Tally
+		rangeID uint64
+	}
+	now := e.now()
+	found, err := queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
+		m, err := queues.ViewMeta(v, id)
+		if err != nil || m == nil {
+			return s, err
+		}
+		s.rangeID = m.RangeID
+		s.Tally, err = rows.TallyTasks(v, m, now)
+		return s, err
+	})
+	if err != nil {
+		return nil, e.StoreError(err)
+	}
+	if found.Overdue && id.Sticky == "" && e.away(id) == nil && !e.router.NoRoom(e.BucketOf(id)) {
+		ctx, cancel := context.WithTimeout(ctx, expiryWait)
+		defer cancel()
+		if resp, err := e.DescribePartition(ctx, &v1.DescribePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number}); err == nil {
+			return resp, nil
+		}
+	}
+	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Leased: found.Leased, Dead: found.Dead}
+	stats := &v1.QueueStats{}
+	if found.Oldest != 0 {
+		stats.BacklogAge = durationpb.New(max(0, timeSince(now, found.Oldest)))
+	}
+	failure, _ := e.panics.of(id, e.monotonic())
+	return &v1.DescribePartitionResponse{
+		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure}, Stats: stats,
+	}, nil
+}
