@@ -39,7 +39,7 @@ const (
 	pingTimeout   = 10 * time.Second
 	pingEvery     = 5 * time.Second // how often a client may ping
 	helloTimeout  = 10 * time.Second
-	maxHeaderList = 16 << 10
+	maxHeaderList = 24 << 10 // room for the longest token; a poll keeps its headers while it waits
 )
 
 // newGRPCServer makes the gRPC server with the services of the API, health and

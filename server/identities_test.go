@@ -140,6 +140,8 @@ func TestAudit_recordsEveryChangeAndRefusals(t *testing.T) {
 	require.Equal(t, []any{"PurgeQueue", reader, "127.0.0.1", false}, last())
 	overGRPC(shortly(t), t, conn, v1.AccessService_RevokeKey_FullMethodName, "")
 	require.Equal(t, []any{"RevokeKey", "", "127.0.0.1", false}, last())
+	overGRPC(shortly(t), t, conn, v1.TaskService_AddTasks_FullMethodName, "")
+	require.Equal(t, []any{"AddTasks", "", "127.0.0.1", false}, last())
 	for method, need := range access.Needs {
 		if name := filepath.Base(method); access.Changes(name, need.Right) {
 			overGRPC(shortly(t), t, conn, method, admin)

@@ -29,6 +29,9 @@ const (
 	maxKeySetBytes = 1 << 20
 	maxTokenBytes  = 16 << 10
 	maxCached      = 10_000
+	// maxWaiting limits the calls that wait for a fetch. Anybody can make them, and their requests do not count against the
+	// memory budget yet.
+	maxWaiting = 64
 )
 
 // algorithms are those with public keys. Others would let whoever can verify a token make one.
@@ -53,6 +56,7 @@ type Verifier struct {
 	opts    Options
 	wanted  chan struct{} // asks for a fetch
 	current atomic.Pointer[keySet]
+	waiting atomic.Int32
 }
 
 // keySet is the outcome of a fetch, and the tokens that were verified since.
@@ -128,8 +132,12 @@ func invalid(why string) error {
 	return reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the token is not valid: %.200s", why)
 }
 
-// next asks for a fetch and returns the keys that replace set, or nil if that takes too long.
+// next asks for a fetch and returns the keys that replace set, or nil if that takes too long or too many calls wait.
 func (v *Verifier) next(ctx context.Context, set *keySet) *keySet {
+	defer v.waiting.Add(-1)
+	if v.waiting.Add(1) > maxWaiting {
+		return nil
+	}
 	select {
 	case v.wanted <- struct{}{}:
 	default:

@@ -1,6 +1,8 @@
 package tokens
 
 import (
+	"context"
+	"crypto"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
@@ -111,5 +113,30 @@ func TestVerifier_followsRotationAndOutlastsTheIssuer(t *testing.T) {
 		require.Equal(t, reason.Unauthenticated, refusal(sign("b", good)), "the key was withdrawn")
 		flood.Wait()
 		require.LessOrEqual(t, i.requests.Load()-before, int64(4))
+	})
+}
+
+func TestVerifier_limitsTheCallsThatWaitForKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, token, begin := New(Options{}), sign("a", "{}"), time.Now()
+		for range maxWaiting {
+			go v.Identify(t.Context(), token)
+		}
+		synctest.Wait()
+		_, err := v.Identify(t.Context(), token)
+		require.Equal(t, reason.NotReady, reason.Of(err))
+		require.Zero(t, time.Since(begin))
+	})
+}
+
+func FuzzPortJWT(f *testing.F) {
+	v := New(Options{Issuer: issuerURL, Audience: "us"})
+	v.current.Store(newKeySet(map[string][]crypto.PublicKey{"a": {keyOf("a").Public()}}, true))
+	noFetch, cancel := context.WithCancel(f.Context())
+	cancel()
+	f.Add(sign("a", claimsFor(issuerURL, "them", time.Hour)))
+	f.Fuzz(func(t *testing.T, token string) {
+		_, err := v.Identify(noFetch, token)
+		require.Error(t, err)
 	})
 }
