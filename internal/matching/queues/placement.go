@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -118,5 +119,10 @@ func (q *Queues) EndPastPlacements(ctx context.Context, root routing.Partition) 
 // PassOn adds tasks of req at their homes under the placement with the given version. homes has their indices by
 // partition, and their results go to the same indices.
 func (q *Queues) PassOn(ctx context.Context, req *v1.AddTasksRequest, homes map[int32][]int, version int64, results []*v1.AddTasksResponse_Result) error {
-	return q.addGroups(ctx, nil, &known{placementVersion: version}, req, homes, results)
+	err := q.addGroups(ctx, nil, &known{placementVersion: version}, req, homes, results)
+	if reason.Of(err) == reason.StalePartitionCounts {
+		return err // the caller tries again with a newer placement
+	}
+	// The partition that passes tasks on has already stored its own.
+	return partly(err)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -69,7 +68,9 @@ func (q *Queues) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.Add
 		return q.addSplit(ctx, e, k, req, results)
 	})
 	if err != nil {
-		return nil, err
+		if err = partlyAdded(req.GetTasks(), results, err); err != nil {
+			return nil, err
+		}
 	}
 	return &v1.AddTasksResponse{Results: results}, nil
 }
@@ -113,32 +114,6 @@ func (q *Queues) addGroups(ctx context.Context, e *queueEntry, k *known, req *v1
 		resp, err := q.addTo(ctx, e, k, id.Sibling(number), part)
 		return resp.GetResults(), err
 	})
-}
-
-// split sends the items of a request to where they belong, all groups at the same time, and puts the
-// results into their places in out. Those of a group that fails stay as they are.
-func split[K comparable, R any](groups map[K][]int, out []R, send func(to K, items []int) ([]R, error)) error {
-	var (
-		wg     sync.WaitGroup
-		mu     sync.Mutex
-		failed error
-	)
-	for to, items := range groups {
-		wg.Go(func() {
-			results, err := send(to, items)
-			if err != nil {
-				mu.Lock()
-				failed = err
-				mu.Unlock()
-				return
-			}
-			for k, r := range results { // no other group has these places
-				out[items[k]] = r
-			}
-		})
-	}
-	wg.Wait()
-	return failed
 }
 
 // addTo adds tasks to one partition. When its owner changed meanwhile, what was under
@@ -251,7 +226,7 @@ func ends[R any](ctx context.Context, q *Queues, namespace, queue string, n int,
 		return to(one, nil)
 	}
 	out := make([]R, n)
-	return out, split(groups, out, to)
+	return out, partly(split(groups, out, to))
 }
 
 func pick[T any](all []T, items []int) []T {
