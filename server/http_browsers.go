@@ -18,7 +18,7 @@ var (
 	errUnknownHost = reason.New(codes.PermissionDenied, reason.AccessDenied, nil,
 		"the node does not know the name in the Host header; use its IP address, or add the name to access.hosts")
 	errNotJSON = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
-		"the request needs the header Content-Type: application/json; with curl, use --json instead of -d")
+		"the request needs the header Content-Type: application/json")
 )
 
 // guardBrowsers keeps web pages from using a visitor's browser to reach the node.
@@ -46,7 +46,7 @@ func guardBrowsers(next http.Handler, o httpOptions) http.Handler {
 			err = errCrossOrigin
 		case rebound(r):
 			err = errUnknownHost
-		case strings.HasPrefix(r.URL.Path, "/v1/") && !jsonOrEmpty(r):
+		case strings.HasPrefix(r.URL.Path, "/v1/") && !takenAsJSON(r):
 			err = errNotJSON
 		default:
 			next.ServeHTTP(w, r)
@@ -62,8 +62,19 @@ func guardBrowsers(next http.Handler, o httpOptions) http.Handler {
 	})
 }
 
-// jsonOrEmpty reports whether a request declares JSON or has no content. HTML forms can do neither.
-func jsonOrEmpty(r *http.Request) bool {
+// takenAsJSON reports whether the content type of a request is acceptable. A browser has to declare JSON, which
+// HTML forms cannot do. Other clients may also send what curl and most HTTP libraries send by default.
+func takenAsJSON(r *http.Request) bool {
+	// A page can remove none of these headers from a request to another origin without a preflight.
+	browser := r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" || strings.HasPrefix(r.UserAgent(), "Mozilla/")
 	media, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
-	return strings.EqualFold(strings.TrimSpace(media), "application/json") || media == "" && r.ContentLength == 0
+	switch strings.ToLower(strings.TrimSpace(media)) {
+	case "application/json":
+		return true
+	case "":
+		return !browser || r.ContentLength == 0
+	case "application/x-www-form-urlencoded":
+		return !browser
+	}
+	return false
 }

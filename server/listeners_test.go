@@ -110,7 +110,6 @@ func TestHTTP_webPagesCannotReachTheNode(t *testing.T) {
 	for header, want := range map[[2]string]int{
 		{"Content-Type", "application/json; charset=utf-8"}: 200,
 		{"Content-Type", "text/plain"}:                      400,
-		{"Content-Type", ""}:                                400,
 		{"Origin", "http://" + s.Addr()}:                    200,
 		{"Origin", "http://evil.example"}:                   403,
 		{"Origin", "null"}:                                  403,
@@ -121,6 +120,16 @@ func TestHTTP_webPagesCannotReachTheNode(t *testing.T) {
 	} {
 		got := statusOf(t, "POST", s.Addr()+queuePath+"/tasks:add", `{"tasks":[{"kind":"k"}]}`, "Content-Type", "application/json", header[0], header[1])
 		require.Equal(t, want, got, header)
+	}
+	for _, media := range []string{"", "application/x-www-form-urlencoded"} {
+		for header, want := range map[[2]string]int{
+			{"User-Agent", "curl/8"}:         200,
+			{"User-Agent", "Mozilla/5.0"}:    400,
+			{"Origin", "http://" + s.Addr()}: 400,
+		} {
+			got := statusOf(t, "POST", s.Addr()+queuePath+"/tasks:add", `{"tasks":[{"kind":"k"}]}`, "Content-Type", media, header[0], header[1])
+			require.Equal(t, want, got, "%q, %q", media, header)
+		}
 	}
 	require.Equal(t, 403, statusOf(t, "GET", s.Addr()+queuePath, "", "Host", "evil.example"))
 }
