@@ -185,6 +185,12 @@ func (r *run) copied(victim, other, behind, machine *node) error {
 	r.say("a copy of %s runs on the machine of %s", victim.name, machine.name)
 	r.start(machine)
 	behind.kill()
+	// If the original died before the copy has met it, the copy would be a member that starts from older data,
+	// which nobody can detect. A copy that is not held back at all shows below.
+	_ = r.eventually(patience/4, func() error {
+		_, err := os.Stat(filepath.Join(saved, heldBackName))
+		return err
+	})
 	recorded.Pause(r.ctx, time.Duration(500+r.rnd.IntN(1500))*time.Millisecond)
 	victim.kill()
 	other.kill()
