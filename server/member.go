@@ -164,6 +164,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	if n.storage != nil {
 		n.looking.Go(func() { n.watchNamesake(look) })
 		n.looking.Go(func() { n.watchRivals(look) })
+		n.looking.Go(func() { n.dropStaleBuckets(look) })
 	}
 	n.served.Go(func() {
 		// Without the port the others count on a node that they cannot reach.

@@ -94,6 +94,9 @@ func (n *member) Ready(now time.Time) error {
 		if err := cmp.Or(stalled(s), n.damaged()); err != nil {
 			return err
 		}
+		if err := n.storage.Fenced(); err != nil {
+			return reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
+		}
 		if err := n.hasPlace(s); err != nil {
 			return err
 		}
@@ -121,6 +124,9 @@ func (n *member) hasPlace(s engine.Status) error {
 	switch {
 	case o.place == placeLost:
 		return notReady("this node was removed from replica set %s; add it again with: switchyard shard add-member %s %s; or stop it", set, set, s.Member)
+	case o.place == placeForeign:
+		return notReady("replica set %s was created again or recovered without this node, whose data may include tasks that exist nowhere else; "+
+			"keep its data directory, and see \"Data that nobody may use\" in docs/operations.md", set)
 	case o.place == placeGone:
 		return notReady("replica set %s was removed from the store; stop this node, or start it with an empty data directory and add the replica set again with: switchyard cluster add-set %s", set, set)
 	case !s.Voteless && o.place == placeUnknown && n.bucketless():

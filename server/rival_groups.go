@@ -98,8 +98,7 @@ func (n *member) askNeighbours(ctx context.Context, s engine.Status) []neighbour
 		}
 	}
 	// Gossip may not have found the former members yet, or may refuse this node because its name is taken.
-	// Only a copy without seeds and at a new address is left alone: the cluster will never meet it.
-	if len(n.config.Cluster.Seeds) > 0 || slices.ContainsFunc(s.Former, func(m engine.Member) bool { return m.Address == n.address() }) {
+	if !n.isolated(s) {
 		for _, m := range s.Former {
 			add(m.ID, m.Address, false)
 		}
@@ -111,6 +110,12 @@ func (n *member) askNeighbours(ctx context.Context, s engine.Status) []neighbour
 	}
 	asking.Wait()
 	return all
+}
+
+// isolated reports whether this node runs a recovered copy without seeds and at a new address. The cluster will
+// never meet it.
+func (n *member) isolated(s engine.Status) bool {
+	return len(n.config.Cluster.Seeds) == 0 && !slices.ContainsFunc(s.Former, func(m engine.Member) bool { return m.Address == n.address() })
 }
 
 // yield stops the store and returns the reason, if a neighbour has the better claim.

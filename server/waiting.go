@@ -69,6 +69,8 @@ const (
 	placeLost
 	// placeGone: the whole replica set was removed from the store.
 	placeGone
+	// placeForeign: the member has the data of another group than the one that now serves the replica set.
+	placeForeign
 )
 
 // lookAround finds out what the node waits for, as long as it waits, until ctx is over. Asking takes up to
@@ -164,6 +166,9 @@ func placeOf(info router.Info, set, member string, hasData bool) place {
 	for i := range info.ReplicaSets {
 		f := &info.ReplicaSets[i]
 		listed := slices.ContainsFunc(f.Group, func(m *v1.StorageMember) bool { return m.GetId() == member })
+		foreign := slices.ContainsFunc(f.Members, func(m router.MemberInfo) bool {
+			return m.ID == member && m.Group != "" && f.Status.Group != "" && m.Group != f.Status.Group
+		})
 		switch {
 		case f.Name != set:
 			if f.Master != "" && slices.Contains(f.Known, set) {
@@ -171,6 +176,8 @@ func placeOf(info router.Info, set, member string, hasData bool) place {
 			} else if f.Master != "" && f.ClusterID != "" {
 				strange = true
 			}
+		case f.Master != "" && hasData && foreign:
+			return placeForeign
 		case f.Master != "" && f.Belongs(member), f.Master == "" && listed && !hasData:
 			return placeKept
 		case f.Master != "" && hasData:

@@ -74,6 +74,8 @@ func TestPlaceOf_aMemberThatOthersCountOnIsKnownFromANewOne(t *testing.T) {
 	}
 	own := router.ReplicaSetInfo{Name: "s1", Master: "n1", Group: group("n1", "n2", "n3")}
 	headless := router.ReplicaSetInfo{Name: "s1", Group: own.Group, Remains: router.Remains{Holders: []string{"n1"}, Voters: 3, Present: 1}}
+	anew := own
+	anew.Status.Group, anew.Members = "new", []router.MemberInfo{{Member: router.Member{ID: "n4"}, Group: "old"}}
 	bare := router.ReplicaSetInfo{Name: "s1"}
 	other := func(known ...string) router.ReplicaSetInfo {
 		return router.ReplicaSetInfo{Name: "s2", Master: "m1", ClusterID: "c", Group: group("m1"), Known: known}
@@ -87,6 +89,7 @@ func TestPlaceOf_aMemberThatOthersCountOnIsKnownFromANewOne(t *testing.T) {
 		"it lost its data":                           {[]router.ReplicaSetInfo{own}, "n2", false, placeKept},
 		"it is being filled":                         {[]router.ReplicaSetInfo{own}, "n2", true, placeKept},
 		"it was not added yet":                       {[]router.ReplicaSetInfo{own}, "n4", false, placeNone},
+		"it has the data of another group":           {[]router.ReplicaSetInfo{anew}, "n4", true, placeForeign},
 		"it was removed":                             {[]router.ReplicaSetInfo{own}, "n4", true, placeLost},
 		"it lost its data and the majority is gone":  {[]router.ReplicaSetInfo{headless, other("s1", "s2")}, "n2", false, placeKept},
 		"only a master can say that it is no member": {[]router.ReplicaSetInfo{headless, other("s1", "s2")}, "n4", true, placeUnknown},

@@ -270,6 +270,10 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 			return nil, &shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName(), Reason: "it is already part of cluster " + f.ClusterID}
 		case len(f.Buckets) > 0:
 			return nil, &shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName(), Bucket: f.Buckets[0], Reason: "it already has buckets; only an empty replica set can be added"}
+		case slices.Contains(known, req.GetName()):
+			if err := s.checkReplaceable(ctx, req.GetName()); err != nil {
+				return nil, err
+			}
 		}
 		// If the call fails after this point, it can be repeated.
 		if err := s.welcome(ctx, req.GetName(), known); err != nil {
@@ -282,6 +286,19 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 		s.log.Info("replica set added", "replica_set", p.Name, "members", len(p.Members), "weight", weight)
 		return &v1.AddReplicaSetResponse{ReplicaSet: p.message()}, nil
 	})
+}
+
+// checkReplaceable refuses to create a replica set of the store again while it may own buckets. A node that is
+// down may still have them, and would be shut out.
+func (s *Service) checkReplaceable(ctx context.Context, name string) error {
+	b := s.router.Info(ctx).Buckets
+	if b.Unreachable+b.Unknown == 0 {
+		return nil
+	}
+	return &plain{&shard.Error{Code: shard.NonEmpty, ReplicaSet: name}, fmt.Sprintf(
+		"replica set %s is already part of the store and may own %d unreachable buckets; start the nodes that have its data, or see switchyard recover --help. "+
+			"If every copy is lost, list the buckets with switchyard shard check, create them on another replica set with switchyard shard force-create, then add it again",
+		name, b.Unreachable+b.Unknown)}
 }
 
 // welcome lets a new replica set have the name of one that was removed. All others must hear of it, also when it

@@ -112,7 +112,7 @@ const (
 	// Again: nothing.
 	EventSeal EventKind = 2
 	// EventSent, source: SENT, the bucket is the destination's, and Taken what that has confirmed.
-	// Proposed only with an event that Confirm made. Again: nothing.
+	// Proposed only with an event that Confirm made, or to drop a stale copy (stale.go). Again: nothing.
 	EventSent EventKind = 3
 	// EventAbort, source: ends a transfer that is not SENT; the bucket takes writes again.
 	// Again, or when the transfer ended before: nothing. TRANSFER_IS_OVER when it is SENT:

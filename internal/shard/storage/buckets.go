@@ -402,12 +402,17 @@ func (s *Storage) SetBucketState(ctx context.Context, b shard.BucketID, state sh
 	return err
 }
 
-// BucketState returns the state of a bucket here and, for a SENT one, where it went.
+// BucketState returns the state of a bucket here and, for a SENT one, where it went. The buckets of a
+// fenced replica set are reported as RECEIVING, so that routers prefer any owner, and otherwise wait.
 func (s *Storage) BucketState(b shard.BucketID) (shard.State, string) {
 	if !s.table.has(b) {
 		return shard.Absent, ""
 	}
+	fenced := s.fence.Load() != nil // before the row, which may be stale until the fence is lifted
 	r := s.table.row(b)
+	if fenced && r.Owns() {
+		return shard.Receiving, ""
+	}
 	return r.State, r.Peer
 }
 

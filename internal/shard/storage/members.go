@@ -39,6 +39,9 @@ func (s *Storage) group() (engine.Group, error) {
 
 // AddMember adds a member to the replica set, on the master; see engine.Group.
 func (s *Storage) AddMember(ctx context.Context, m *v1.StorageMember) error {
+	if err := s.Fenced(); err != nil {
+		return err
+	}
 	g, err := s.group()
 	if err != nil {
 		return err

@@ -27,6 +27,8 @@ const (
 	metaSet     = "set/" // and the name of a replica set that was seen; see setSeen
 	// "on" or "off", a space, and the number of the request; the highest number counts
 	metaRebalance = "rebalance"
+	// the id of the last recovered group that has dropped its stale buckets
+	metaUnfenced = "unfenced"
 )
 
 // Texts of metaSet.

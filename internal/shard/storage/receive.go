@@ -22,6 +22,9 @@ func (s *Storage) Receive(ctx context.Context, req *v1.TransferRequest) (*v1.Tra
 	if err := s.checkMessage(req); err != nil {
 		return nil, err
 	}
+	if err := s.Fenced(); err != nil && req.GetKind() != v1.TransferKind_TRANSFER_KIND_ASK {
+		return nil, err
+	}
 	// All but one kind change the state of buckets, and do so through the log. So a new master knows what
 	// this one has confirmed.
 	var out []stepOutcome
@@ -213,7 +216,8 @@ func (s *Storage) missesChunk(it *v1.TransferRequest_Item) bool {
 	return row.State == shard.Receiving && row.Transfer == it.GetTransfer() && row.Taken.Chunks < it.GetSeq()
 }
 
-// receiveAsk answers a destination that asks what became of its transfers.
+// receiveAsk answers a destination that asks what became of its transfers, or a recovered replica
+// set that asks who has its buckets.
 func (s *Storage) receiveAsk(ctx context.Context, req *v1.TransferRequest) (*v1.TransferResponse, error) {
 	// A deposed master might not know yet that a transfer is SENT, and would call it live. The
 	// destination would then go on waiting, with the bucket unavailable.
@@ -224,7 +228,7 @@ func (s *Storage) receiveAsk(ctx context.Context, req *v1.TransferRequest) (*v1.
 	for i, it := range req.GetItems() {
 		row := s.table.row(shard.BucketID(it.GetBucket()))
 		v := row.TransferOutcome(it.GetTransfer())
-		resp.Replies[i] = &v1.TransferResponse_Reply{Outcome: uint32(v), Transfer: row.Transfer,
+		resp.Replies[i] = &v1.TransferResponse_Reply{Outcome: uint32(v), ReceiverState: uint32(holding(row)), Transfer: row.Transfer,
 			Chunks: row.Taken.Chunks, Rows: row.Taken.Rows, Sum: row.Taken.Sum}
 	}
 	return resp, nil

@@ -103,7 +103,7 @@ func (s *Storage) runRecovery(ctx context.Context) {
 		case <-t.C:
 		case <-s.recovery.wake:
 		}
-		if s.Status().State == engine.Master {
+		if s.Status().State == engine.Master && s.Fenced() == nil {
 			s.lookAfterRows(ctx)
 		}
 	}

@@ -63,6 +63,9 @@ func (r *refs) beginMove() (end func(), err error) {
 // as it lasts, no move to or from this replica set begins. Ref waits for moves that have already
 // begun. STORAGE_REF_ADD: that took too long, or there are too many references.
 func (s *Storage) Ref(ctx context.Context, id string, deadline time.Time) error {
+	if err := s.Fenced(); err != nil {
+		return err
+	}
 	r := &s.refs
 	if latest := time.Now().Add(maxRefTime); deadline.After(latest) {
 		deadline = latest

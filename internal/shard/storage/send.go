@@ -127,6 +127,9 @@ func (s *Storage) elsewhere(buckets []shard.BucketID, err error) (map[shard.Buck
 }
 
 func (s *Storage) checkSend(buckets []shard.BucketID, destination string) error {
+	if err := s.Fenced(); err != nil {
+		return err
+	}
 	bad := func(code shard.Code, format string, args ...any) error {
 		return &shard.Error{Code: code, ReplicaSet: s.opts.ReplicaSet, Destination: destination, Reason: fmt.Sprintf(format, args...)}
 	}

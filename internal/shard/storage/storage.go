@@ -62,6 +62,9 @@ type Storage struct {
 	views  sync.Pool
 	tx     Tx // of the command being applied
 
+	// fence says why no buckets are served, and is nil if they are; see stale.go.
+	fence atomic.Pointer[string]
+
 	served   atomic.Uint64 // number of function calls and views
 	captures captures
 	metadata metadata
@@ -136,6 +139,9 @@ func Open(ctx context.Context, opts Options) (*Storage, error) {
 		// Close waits.
 		s.looks.close()
 		return nil, errors.Join(err, s.eng.Close(ctx))
+	}
+	if s.needsFence() {
+		s.setFence("asking the other replica sets")
 	}
 	s.start()
 	return s, nil
@@ -241,6 +247,9 @@ func (s *Storage) writeAsync(count uint32, bucket shard.BucketID, fn string, arg
 // checkCall returns nil if a call can be logged. An unknown function must never get that far: every
 // member that does not know it would stop there.
 func (s *Storage) checkCall(bucket shard.BucketID, fn string, args []byte) error {
+	if err := s.Fenced(); err != nil {
+		return err
+	}
 	f, ok := s.writes[fn]
 	if !ok {
 		return notFound(bucket, fn, "write")
@@ -370,6 +379,9 @@ func (s *Storage) ViewAny(ctx context.Context, bucket shard.BucketID, fn func(*V
 }
 
 func (s *Storage) viewAny(ctx context.Context, count uint32, bucket shard.BucketID, fn func(*View) error) error {
+	if err := s.Fenced(); err != nil {
+		return err
+	}
 	s.served.Add(1)
 	// The state of the bucket is in memory and its rows are in the engine, so the two cannot be
 	// read at the same instant. Without the second look below, a bucket could be ACTIVE when it is
