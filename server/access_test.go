@@ -243,8 +243,9 @@ func TestAccess_listsShowOnlyWhatOneMaySee(t *testing.T) {
 	_, full := addKey(t, s, admin, "default", access.Read|access.Payloads, "sec*")
 	await.True(t, "the keys are known", func() bool { return s.core.Keys().Directory().ByKey(full) != nil })
 
-	list, err := queues.ListQueues(withKey(shortly(t), reader), &v1.ListQueuesRequest{})
+	list, err := queues.ListQueues(withKey(shortly(t), reader), &v1.ListQueuesRequest{PageSize: 1})
 	require.NoError(t, err)
+	require.Empty(t, list.GetNextPageToken(), "a token would name the hidden queue")
 	require.Len(t, list.GetQueues(), 1)
 	require.Equal(t, "secret", list.GetQueues()[0].GetQueue().GetName())
 	for key, payload := range map[string]string{reader: "", full: "x"} {

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/safejson"
 )
 
 // envPrefix begins the environment variable of every setting.
@@ -285,7 +286,7 @@ func (c Config) NewLogger(w io.Writer) (*slog.Logger, error) {
 	}
 	o := &slog.HandlerOptions{Level: level, ReplaceAttr: audit.NameLevel}
 	if c.Log.Format == "json" {
-		return slog.New(slog.NewJSONHandler(w, o)), nil
+		return slog.New(slog.NewJSONHandler(safejson.Writer{To: w}, o)), nil
 	}
 	return slog.New(slog.NewTextHandler(w, o)), nil
 }

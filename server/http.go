@@ -29,7 +29,7 @@ import (
 const (
 	httpHeaderTimeout = 10 * time.Second
 	httpIdleTimeout   = 2 * time.Minute
-	httpHeaderBytes   = 64 << 10
+	httpHeaderBytes   = 32 << 10
 )
 
 // httpOptions is what the HTTP side is made of.
@@ -92,10 +92,9 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 		IdleTimeout:       httpIdleTimeout,
 		MaxHeaderBytes:    httpHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(o.logger.Handler(), slog.LevelDebug),
-		// A connection between two requests may be closed when others need the room.
 		ConnState: func(c net.Conn, state http.ConnState) {
-			if p, ok := c.(*port.Conn); ok && (state == http.StateIdle || state == http.StateActive) {
-				p.SetIdle(state == http.StateIdle)
+			if p, ok := c.(*port.Conn); ok {
+				p.SetHTTPState(state)
 			}
 		},
 	}, nil
@@ -117,6 +116,7 @@ func guardHTTP(next http.Handler, o httpOptions) http.Handler {
 			return
 		}
 		defer work.Release()
+		releaseHeaders(r)
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		defer func() {
 			if p := recover(); p != nil {

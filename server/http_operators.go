@@ -35,6 +35,9 @@ func handleOperators(mux *http.ServeMux, o httpOptions) {
 				writeError(w, o.logger, err)
 				return
 			}
+			if r.ContentLength == 0 {
+				releaseHeaders(r)
+			}
 			next(w, r)
 		})
 	}

@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // admitBody reads the body of a request if there is room for it, and holds the memory that its call needs.
@@ -52,6 +53,13 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 	}
 	work, err = admitWork(account, weigh.JSON(body, limits), jsonResponseCopies*responseBytes(readerAt(r), limits))
 	return body, work, err
+}
+
+// releaseHeaders ends the transfer of a request that has arrived whole, so that a long call is not taken for a slow client.
+func releaseHeaders(r *http.Request) {
+	if c, ok := originOf(r.Context()).conn.(*port.Conn); ok {
+		c.ReleaseHeaders()
+	}
 }
 
 // jsonResponseCopies counts a response, and its JSON before and after it is made compact.

@@ -9,8 +9,9 @@ import (
 	"text/tabwriter"
 	"time"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard/internal/safejson"
 )
 
 // printJSON writes v as one indented document.
@@ -24,24 +25,14 @@ func (a *app) printJSON(v any) error {
 
 // encodeJSON returns v as JSON that is safe for a terminal.
 func encodeJSON(v any, prefix, indent string) (string, error) {
-	var plain, safe strings.Builder
+	var plain strings.Builder
 	enc := json.NewEncoder(&plain)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent(prefix, indent)
 	if err := enc.Encode(v); err != nil {
 		return "", err
 	}
-	// The encoder lets C1 controls and bidi marks through. They can only occur in strings, where an escape means the same.
-	for _, r := range strings.TrimSuffix(plain.String(), "\n") {
-		if r == '\n' || unicode.IsPrint(r) {
-			safe.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&safe, `\u%04x`, unit)
-		}
-	}
-	return safe.String(), nil
+	return string(safejson.Escape(strings.TrimSuffix(plain.String(), "\n"))), nil
 }
 
 // printPayload writes a payload: unchanged to a file or a pipe, with escapes to a terminal.

@@ -228,6 +228,9 @@ func serve[Req, Resp any](ctx context.Context, f *Frontend, m method, req *Req,
 	if err := check(); err != nil {
 		return nil, err
 	}
+	if m == mListQueues {
+		ctx = access.WithViewer(ctx, c.identity)
+	}
 	resp, err = backend(ctx, req)
 	if err == nil && c.identity != access.Everybody {
 		hide(c.identity, req, resp)

@@ -29,6 +29,7 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 		}
 		parsed[i] = t
 		c.Items[i].Seq, c.Items[i].Nonce = t.Seq, t.Nonce
+		c.Items[i].ID, c.Items[i].HasID = t.ID, true
 	}
 	var errs []*v1.ItemError
 	fail := func(i int, err error) {

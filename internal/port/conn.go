@@ -22,6 +22,7 @@ type Conn struct {
 	life    context.Context
 	end     context.CancelFunc
 	account *budget.Account
+	headers headers
 
 	mu     sync.Mutex
 	writes int         // in progress
@@ -62,6 +63,13 @@ func (c *Conn) SetIdle(idle bool) {
 
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
+	if c.headers.limited && (c.headers.reading || len(p) <= httpBuffer) {
+		return c.readHTTP(p)
+	}
+	return c.read(p)
+}
+
+func (c *Conn) read(p []byte) (int, error) {
 	if len(c.first) > 0 {
 		n := copy(p, c.first)
 		c.first = c.first[n:]

@@ -24,6 +24,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/safejson"
 )
 
 // Level is the level of events in the log, between info and warn.
@@ -135,7 +136,8 @@ func (l *Log) write(e *v1.AuditEvent) {
 	}
 	record := slog.NewRecord(e.Time.AsTime(), Level, "audit", 0)
 	record.Add(attrs...)
-	if err := slog.NewJSONHandler(appender(l.file), &slog.HandlerOptions{ReplaceAttr: NameLevel}).Handle(context.Background(), record); err != nil {
+	file := safejson.Writer{To: appender(l.file)}
+	if err := slog.NewJSONHandler(file, &slog.HandlerOptions{ReplaceAttr: NameLevel}).Handle(context.Background(), record); err != nil {
 		l.logger.Error("cannot write this event to the audit file", append(attrs, "err", err)...)
 	}
 }

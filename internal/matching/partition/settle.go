@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -35,6 +36,8 @@ func (e *Settle) Make(n int) {
 // settleItem is one lease, as named by the worker's token.
 type settleItem struct {
 	Seq, Nonce uint64
+	ID         routing.TaskID // if HasID: the item becomes Invalid if the lease is that of another task
+	HasID      bool
 	Invalid    bool // the token is not one of this partition; the item is ignored
 
 	ErrorText    string        // for SettleFail; cut to maxErrorText
@@ -69,6 +72,9 @@ func (c *Partition) settle(e *Settle) {
 		// not end the lease of another one.
 		l := c.leases.bySeq[it.Seq]
 		if it.Lost = l == nil || l.Nonce != it.Nonce; it.Lost {
+			continue
+		}
+		if it.Invalid = it.HasID && it.ID != l.ID; it.Invalid {
 			continue
 		}
 		switch e.Kind {

@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -227,6 +228,7 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 	if q.router == nil {
 		return nil, errNoStore
 	}
+	viewer := access.Viewer(ctx)
 	type page struct {
 		rows []*v1.StoredQueue
 		next string
@@ -238,7 +240,11 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 		}
 		var bad error
 		size := 0
-		err = v.Scan(rows.SpaceQueues, from, append([]byte(ns), 1), false, func(_, value []byte) bool {
+		err = v.Scan(rows.SpaceQueues, from, append([]byte(ns), 1), false, func(key, value []byte) bool {
+			// Removing hidden queues from the finished page would leave their names in its token.
+			if !viewer.May(access.Read, ns, string(key[len(ns)+1:])) {
+				return true
+			}
 			// A token only if there is another queue, so that the last page is never an empty one.
 			if len(p.rows) >= int(req.GetPageSize()) || size >= api.PageBytes {
 				last := p.rows[len(p.rows)-1].GetName()

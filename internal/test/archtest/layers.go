@@ -12,6 +12,8 @@ var Switchyard = Rules{
 		"internal/link": 0,
 		// Pauses between attempts.
 		"internal/backoff": 0,
+		// JSON for terminals.
+		"internal/safejson": 0,
 		// Certificates from files, and an authority for a start.
 		"internal/certs": 0,
 		// The part of the store's vocabulary that has no dependencies.

@@ -100,6 +100,15 @@ func (v victim) attack(connections int, data []byte) <-chan struct{} {
 	return done
 }
 
+// unfinishedHeaders returns the beginning of a request with n different fields, whose values have size bytes.
+func unfinishedHeaders(n, size int) []byte {
+	data := []byte("GET /healthz HTTP/1.1\r\nHost: localhost\r\n")
+	for i := range n {
+		data = fmt.Appendf(data, "%x:%s\r\n", i, strings.Repeat("a", size))
+	}
+	return data
+}
+
 func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 	const (
 		add, get = v1.TaskService_AddTasks_FullMethodName, v1.TaskService_GetTask_FullMethodName
@@ -126,6 +135,8 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 		{"bad JSON/http", 8, func() []byte {
 			return hostile.HTTP(post, []byte(`{"tasks":[{"text":"`+strings.Repeat("a", 16<<20)+`","kind":1}]}`), 0)
 		}},
+		{"tiny headers/http", 3000, func() []byte { return unfinishedHeaders(8500, 0) }},
+		{"large headers/http", 3000, func() []byte { return unfinishedHeaders(98, 320) }},
 		{"idle/grpc", 4096, func() []byte { return hostile.GRPC(0, "", nil, 0) }},
 		{"idle/link", 4096, func() []byte { return hostile.Link(0, "", nil, 0) }},
 		{"idle/silent", 4096, func() []byte { return nil }},

@@ -1,0 +1,36 @@
+package safejson
+
+import (
+	"fmt"
+	"io"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Escape escapes the characters of a JSON text that are not printable. Apart from white space, they can only occur in strings,
+// where an escape means the same.
+func Escape(text string) []byte {
+	safe := make([]byte, 0, len(text))
+	for _, r := range text {
+		if r == '\n' || r == '\r' || r == '\t' || unicode.IsPrint(r) {
+			safe = utf8.AppendRune(safe, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			safe = fmt.Appendf(safe, `\u%04x`, unit)
+		}
+	}
+	return safe
+}
+
+// Writer escapes JSON on its way to To. A write must not end within a character.
+type Writer struct{ To io.Writer }
+
+// Write implements io.Writer.
+func (w Writer) Write(p []byte) (int, error) {
+	if _, err := w.To.Write(Escape(string(p))); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
