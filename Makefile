@@ -98,10 +98,12 @@ process: ## Process tests (kill -9, torn log, full disk, vanished workers) and t
 # Faults, in long: make chaos SEED=7 RUNS=10 SCENARIO="kill stale". SCENARIO=store is the store in one
 # process, for DURATION; the others are clusters of real processes (go run ./internal/test/faults -h). All of
 # them when it is empty. BESIDE=2 runs two clusters side by side; PAGE=docs/reliability.md puts the figures there.
+# DELIVER is how soon after the faults all tasks must have been delivered; a busy machine needs more.
 SEED     ?= $(shell date +%s)
 DURATION ?= 2m
 RUNS     ?= 1
 BESIDE   ?= 1
+DELIVER  ?= 10s
 SCENARIO ?=
 PAGE     ?=
 
@@ -111,7 +113,7 @@ ifneq ($(or $(filter store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
 	$(GO) test -count=1 -timeout 0 -v -run '_long$$' ./internal/test/chaos -seed $(SEED) -duration $(DURATION)
 endif
 ifneq ($(or $(filter-out store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
-	$(GO) run ./internal/test/faults -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -page "$(PAGE)" $(filter-out store,$(SCENARIO))
+	$(GO) run ./internal/test/faults -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) -page "$(PAGE)" $(filter-out store,$(SCENARIO))
 endif
 
 .PHONY: mutants
