@@ -62,7 +62,7 @@ func TestBadInput_partition_numbers_out_of_range_are_refused_by_every_call(t *te
 				return err
 			},
 			"drop": func() error {
-				_, err := f.DropPartition(f.ctx, &v1.DropPartitionRequest{Namespace: "default", Queue: "q", Partition: n, Force: true})
+				_, err := f.Engine.DropPartition(f.ctx, &v1.DropPartitionRequest{Namespace: "default", Queue: "q", Partition: n, Force: true})
 				return err
 			},
 			"describe": func() error {

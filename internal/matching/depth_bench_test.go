@@ -28,7 +28,7 @@ func BenchmarkDepth(b *testing.B) {
 			e, err := New(Options{Router: openStore(b, "", reg, 3000)})
 			require.NoError(b, err)
 			b.Cleanup(func() { require.NoError(b, e.Stop(context.Background())) })
-			f := &fixture{b, e, context.Background()} // a test would have a minute
+			f := &fixture{b, e, e.Queues, context.Background()} // a test would have a minute
 			var g errgroup.Group
 			g.SetLimit(64)
 			for i := range 100_000 {

@@ -347,7 +347,7 @@ func TestBacklog_larger_than_the_window_is_drained_in_order_after_a_restart(t *t
 	const n = 5000
 	e, err := New(Options{Router: r, AutoCreateQueues: true, Partitions: 1, Limits: partition.Limits{WindowTasks: 64}})
 	require.NoError(t, err)
-	f := &fixture{t, e, context.Background()}
+	f := &fixture{t, e, e.Queues, context.Background()}
 	for i := 0; i < n; i += 500 {
 		var tasks []*v1.TaskSpec
 		for j := range 500 {

@@ -64,6 +64,8 @@ func openStore(t testing.TB, dir string, reg *storage.Registry, buckets uint32) 
 type fixture struct {
 	testing.TB
 	*Engine
+	// Queues is the client in front of the engine. Unlike the engine's own, it can be replaced while that runs.
+	*queues.Queues
 	ctx context.Context
 }
 
@@ -76,7 +78,7 @@ func newFixture(t testing.TB, r *router.Router, change func(*Options)) *fixture 
 	e, err := New(o)
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	f := &fixture{t, e, ctx}
+	f := &fixture{t, e, e.Queues, ctx}
 	t.Cleanup(func() {
 		require.NoError(t, e.Stop(ctx))
 		cancel()
