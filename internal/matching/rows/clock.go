@@ -24,6 +24,7 @@ func (n TimeNote) Append(b []byte) []byte {
 // readTime reads a partition's note. It is zero if there is none.
 func readTime(v View, uid uint64) (n TimeNote, err error) {
 	row, ok, err := v.Get(SpaceClock, binary.BigEndian.AppendUint64(nil, uid))
+	// A missing row is no error: the partition has not saved its time yet.
 	if err != nil || !ok {
 		return n, err
 	}

@@ -40,12 +40,14 @@ type AttemptPolicy struct {
 // Append appends the stored form of p.
 func (p *AttemptPolicy) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(p.MaxAttempts))
+	// Most tasks have no retry policy of their own, and pay one byte for that.
 	if p.Retry == nil {
 		return append(b, 0)
 	}
 	b = append(b, 1)
 	b = binary.AppendUvarint(b, uint64(p.Retry.Initial))
 	b = binary.AppendUvarint(b, uint64(p.Retry.Max))
+	// The high bits of a float are rarely zero, so a varint would only be longer.
 	b = binary.BigEndian.AppendUint64(b, math.Float64bits(p.Retry.Multiplier))
 	return binary.BigEndian.AppendUint64(b, math.Float64bits(p.Retry.Jitter))
 }
@@ -159,6 +161,7 @@ func (d *DeadRow) Append(b []byte) []byte {
 func (d *DeadRow) decode(b []byte) error {
 	*d = DeadRow{}
 	r := Reader{Rest: b}
+	// A row of an unknown version is refused: guessing its layout could point to the wrong body.
 	if r.Byte() != FormatV1 {
 		return Corrupt("dead task")
 	}

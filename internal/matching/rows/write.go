@@ -119,6 +119,7 @@ func (w *Write) Next() (kind byte, space keyspace.Space, key, value []byte, err 
 	if kind != opDelete {
 		value = r.Bytes(int(r.U32()))
 	}
+	// A reader that has run out of bytes returns zeros and remembers it, so one check covers all fields.
 	if r.Bad {
 		return 0, 0, nil, nil, Corrupt("operation")
 	}

@@ -60,12 +60,14 @@ func (s *Storage) highestTransfer(ctx context.Context, buckets []shard.BucketID)
 	for i, b := range buckets {
 		items[i].bucket = b
 	}
+	// Transfer numbers decide which of two owners is newer, and any replica set may have seen the latest.
 	for _, set := range s.opts.Link.ReplicaSets() {
 		if set == s.opts.ReplicaSet {
 			continue
 		}
 		resp, err := s.deliverItems(ctx, v1.TransferKind_TRANSFER_KIND_ASK, set, items)
 		if err != nil {
+			// Buckets are force-created because a replica set is gone, so one that is silent must not prevent it.
 			s.opts.Logger.Warn("could not query a replica set about force-created buckets", "replica_set", set, "err", err)
 			continue
 		}

@@ -55,6 +55,7 @@ func (st *step) encode() []byte {
 		b = binary.AppendUvarint(b, it.transfer)
 		b = appendFlag(b, it.readOnly)
 	}
+	// These go into the log, so that every member compares the same totals and reaches the same result.
 	if tellsTaken(st.kind) {
 		for _, it := range st.items {
 			b = binary.AppendUvarint(b, it.taken.Chunks)
@@ -188,8 +189,10 @@ func encodeOutcomes(out []stepOutcome) []byte {
 
 func (s *Storage) decodeOutcomes(items []stepItem, b []byte) ([]stepOutcome, error) {
 	in := decoder{b: b}
+	// The result does not repeat the buckets, because its outcomes are in the order of the items.
 	out := make([]stepOutcome, len(items))
 	for i := range out {
+		// Each bucket has its own outcome, because a refusal need not stop the other moves of the step.
 		if code := in.number(); code != 0 {
 			text, destination := string(in.text()), string(in.text())
 			out[i].err = &shard.Error{Code: shard.Code(code), Bucket: items[i].bucket, ReplicaSet: s.opts.ReplicaSet, Destination: destination, Reason: text}

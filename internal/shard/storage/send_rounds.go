@@ -66,6 +66,8 @@ func (sd *send) delta(ctx context.Context, changes map[*move]dirty, patience tim
 	if len(changes) == 0 {
 		return nil
 	}
+	// Only the keys of the changes were captured. Their values are read now, so a row that was written
+	// many times is sent once.
 	view, err := sd.s.hold(context.WithoutCancel(ctx))
 	if err != nil {
 		return err

@@ -242,8 +242,11 @@ func (s *Storage) sample(ctx context.Context, count uint32) error {
 		if s.table.load(b).state() == shard.Absent {
 			continue
 		}
+		// The callback can only stop the scan, so the reason has to leave it this way.
 		var bad error
 		err := s.eng.View(ctx, func(r engine.Reader) error {
+			// A program that writes wrong hashes usually does so for all of its rows, so a few per bucket reveal it
+			// without a scan of the whole store.
 			n := 0
 			x := readBucket(r, b)
 			return x.scan("", "", func(key, value []byte) bool {

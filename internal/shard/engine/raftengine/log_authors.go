@@ -102,6 +102,7 @@ func (e *Engine) toEnd(w raftrpc.Written) raftrpc.Written {
 	if err != nil {
 		return w
 	}
+	// The stretches are shared with other goroutines and must not be changed in place.
 	list := slices.Clone(w.Stretches)
 	for n := len(list); n > 0 && list[n-1].From > w.Applied; n-- {
 		list = list[:n-1] // it was applied a moment ago, and is found in the log too
@@ -120,6 +121,7 @@ func (e *Engine) toEnd(w raftrpc.Written) raftrpc.Written {
 		}
 		at = next
 	}
+	// After a snapshot has been installed, the rows can be ahead of the log.
 	w.Stretches, w.Last = list, max(last, w.Applied)
 	return w
 }

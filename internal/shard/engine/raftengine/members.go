@@ -538,6 +538,7 @@ func (e *Engine) awaitSuccessor(ctx context.Context, m *mastership) error {
 	defer tick.Stop()
 	patience := time.NewTimer(2 * e.opts.ElectionTimeout)
 	defer patience.Stop()
+	// Stepping down is not enough: until this member knows its successor, it cannot redirect callers.
 	for e.lead.master.Load() == m || e.knownMaster() == "" {
 		select {
 		case <-tick.C:
@@ -545,6 +546,7 @@ func (e *Engine) awaitSuccessor(ctx context.Context, m *mastership) error {
 			if e.lead.master.Load() == m {
 				return &shard.Error{Code: shard.UnreachableReplica, Reason: "the other member did not take over"}
 			}
+			// This member has stepped down, which is what the caller needs. An election will do the rest.
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()

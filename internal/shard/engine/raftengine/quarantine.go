@@ -171,16 +171,20 @@ func (e *Engine) markForQuarantine(err error, spared bool) bool {
 	if e.opts.Transport == nil || !isDamage(err) || !e.hasOthers() {
 		return false
 	}
+	// Quarantine costs this member its vote. If the others still need that for a majority, they could
+	// never elect the master that has to rebuild it.
 	if r := e.raftUp.Load(); !spared && (r != nil && r.State() == raft.Leader || e.ask(context.Background(), markTimeout/2) != errSpared) {
 		if errors.Is(err, wal.ErrCorrupt) {
 			return false // the next start finds that again, and needs the rows to find out who the others are
 		}
 		e.opts.Logger.Error("this member's data is damaged; after a restart it will use only its log and its vote until the other members can rebuild it", "reason", err)
+		// Damaged rows may open without an error, so the next start has to be told not to use them.
 		if metaErr := e.updateMeta(func(m *meta) { m.Damage, m.Trying = shorten(err.Error()), false }); metaErr != nil {
 			e.opts.Logger.Error("cannot record the damage; it will be detected again", "error", metaErr)
 		}
 		return false
 	}
+	// The files are still open, so only the decision is stored here. The next start moves them.
 	if markErr := writeFile(e.fs, e.dir, quarantineMark, []byte(err.Error()+"\n")); markErr != nil {
 		e.opts.Logger.Error("the damaged data cannot be marked for quarantine", "error", markErr)
 		return false

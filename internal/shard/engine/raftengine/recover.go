@@ -251,11 +251,13 @@ func (r *recovery) putInPlace() error {
 // repair truncates or sets aside what cannot be read, and rows that are older than the newest
 // snapshot.
 func (r *recovery) repair(s surveyed) error {
+	// New members are filled from a snapshot, so a damaged one must not stay in place.
 	if s.snapshotDamaged {
 		if err := r.setAside(r.home, snapshotDir); err != nil {
 			return err
 		}
 	}
+	// Rows that are missing are restored from the newest snapshot; see rebuildRows.
 	if s.fromSnapshot {
 		if err := r.setAside(r.home, s.meta.rowsName()); err != nil {
 			return err
@@ -263,6 +265,7 @@ func (r *recovery) repair(s surveyed) error {
 	}
 	if s.logDamaged {
 		_, err := wal.Repair(r.fs.PathJoin(r.home, logDir), nil)
+		// The beginning of the log is missing, so no entry of it can be applied. The rows alone remain.
 		if errors.Is(err, wal.ErrNoRepair) {
 			return r.setAside(r.home, logDir)
 		}
@@ -337,6 +340,8 @@ func (r *recovery) makeAlone(m meta) (err error) {
 			return err
 		}
 	}
+	// The node asks these members before it serves, in case they are not lost after all. An interrupted
+	// run may have appended a configuration of one, which says nothing about them.
 	var former string
 	for _, c := range seen.members {
 		if former == "" || len(c.Servers) > 1 {

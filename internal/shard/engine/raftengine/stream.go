@@ -57,11 +57,14 @@ func (h *streamHeader) check() error {
 	}
 	seen := make(map[string]bool, len(h.Files))
 	for _, f := range h.Files {
+		// The name comes from another node and becomes part of a path, so it must not be able to leave
+		// the directory of the snapshot.
 		if f.Size < 0 || len(f.Name) == 0 || len(f.Name) > 255 || f.Name[0] == '.' || strings.ContainsFunc(f.Name, func(r rune) bool {
 			return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_.", r))
 		}) {
 			return fmt.Errorf("invalid snapshot file %q of %d bytes", f.Name, f.Size)
 		}
+		// A second file of that name would overwrite the first.
 		if seen[f.Name] {
 			return fmt.Errorf("duplicate snapshot file %q", f.Name)
 		}

@@ -35,6 +35,7 @@ func CheckLog(dir string) (*wal.Report, error) {
 	}
 	synced, err := syncedUpTo(nil, dir, metaBeside(dir).Base)
 	if synced > report.LastIndex {
+		// Damage that the log itself shows is the more useful report, because it names a file and an offset.
 		if report.OK {
 			report.Damage = fmt.Sprintf("the log ends at entry %d, but entries up to %d had been synced", report.LastIndex, synced)
 		}
