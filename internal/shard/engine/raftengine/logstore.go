@@ -1,9 +1,11 @@
 package raftengine
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -257,7 +259,15 @@ func (f fatalStable) Set(key, value []byte) error {
 func (f fatalStable) SetUint64(key []byte, v uint64) error {
 	f.e.log.timer.begin()
 	defer f.e.log.timer.end()
-	return f.check(f.StableStore.SetUint64(key, v))
+	err := f.StableStore.SetUint64(key, v)
+	if err != nil && bytes.Equal(key, keyTerm) && f.e.raftUp.Load() != nil && v > 1 {
+		// Raft must not act in a term that is not stored, and would answer the error with a panic of the whole
+		// process. Ending only its goroutine keeps it just as silent. Term 1 is written by a bootstrap, which
+		// handles the error.
+		f.e.fail(fmt.Errorf("log: cannot persist the term: %w", err))
+		runtime.Goexit()
+	}
+	return f.check(err)
 }
 
 // failNow is fail for callers after which Raft panics. It gives OnFatal some time to end the
