@@ -54,8 +54,9 @@ func TestMetrics_areDocumented(t *testing.T) {
 		t.Errorf("only %d metrics found", len(found))
 	}
 	// These are there once a queue has several partitions, or a partition panicked, in a cluster, in a
-	// replica set of several members, or when the tasks in the store were counted.
+	// replica set of several members, when the tasks in the store were counted, or with a namespace that has quotas.
 	later := map[string]bool{
+		"switchyard_namespace_*":                     true,
 		"switchyard_matching_partition_panics_total": true,
 		"switchyard_cluster_clock_ahead_seconds":     true,
 		"switchyard_store_rows_differ":               true, "switchyard_store_compared_timestamp_seconds": true, "switchyard_store_compared_bytes_total": true,
