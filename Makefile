@@ -10,10 +10,10 @@ SHELL  := /bin/bash
 
 # Packages whose tests run after the unit tests and without the race detector:
 # those that start real processes, where the shipped binary is under test, and the
-# simulators, the pure state machine of a partition and the random programs of the model,
+# simulators, the pure rules of partitions, scaling and bucket moves, and the random programs of the model,
 # which run in virtual time and have much to compute.
 PROCESS_TESTS := ./internal/test/crashtest/... ./internal/test/faults/... ./internal/test/model/... \
-	./internal/measure/simulate/... ./internal/matching/partition/...
+	./internal/measure/simulate/... ./internal/matching/partition/... ./internal/matching/scaling ./internal/shard
 
 # Longer fuzzing: make fuzz FUZZTIME=1m, or FUZZTIME=10000000x for a number of runs. FUZZ=Port selects tests by name.
 FUZZTIME ?= 10s
