@@ -400,7 +400,8 @@ func newQueueUpdateCommand(a *app) *cobra.Command {
 		Use:   "update QUEUE",
 		Short: "Change settings of a queue",
 		Long: `Change the given settings of a queue. A value of 0 restores the server's
-default. Tasks that are already in the queue keep their settings.`,
+default. A new lease time or attempt limit also applies to existing tasks that
+have none of their own. Waiting tasks that have reached the new limit become dead.`,
 		Example: "  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m",
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {

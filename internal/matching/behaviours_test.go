@@ -96,18 +96,26 @@ func TestParent_equals_the_vectors(t *testing.T) {
 
 func TestIdle_descriptions_do_not_keep_a_partition_in_memory_but_a_poll_does(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), func(o *Options) { o.IdleTime = 100 * time.Millisecond })
+	ctx, endPoll := context.WithCancel(f.ctx)
+	defer endPoll()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		f.poll("q", 1, time.Second, 0)
+		_, _ = f.PollTasks(ctx, pollRequest("q", 1, 10*time.Minute)) // it is cancelled
 	}()
 	await.True(t, "the poll waits", func() bool {
 		o := f.present(routing.Root("default", "q"))
 		return o != nil && o.waiting.Load() == 1
 	})
 	o := f.present(routing.Root("default", "q"))
+	// Another queue that goes idle shows that enough time has passed, however busy the machine is.
+	for range 3 {
+		f.add("idle", spec("x"))
+		await.True(t, "the other queue is unloaded", func() bool { return !f.isLoaded("idle", 0) })
+	}
+	require.True(t, o == f.present(routing.Root("default", "q")), "it stays in memory while the poll waits")
+	endPoll()
 	<-done
-	require.Equal(t, o, f.present(routing.Root("default", "q")), "it stayed in memory ten times as long as it may be idle")
 	await.True(t, "it is unloaded", func() bool {
 		_, err := f.DescribePartition(f.ctx, &v1.DescribePartitionRequest{Namespace: "default", Queue: "q", OnlyIfLoaded: true})
 		require.NoError(t, err)

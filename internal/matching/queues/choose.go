@@ -10,7 +10,7 @@ import (
 
 // This file chooses the partition for an add (writeTo) and for a poll (choosePoll). Package routing has the arithmetic.
 
-// writeTo is the partition to which a task goes.
+// writeTo is the partition where the search for a task starts.
 func (k *known) writeTo(id routing.TaskID) int32 { return k.placement.Home(id) }
 
 // WritePartition is the partition, of n, to which a task goes.

@@ -14,5 +14,6 @@
 //	BucketCount, Close   report the number of buckets; shut down
 //
 // Package raftengine is the only implementation. To add another, make it pass the conformance tests of package
-// enginetest, and open it in openEngine (server/node.go).
+// enginetest, and open it in openEngine (server/node.go). Verifying files also needs [Verifier], and comparing
+// members needs a Tx that is a [Freezer].
 package engine
