@@ -70,7 +70,7 @@ func TestQueues_anEndThatGotThroughUnheardIsNoRefusal(t *testing.T) {
 	require.Len(t, tasks, 4)
 	completed, err := f.CompleteTasks(f.ctx, &v1.CompleteTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[0].GetLeaseToken()}})
 	require.NoError(t, err)
-	require.Nil(t, completed.GetResults()[0].GetError(), "the task is completed, by this very call")
+	require.Equal(t, reason.OutcomeUnknown, completed.GetResults()[0].GetError().GetReason(), "another lease may have completed it")
 	require.Equal(t, []string{reason.TaskAlreadyCompleted}, f.complete("q", tasks[0]), "when nothing is repeated, a refusal is one")
 
 	release := func() string {

@@ -49,19 +49,17 @@ func (q *Queues) repeatedAdd(ctx context.Context, id routing.Partition, results 
 	}
 }
 
-// When the task has been completed, perhaps by an earlier lease's successor, the caller is told
-// that it has: TASK_ALREADY_COMPLETED wants nothing of it. Of the others it is not known whether
-// this very call ended the lease, or time did.
+// A repeated call that finds its lease over cannot tell whether its own first try has ended it, or time
+// and another worker have. Success and refusal could both be false, so the outcome is reported as unknown.
 
 // leaseOver are the reasons that say that a lease is over.
 var leaseOver = []string{
 	reason.LeaseLost, reason.TaskAlreadyCompleted, reason.TaskDead, reason.TaskCancelled, reason.TaskExpired, reason.TaskNotFound,
 }
 
-// repeatedComplete: the task is completed, which is what was asked for.
 func repeatedComplete(r *v1.ItemResult) *v1.ItemResult {
 	if r.GetError().GetReason() == reason.TaskAlreadyCompleted {
-		return &v1.ItemResult{}
+		return refusedItem(errEndUnknown)
 	}
 	return r
 }
