@@ -1,0 +1,155 @@
+package raftengine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+)
+
+// HandOver implements engine.Group.
+func (e *Engine) HandOver(ctx context.Context, id string) error {
+	return e.asMaster(ctx, func(m *mastership) error { return e.handOver(ctx, m, id) })
+}
+
+func (e *Engine) handOver(ctx context.Context, m *mastership, id string) error {
+	if id == e.id() {
+		return nil
+	}
+	// Proposals are held back below, so a target that does not answer would stop all writes for
+	// nothing. Find one that does first.
+	target, err := e.successor(ctx, m, id)
+	if err != nil || target == nil {
+		return err
+	}
+	// Raft refuses commands during a transfer, so it is not given any. They wait here instead. If
+	// the transfer succeeds, demote sends their callers to the new master. If not, resume passes
+	// them on to Raft.
+	settled := e.queue.pause()
+	defer func() {
+		e.awaitAccepting(m)
+		e.queue.resume()
+	}()
+	wait, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	select {
+	// Nothing is left whose outcome the change of master could make unknown.
+	case <-settled:
+	case <-m.lost:
+		return nil
+	case <-wait.Done():
+		return &shard.Error{Code: shard.OutOfSync, Reason: "timed out waiting for in-flight commands to replicate", Err: wait.Err()}
+	}
+	for range handOverTries {
+		if err = e.await(ctx, e.raft.LeadershipTransferToServer(target.ID, target.Address)); err == nil {
+			return e.awaitSuccessor(ctx, m)
+		}
+		// A member that has just fallen behind, for instance, can take over at the next attempt. Raft
+		// refuses that one too as long as it has not given up the last.
+		e.awaitAccepting(m)
+		if ctx.Err() != nil || e.lead.master.Load() != m {
+			break
+		}
+	}
+	// The attempt counted as failed here, but the other member may have been elected all the same.
+	if e.lead.master.Load() != m {
+		return e.awaitSuccessor(ctx, m)
+	}
+	return &shard.Error{Code: shard.UnreachableReplica, Reason: "the other member did not take over", Err: err}
+}
+
+// awaitAccepting waits until Raft takes commands again after a transfer that failed, or until this member
+// is no longer the master. A transfer can count as failed while its last message is still under way, and
+// until that has ended Raft refuses every command. Commands that were handed over too early would get
+// their answer only with the next change of master, and hold their places in the window until then.
+func (e *Engine) awaitAccepting(m *mastership) {
+	for e.lead.master.Load() == m {
+		if err := e.raft.Barrier(0).Error(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+			return
+		}
+		// Raft tells nobody when it has given up, so it is asked again.
+		select {
+		case <-m.lost:
+			return
+		case <-time.After(acceptingPause):
+		}
+	}
+}
+
+// successor waits until a member answers that can take over, and returns the one with most of the
+// log. With an id, only that member will do. It returns nil if this member is no longer the master.
+func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft.Server, error) {
+	t := e.opts.Transport
+	from := t.Stamp()
+	// The callers of the master are already waiting, so it keeps its place rather than wait for long.
+	patience := time.NewTimer(settleTimeout)
+	defer patience.Stop()
+	for {
+		// Taken before the members are looked at, so that no answer is missed in between.
+		changed := t.Changed()
+		var best *raft.Server
+		var most uint64
+		voters := 0
+		for _, s := range e.servers() {
+			if s.Suffrage != raft.Voter || string(s.ID) == e.Identity() || id != "" && raftrpc.NameOf(string(s.ID)) != id {
+				continue
+			}
+			voters++
+			match, _ := t.Progress(string(s.ID), m.term)
+			// An answer from before the call does not show that the member is still there.
+			if t.Confirmed(string(s.ID), m.term) > from && (best == nil || match > most) {
+				best, most = &s, match
+			}
+		}
+		switch {
+		case voters == 0 && id != "":
+			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("there is no other voter named %s", id)}
+		case voters == 0:
+			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "there is no other voter"}
+		case best != nil:
+			return best, nil
+		}
+		select {
+		case <-changed:
+		case <-m.lost:
+			return nil, nil
+		case <-patience.C:
+			return nil, &shard.Error{Code: shard.UnreachableReplica, Reason: "no eligible successor is responding"}
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-e.stop:
+			return nil, errClosed()
+		}
+	}
+}
+
+// awaitSuccessor waits until this member knows the new master, so that it can direct callers there.
+// If that takes too long, it is enough that this member is no longer the master.
+func (e *Engine) awaitSuccessor(ctx context.Context, m *mastership) error {
+	tick := time.NewTicker(2 * time.Millisecond)
+	defer tick.Stop()
+	patience := time.NewTimer(2 * e.opts.ElectionTimeout)
+	defer patience.Stop()
+	// Stepping down is not enough: until this member knows its successor, it cannot redirect callers.
+	for e.lead.master.Load() == m || e.knownMaster() == "" {
+		select {
+		case <-tick.C:
+		case <-patience.C:
+			if e.lead.master.Load() == m {
+				return &shard.Error{Code: shard.UnreachableReplica, Reason: "the other member did not take over"}
+			}
+			// This member has stepped down, which is what the caller needs. An election will do the rest.
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-e.stop:
+			return errClosed()
+		}
+	}
+	return nil
+}
