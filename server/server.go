@@ -229,6 +229,7 @@ func (s *Server) Run(ctx context.Context) error {
 		defer following.Wait()
 		defer stop()
 	}
+	// Each port has three servers. There is room for all of their results, so none blocks if the stop is given up.
 	ended := make(chan error, 3*len(ports))
 	for _, p := range ports {
 		go func() { ended <- s.grpc.Serve(p.HTTP2()) }()
@@ -259,6 +260,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if reason.Of(failure) == reason.StorageFailed {
 		timeout, limit = min(timeout, failedStopTime), s.failedStopLimit
 	}
+	// A write to a stalled disk cannot be cancelled, so the shutdown runs where it can be left behind.
 	stopped := make(chan error, 1)
 	go func() { stopped <- s.shutdown(ports, ended, running, timeout) }()
 	select {

@@ -259,6 +259,7 @@ func (c *serverConn) read() {
 			_, dup := c.calls[f.call]
 			c.calls[f.call] = cancel
 			c.cmu.Unlock()
+			// The client could not tell the answers to two calls with one number apart.
 			if dup {
 				cancel()
 				f.body.Free()
@@ -272,6 +273,7 @@ func (c *serverConn) read() {
 			}
 			c.running.Add(1)
 			c.s.callBegins()
+			// The call stays on this goroutine and the reading moves on, so the call need not wait to be scheduled.
 			go c.read()
 			c.handle(ctx, cancel, f, m, message)
 			return
