@@ -211,7 +211,7 @@ func (s *batcher[T]) board() (batch []T, tasks int) {
 // bring. Called with mu held.
 func (s *batcher[T]) await(want int, took time.Duration) {
 	limit := min(took/4, 500*time.Microsecond)
-	patience := min(max(took/16, 20*time.Microsecond), limit)
+	maxGap := min(max(took/16, 20*time.Microsecond), limit)
 	start := time.Now()
 	last, seen := start, len(s.waiting)
 	for len(s.waiting) < want {
@@ -222,7 +222,7 @@ func (s *batcher[T]) await(want int, took time.Duration) {
 		if len(s.waiting) > seen {
 			last, seen = now, len(s.waiting)
 		}
-		if now.Sub(last) > patience || now.Sub(start) > limit {
+		if now.Sub(last) > maxGap || now.Sub(start) > limit {
 			return
 		}
 	}

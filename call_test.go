@@ -75,7 +75,7 @@ func TestCall_withoutAWorkerOrAnAnswerSaysWhich(t *testing.T) {
 		t.Errorf("without an answer: %v", err)
 	}
 	select {
-	case <-ended: // the handler's context ended with the caller's patience
+	case <-ended: // the handler's context ended with the caller's timeout
 	case <-ctx.Done():
 		t.Error("the handler was not told that its caller left")
 	}

@@ -130,15 +130,15 @@ func (w *Worker) extend(ctx context.Context, batch []extension) {
 		Queue:      w.queue,
 		Extensions: make([]*v1.ExtendLeasesRequest_Extension, len(batch)),
 	}
-	patience := batch[0].lease
+	timeout := batch[0].lease
 	for i, e := range batch {
 		request.Extensions[i] = &v1.ExtendLeasesRequest_Extension{
 			LeaseToken: e.job.token,
 			LeaseTime:  durationProto(w.opts.LeaseTime),
 		}
-		patience = min(patience, e.lease)
+		timeout = min(timeout, e.lease)
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(patience/3, shortestLease))
+	ctx, cancel := context.WithTimeout(ctx, max(timeout/3, shortestLease))
 	defer cancel()
 	start := time.Now()
 	response, err := w.client.tasks.ExtendLeases(ctx, request)

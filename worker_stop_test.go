@@ -218,6 +218,6 @@ func TestWorker_resultsOlderThanTheLeaseAreGivenUp(t *testing.T) {
 			t.Errorf("reported %v", e)
 		}
 	case <-time.After(await.Limit):
-		t.Fatal("tried for ever")
+		t.Fatal("tried forever")
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/switchyard-dev/switchyard/balance"
 )
 
-// patience is how long an endpoint of an aperture may be connecting before it
+// slowConnect is how long an endpoint of an aperture may be connecting before it
 // counts as busy and another takes its place.
-const patience = time.Second
+const slowConnect = time.Second
 
 // entry is one endpoint with its connection.
 type entry struct {
@@ -26,7 +26,7 @@ type entry struct {
 	// Under lb.mu.
 	state  connectivity.State
 	failed bool // the last attempt to connect failed; until one succeeds
-	slow   bool // connecting for longer than patience
+	slow   bool // connecting for longer than slowConnect
 	gone   bool
 }
 
@@ -104,7 +104,7 @@ func (e *entry) changed(l *nodeConn, s balancer.SubConnState) {
 		}
 	case connectivity.Connecting:
 		if b.aperture.Load() {
-			time.AfterFunc(patience, func() { e.tooSlow(l) })
+			time.AfterFunc(slowConnect, func() { e.tooSlow(l) })
 		}
 	}
 	e.setStatus()

@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"switchyard": main})
 }
 
-// patience bounds every wait of a script.
-const patience = await.Limit
+// waitLimit bounds every wait of a script.
+const waitLimit = await.Limit
 
 // TestScripts runs the program as its users do, against real servers.
 func TestScripts(t *testing.T) {
@@ -76,12 +76,12 @@ func cmdAwait(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: await FILE")
 	}
-	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); ; time.Sleep(5 * time.Millisecond) {
 		if info, err := os.Stat(ts.MkAbs(args[0])); err == nil && info.Size() > 0 {
 			return
 		}
 		if time.Now().After(end) {
-			ts.Fatalf("%s did not come within %v", args[0], patience)
+			ts.Fatalf("%s did not come within %v", args[0], waitLimit)
 		}
 	}
 }
@@ -101,13 +101,13 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	pattern, err := regexp.Compile("(?m)" + args[0])
 	ts.Check(err)
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); ; time.Sleep(20 * time.Millisecond) {
 		err := ts.Exec(args[1], args[2:]...)
 		if err == nil && pattern.MatchString(ts.ReadFile("stdout")) {
 			return
 		}
 		if time.Now().After(end) {
-			ts.Fatalf("no output matched %s within %v", args[0], patience)
+			ts.Fatalf("no output matched %s within %v", args[0], waitLimit)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func cmdFound(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	pattern, err := regexp.Compile(args[2])
 	ts.Check(err)
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); ; time.Sleep(10 * time.Millisecond) {
 		// It need not be there yet.
 		text, _ := os.ReadFile(ts.MkAbs(args[1]))
 		if m := pattern.FindSubmatch(text); m != nil {
@@ -61,7 +61,7 @@ func cmdFound(ts *testscript.TestScript, neg bool, args []string) {
 			return
 		}
 		if time.Now().After(end) {
-			ts.Fatalf("nothing in %s matched %s within %v:\n%s", args[1], args[2], patience, text)
+			ts.Fatalf("nothing in %s matched %s within %v:\n%s", args[1], args[2], waitLimit, text)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func cmdSets(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	members, err := strconv.Atoi(args[1])
 	ts.Check(err)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	c, err := localsets.Start(ctx, localsets.Options{Sets: args[2:], Members: members, Buckets: uint32(buckets), Bare: true, Engine: raftengine.Options{Memory: true}})
 	ts.Check(err)

@@ -99,7 +99,7 @@ func TestTransfers_responsesDisplaceTheSlowestClient(t *testing.T) {
 func TestTransfers_slowSendersGiveWayWhenOthersAreRefused(t *testing.T) {
 	withClients(t, func(t *testing.T, a, b, c *client) {
 		require.Empty(t, refusedBy(a.Receive(6*mib))+refusedBy(b.Receive(6*mib)))
-		time.Sleep(2 * patience)
+		time.Sleep(2 * crowdedTimeout)
 		require.NotEmpty(t, refusedBy(c.Receive(mib)))
 		time.Sleep(2 * tick)
 		require.Empty(t, refusedBy(c.Receive(mib)))

@@ -49,7 +49,7 @@ func (a *amount) add(b amount) {
 }
 
 // counted returns what a message of n bytes counts for. However small a budget is, the message must fit while there is no other,
-// or its sender would retry for ever.
+// or its sender would retry forever.
 func (p *Pool) counted(n int64) amount {
 	return amount{node: min(n, p.node.share/3*2), connection: min(n, p.connection.share/3*2)}
 }

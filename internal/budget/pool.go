@@ -27,8 +27,8 @@ const (
 	shares = 2 * int64(kinds)
 	// tick is the unit in which the age of transfers is measured, so that calls need not read the clock.
 	tick = 250 * time.Millisecond
-	// patience replaces the timeout while requests are refused because transfers fill the node's share.
-	patience = 2 * time.Second
+	// crowdedTimeout replaces the timeout while requests are refused because transfers fill the node's share.
+	crowdedTimeout = 2 * time.Second
 )
 
 // Why a connection is closed.
@@ -108,7 +108,7 @@ func (p *Pool) Watch(ctx context.Context) {
 			switch {
 			case s.age > p.timeout:
 				s.account.evict(causeTimeout)
-			case s.age > patience && crowded && p.used[transfer].Load() > p.node.share/4:
+			case s.age > crowdedTimeout && crowded && p.used[transfer].Load() > p.node.share/4:
 				s.account.evict(causeMemory)
 			}
 		}

@@ -137,7 +137,7 @@ func (f *fixture) work(ctx context.Context, queue string, max int, wait time.Dur
 // forceLoadStory adds 1,000 tasks to 16 partitions on so many nodes, unloads all of
 // them, and returns how long a single new worker, whose one poll comes to the same
 // partition each time and takes up to most tasks, took for the first and for the last.
-func forceLoadStory(t *testing.T, nodes, most int, off bool, patience time.Duration) (first, last time.Duration, got int) {
+func forceLoadStory(t *testing.T, nodes, most int, off bool, timeout time.Duration) (first, last time.Duration, got int) {
 	_, fs := newCluster(t, nodes, func(id routing.Partition) int { return int(id.Number) % nodes }, func(o *Options) { o.NoForceLoad = off })
 	f := fs[0]
 	f.makeQueue("q", 16)
@@ -153,7 +153,7 @@ func forceLoadStory(t *testing.T, nodes, most int, off bool, patience time.Durat
 		require.NoError(t, err)
 	}
 	at := fs[5%nodes]
-	ctx, stop := context.WithTimeout(f.ctx, patience)
+	ctx, stop := context.WithTimeout(f.ctx, timeout)
 	defer stop()
 	begin := time.Now()
 	for got < 1000 {

@@ -14,7 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// end runs an Settle and explains each item that failed.
+// end runs a Settle and explains each item that failed.
 func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queue string, c *partition.Settle, tokens func(i int) []byte) ([]*v1.ItemError, error) {
 	id, err := partitionOf(h, namespace, queue)
 	if err != nil {

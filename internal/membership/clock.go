@@ -87,8 +87,8 @@ func compareClocks(others []difference, waited time.Duration) (from difference, 
 
 func byAhead(a, b difference) int { return cmp.Compare(a.ahead, b.ahead) }
 
-// standing is what a node found out at the last look at its clock.
-type standing struct {
+// clockStatus is what a node found out at the last look at its clock.
+type clockStatus struct {
 	ahead time.Duration
 	waits error
 }
@@ -99,7 +99,7 @@ func (m *Membership) Waits() error {
 	if m.gossip == nil {
 		return nil
 	}
-	return m.gossip.standing.Load().waits
+	return m.gossip.clockStatus.Load().waits
 }
 
 // ClockAhead returns how far this node's clock is ahead of the cluster's, negative when it is behind;
@@ -108,7 +108,7 @@ func (m *Membership) ClockAhead() time.Duration {
 	if m.gossip == nil {
 		return 0
 	}
-	return m.gossip.standing.Load().ahead
+	return m.gossip.clockStatus.Load().ahead
 }
 
 // hear notes what another node's clock shows now.
@@ -172,7 +172,7 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration) {
 		if len(others) > 0 {
 			from, right = compareClocks(others, waited)
 		}
-		s := standing{ahead: from.ahead}
+		s := clockStatus{ahead: from.ahead}
 		switch {
 		case begun.IsZero() && right:
 			start := int64(0)
@@ -190,7 +190,7 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration) {
 				g.m.log.Warn("cluster: other nodes may still see this node as starting", "err", err)
 			}
 		}
-		g.standing.Store(&s)
+		g.clockStatus.Store(&s)
 		if is := !right && from.node != ""; is != wrong {
 			wrong = is
 			if wrong {

@@ -135,8 +135,8 @@ func TestNode_whose_clock_is_wrong_does_not_begin_because_it_is_cut_off(t *testi
 	w.cut(map[string]int{b.Address(): 1})
 	sees(t, b, "b")
 	for range 2 {
-		old := b.gossip.standing.Load()
-		await.True(t, "the clocks are compared again", func() bool { return b.gossip.standing.Load() != old })
+		old := b.gossip.clockStatus.Load()
+		await.True(t, "the clocks are compared again", func() bool { return b.gossip.clockStatus.Load() != old })
 	}
 	require.ErrorContains(t, b.Waits(), "1h0m0s ahead")
 	clock.by.Store(0)

@@ -88,8 +88,8 @@ type gossip struct {
 	heard  chan struct{}  // has a value when another node has told its time
 	// moved has a value when the addresses of other nodes have changed.
 	moved chan struct{}
-	// standing is never nil.
-	standing atomic.Pointer[standing]
+	// clockStatus is never nil.
+	clockStatus atomic.Pointer[clockStatus]
 
 	mu       sync.Mutex
 	seeds    []string
@@ -129,7 +129,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 		g.vanished[a] = vanished{address: a, at: time.Now()}
 		g.seen[a] = time.Now()
 	}
-	g.standing.Store(&standing{waits: whyWaits(difference{}, false)})
+	g.clockStatus.Store(&clockStatus{waits: whyWaits(difference{}, false)})
 	if g.wall = o.wall; g.wall == nil {
 		g.wall = wallClock
 	}

@@ -8,7 +8,7 @@ import (
 
 // The explorer goes through every order of events of the move protocol within bounds. Its world is one
 // bucket on up to three replica sets and a network that may lose, repeat and reorder everything: what
-// was once sent stays deliverable for ever, and nothing has to be delivered. Data are a version
+// was once sent stays deliverable forever, and nothing has to be delivered. Data are a version
 // number: every acknowledged write makes the next one. What the sets do is decided by the functions of
 // this package alone, called the way the storage calls them.
 

@@ -5,7 +5,7 @@ import "fmt"
 // TransferOutcome is what a replica set answers when the destination of a transfer asks what became of it.
 type TransferOutcome uint8
 
-// Transfer outcomes. TransferSent and TransferOver are true for ever once given, so any replica may give
+// Transfer outcomes. TransferSent and TransferOver are true forever once given, so any replica may give
 // them; the other two only a master that has made sure that it is one.
 const (
 	// TransferUnknown: the replica set has not heard of the transfer.
@@ -64,7 +64,7 @@ func OnOutcome(b BucketID, t uint64, v TransferOutcome, taken Progress) (Event, 
 // ReceiverState is the state of a transfer at its destination.
 type ReceiverState uint8
 
-// Receiver states. All but ReplyMissing and ReplyReceiving are true for ever once given.
+// Receiver states. All but ReplyMissing and ReplyReceiving are true forever once given.
 const (
 	// ReplyMissing: the destination has not heard of the transfer.
 	ReplyMissing ReceiverState = 0

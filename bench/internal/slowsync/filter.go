@@ -69,7 +69,7 @@ func program() []unix.SockFilter {
 	return append(p, stmt(ret, unix.SECCOMP_RET_ALLOW))
 }
 
-// install puts the filter on the calling thread, for ever and for all that it
+// install puts the filter on the calling thread, forever and for all that it
 // executes, and returns the descriptor that a supervisor listens on.
 func install() (int, error) {
 	if auditArch == 0 {

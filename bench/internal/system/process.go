@@ -99,14 +99,14 @@ func (p *process) tail() string {
 }
 
 // stop asks the process to end and kills its group when it takes too long.
-func (p *process) stop(sig syscall.Signal, patience time.Duration) error {
+func (p *process) stop(sig syscall.Signal, timeout time.Duration) error {
 	_ = p.cmd.Process.Signal(sig)
 	select {
 	case <-p.done:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 		<-p.done
-		return fmt.Errorf("the server did not stop within %v and was killed", patience)
+		return fmt.Errorf("the server did not stop within %v and was killed", timeout)
 	}
 	// What is left of its group, helpers of the server for example.
 	if err := syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {

@@ -98,7 +98,7 @@ func (q *readyQueue) setRates(f Fairness, share float64) {
 	}
 	// How many tasks of a key are kept in memory depends on its limit.
 	for k := range q.gaps {
-		q.hunger(k)
+		q.updateRefill(k)
 	}
 }
 

@@ -155,7 +155,7 @@ func (q *readyQueue) pushFresh(t *task) {
 	q.fresh++
 	q.bytes += t.size()
 	if k.hasGap {
-		q.hunger(k)
+		q.updateRefill(k)
 	}
 	if p := t.position(); q.last.Before(p) {
 		q.last = p
@@ -332,7 +332,7 @@ func (q *readyQueue) leftFresh(t *task) {
 	q.fresh--
 	q.bytes -= t.size()
 	if t.queue.hasGap {
-		q.hunger(t.queue)
+		q.updateRefill(t.queue)
 	}
 }
 
@@ -343,7 +343,7 @@ func (q *readyQueue) setGap(k *keyQueue, p rows.Position) {
 	}
 	k.hasGap, k.gap = true, p
 	q.gaps[k] = struct{}{}
-	q.hunger(k)
+	q.updateRefill(k)
 }
 
 func (q *readyQueue) noGap(k *keyQueue) {
@@ -352,8 +352,8 @@ func (q *readyQueue) noGap(k *keyQueue) {
 	delete(q.wantsRefill, k)
 }
 
-// hunger updates whether a key with a gap wants more tasks from the store.
-func (q *readyQueue) hunger(k *keyQueue) {
+// updateRefill updates whether a key with a gap wants more tasks from the store.
+func (q *readyQueue) updateRefill(k *keyQueue) {
 	// Waiting until half of them are gone makes each read worth its while.
 	if k.fresh < (min(q.room(k), gapRoom)+1)/2 {
 		q.wantsRefill[k] = struct{}{}

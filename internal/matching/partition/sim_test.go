@@ -316,7 +316,7 @@ func eachSeed(t *testing.T, run func(t *testing.T, seed uint64, rough bool)) {
 	}
 }
 
-func TestCore_keeps_its_promises_under_random_events_and_crashes(t *testing.T) {
+func TestPartition_keeps_its_promises_under_random_events_and_crashes(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64, rough bool) {
 		runSim(t, seed, rough, partitiontest.Options{
 			Forwarding: partition.Forwarding{Off: true},

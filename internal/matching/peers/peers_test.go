@@ -32,14 +32,14 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-const patience = 60 * time.Second
+const waitLimit = 60 * time.Second
 
 // TestMain looks for goroutines that stay; those of gossip end a while after it.
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if code == 0 {
 		err := goleak.Find()
-		for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = goleak.Find() {
+		for end := time.Now().Add(waitLimit); err != nil && time.Now().Before(end); err = goleak.Find() {
 			time.Sleep(50 * time.Millisecond)
 		}
 		if err != nil {
@@ -268,7 +268,7 @@ func (m *member) sees(t *testing.T, n int) {
 }
 
 func TestQueue_outlives_a_node_that_leaves(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*waitLimit)
 	defer cancel()
 	store := newStore(t, ctx)
 	a := startMember(t, ctx, store, "a")

@@ -86,7 +86,7 @@ func (f *failover) run(ctx context.Context, in setup) error {
 // recovered waits for the first write that began after the master was dead, and returns how long after
 // the killing it succeeded.
 func (l *load) recovered(ctx context.Context, killed, dead time.Time) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
 	for {
 		if first, ok := l.firstAfter(dead); ok {

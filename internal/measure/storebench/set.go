@@ -17,8 +17,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
-// patience bounds every wait for a process or a replica set.
-const patience = 60 * time.Second
+// waitLimit bounds every wait for a process or a replica set.
+const waitLimit = 60 * time.Second
 
 // process is a member in a process of its own.
 type process struct {
@@ -73,7 +73,7 @@ func (p *process) read() (string, error) {
 			return "", fmt.Errorf("member %s ended", p.id)
 		}
 		return line, nil
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		return "", fmt.Errorf("member %s says nothing", p.id)
 	}
 }
@@ -97,7 +97,7 @@ func (p *process) stop() {
 		return
 	}
 	_ = p.in.Close()
-	guard := time.AfterFunc(patience, func() { _ = p.cmd.Process.Kill() })
+	guard := time.AfterFunc(waitLimit, func() { _ = p.cmd.Process.Kill() })
 	defer guard.Stop()
 	for range p.lines {
 	}
@@ -152,7 +152,7 @@ func startSet(ctx context.Context, dir string, size int, profile string) (_ *set
 
 // wait waits until all members are there and have everything.
 func (s *set) wait(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
 	for {
 		info := s.router.Info(ctx)
@@ -167,7 +167,7 @@ func (s *set) wait(ctx context.Context) error {
 
 // master returns the member that is master.
 func (s *set) master(ctx context.Context) (*process, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
 	for ctx.Err() == nil {
 		for _, r := range s.router.Info(ctx).ReplicaSets {

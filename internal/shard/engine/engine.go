@@ -163,13 +163,13 @@ type Machine interface {
 	Apply(tx Tx, cmd *Command) (result []byte, err error)
 }
 
-// Doubler is a Machine whose number of buckets may be doubled while it runs. An engine
+// Splitter is a Machine whose number of buckets may be doubled while it runs. An engine
 // then takes a directory or a snapshot whose number is a power of two times its own, or the
 // other way round, and the machine checks the rest by its rows.
-type Doubler interface {
+type Splitter interface {
 	Machine
-	// Doubles marks the interface.
-	Doubles()
+	// Splits marks the interface.
+	Splits()
 }
 
 // Doubled reports whether one number of buckets is the other, doubled any number of times.
@@ -201,9 +201,9 @@ type Tx interface {
 	Delete(keyLen int) (key []byte)
 	// DeleteRange deletes all rows whose keys are at least from and below to.
 	DeleteRange(from, to []byte)
-	// Settle makes everything that earlier commands wrote visible to View. A machine
+	// Flush makes everything that earlier commands wrote visible to View. A machine
 	// calls it before it lets readers see a change of its own, such as a bucket's state.
-	Settle() error
+	Flush() error
 }
 
 // Freezer is a Tx that can hold on to a moment.

@@ -71,8 +71,8 @@ const (
 	// firstBackoff doubles with every failure in a row, up to lastBackoff.
 	firstBackoff = 250 * time.Millisecond
 	lastBackoff  = 10 * time.Second
-	// othersMoveWait is how often it looks whether moves that are not its own have ended, and patience how long
-	// it waits for that; then it goes on without those buckets.
+	// othersMoveWait is how often the rebalancer checks whether moves started by others have ended. After
+	// timeout it continues without those buckets.
 	othersMoveWait = 500 * time.Millisecond
 	timeout        = 30 * time.Second
 )

@@ -186,7 +186,7 @@ func TestRebalancer_waitsForMovesThatAreNotItsOwn(t *testing.T) {
 		if s := r.Status(); s.Phase != Waiting || !strings.Contains(s.Reason, "7 buckets are already moving") {
 			t.Errorf("status %+v", s)
 		}
-		// What never ends does not hold it for ever.
+		// What never ends does not hold it forever.
 		time.Sleep(timeout)
 		expect(t, f, "a 50, b 50")
 	})

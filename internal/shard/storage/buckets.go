@@ -265,7 +265,7 @@ func (s *Storage) room(b shard.BucketID) error {
 }
 
 // applySystem carries out a system function. Each function changes the state in memory only after
-// everything that can fail, and after Settle has made the rows of earlier commands visible: a
+// everything that can fail, and after Flush has made the rows of earlier commands visible: a
 // reader that finds the new state must also find the rows that belong to it.
 func (s *Storage) applySystem(etx engine.Tx, cmd *engine.Command) ([]byte, error) {
 	tx := &s.tx
@@ -320,7 +320,7 @@ func (s *Storage) applyBootstrap(tx *Tx, args []byte) error {
 	if err := tx.Put(SpaceBucket, 0, []byte{rangesRow}, append([]byte{rangesVersion}, args...)); err != nil {
 		return err
 	}
-	if err := tx.tx.Settle(); err != nil {
+	if err := tx.tx.Flush(); err != nil {
 		return err
 	}
 	// The lock is held over all buckets, so that nobody counts or announces half of them.
@@ -361,7 +361,7 @@ func (s *Storage) applySetState(tx *Tx, args []byte) error {
 	if err := putRow(tx, b, row); err != nil {
 		return err
 	}
-	if err := tx.tx.Settle(); err != nil {
+	if err := tx.tx.Flush(); err != nil {
 		return err
 	}
 	s.table.set(b, row)

@@ -114,8 +114,8 @@ func (s *Storage) applyChunk(tx *Tx, args []byte) ([]byte, error) {
 }
 
 // progress records how far a RECEIVING bucket has got. No reader may use its rows yet, and nobody
-// waits for this change, so the command needs neither Settle nor a notification. That matters,
-// because Settle would commit the rows of every chunk on its own.
+// waits for this change, so the command needs neither Flush nor a notification. That matters,
+// because Flush would commit the rows of every chunk on its own.
 func (t *bucketTable) progress(b shard.BucketID, r shard.Row) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

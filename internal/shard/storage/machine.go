@@ -37,8 +37,8 @@ func (m machine) Reset(r engine.Reader) error {
 	return m.s.table.read(r)
 }
 
-// Doubles implements engine.Doubler.
-func (machine) Doubles() {}
+// Splits implements engine.Splitter.
+func (machine) Splits() {}
 
 // Apply carries out a command. The outcome must follow from the rows and the command alone, never
 // from a clock, the order of a map, the configuration of this member, or a row that it cannot read

@@ -122,7 +122,7 @@ func (s *Storage) applyMetadata(tx *Tx, args []byte) error {
 		err = tx.Put(SpaceMetadata, 0, []byte(name), []byte(text))
 	}
 	if err == nil {
-		err = tx.tx.Settle()
+		err = tx.tx.Flush()
 	}
 	if err == nil {
 		s.metadata.set(name, text)

@@ -134,7 +134,7 @@ func (s *Storage) applySteps(tx *Tx, args []byte) ([]byte, error) {
 	}
 	// The new state may let readers in, at the destination of a move above all. They must find the
 	// rows that the last chunks have written.
-	if err := tx.tx.Settle(); err != nil {
+	if err := tx.tx.Flush(); err != nil {
 		return nil, err
 	}
 	if st.kind == shard.EventSend {

@@ -27,22 +27,22 @@ func (s *Storage) message(kind v1.TransferKind, to string) *v1.TransferRequest {
 }
 
 // deliver sends a message and returns the response. It repeats the message while the error is
-// temporary and patience has not run out. failed, if not nil, is called with the error of each
+// temporary and the timeout has not run out. failed, if not nil, is called with the error of each
 // attempt that is followed by another.
-func (s *Storage) deliver(ctx context.Context, req *v1.TransferRequest, patience time.Duration, failed func(error)) (*v1.TransferResponse, error) {
+func (s *Storage) deliver(ctx context.Context, req *v1.TransferRequest, timeout time.Duration, failed func(error)) (*v1.TransferResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, messageTime)
 	defer cancel()
 	first := time.Now()
 	for {
-		// An attempt without an answer ends with the caller's patience, which may be much shorter
+		// An attempt without an answer ends with the caller's timeout, which may be much shorter
 		// than messageTime.
-		try, cancelTry := context.WithTimeout(ctx, max(patience-time.Since(first), retryPause))
+		try, cancelTry := context.WithTimeout(ctx, max(timeout-time.Since(first), retryPause))
 		resp, err := s.opts.Link.Transfer(try, req)
 		cancelTry()
 		if err == nil && len(resp.GetReplies()) != len(req.GetItems()) {
 			return nil, &shard.Error{Code: shard.BucketReceiveData, Destination: req.GetTo(), Reason: "its response does not match the request"}
 		}
-		if err == nil || !passing(err) && !errors.Is(err, context.DeadlineExceeded) || time.Since(first)+retryPause >= patience {
+		if err == nil || !passing(err) && !errors.Is(err, context.DeadlineExceeded) || time.Since(first)+retryPause >= timeout {
 			return resp, err
 		}
 		if failed != nil {
@@ -67,8 +67,8 @@ func passing(err error) bool {
 }
 
 // exchange sends a message and records the replies. Moves with a bad reply are aborted.
-func (sd *send) exchange(ctx context.Context, req *v1.TransferRequest, moves []*move, patience time.Duration) error {
-	resp, err := sd.s.deliver(ctx, req, patience, sd.lastError(moves))
+func (sd *send) exchange(ctx context.Context, req *v1.TransferRequest, moves []*move, timeout time.Duration) error {
+	resp, err := sd.s.deliver(ctx, req, timeout, sd.lastError(moves))
 	return sd.note(resp, err, moves)
 }
 
@@ -120,7 +120,7 @@ type batch struct {
 }
 
 // stream sends the chunks that produce passes to its argument. Reading and sending overlap.
-func (sd *send) stream(ctx context.Context, patience time.Duration, produce func(ctx context.Context, give func(m *move, c *chunkMaker) error) error) error {
+func (sd *send) stream(ctx context.Context, timeout time.Duration, produce func(ctx context.Context, give func(m *move, c *chunkMaker) error) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	batches := make(chan *batch, chunksAhead)
@@ -204,7 +204,7 @@ func (sd *send) stream(ctx context.Context, patience time.Duration, produce func
 		if sd.pace != nil {
 			sd.pace.wait(ctx, b.size, sd.s.opts.CopyRate)
 		}
-		flights = append(flights, sd.launch(ctx, b, patience))
+		flights = append(flights, sd.launch(ctx, b, timeout))
 	}
 	for len(flights) > 0 {
 		land()
@@ -225,12 +225,12 @@ type flight struct {
 	took time.Duration
 }
 
-func (sd *send) launch(ctx context.Context, b *batch, patience time.Duration) *flight {
+func (sd *send) launch(ctx context.Context, b *batch, timeout time.Duration) *flight {
 	f := &flight{b: b, done: make(chan struct{})}
 	go func() {
 		defer close(f.done)
 		began := time.Now()
-		f.resp, f.err = sd.s.deliver(ctx, b.req, patience, sd.lastError(b.moves))
+		f.resp, f.err = sd.s.deliver(ctx, b.req, timeout, sd.lastError(b.moves))
 		f.took = time.Since(began)
 	}()
 	return f

@@ -62,7 +62,7 @@ func (sd *send) changes() (map[*move]dirty, int, error) {
 // delta sends the current rows of the changed keys. To keep the sum, it needs to know what the
 // destination has of each key, and that is what was last sent, not what some earlier view shows: a
 // write between two views can be visible in the first and captured only for the second.
-func (sd *send) delta(ctx context.Context, changes map[*move]dirty, patience time.Duration) error {
+func (sd *send) delta(ctx context.Context, changes map[*move]dirty, timeout time.Duration) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (sd *send) delta(ctx context.Context, changes map[*move]dirty, patience tim
 	}
 	defer view.close()
 	moves := slices.Clone(sd.moves)
-	return sd.stream(ctx, patience, func(_ context.Context, give func(*move, *chunkMaker) error) error {
+	return sd.stream(ctx, timeout, func(_ context.Context, give func(*move, *chunkMaker) error) error {
 		for _, m := range moves {
 			if d, ok := changes[m]; ok {
 				if err := sd.deltaOf(m, d, readBucket(view, m.bucket), give); err != nil {

@@ -308,7 +308,7 @@ func (s *Storage) applySplitPhase(tx *Tx, args []byte) error {
 	}
 	// Readers decide by the phase where to look for rows, so the rows of earlier commands must
 	// become visible before a new phase does.
-	if err := tx.tx.Settle(); err != nil {
+	if err := tx.tx.Flush(); err != nil {
 		return err
 	}
 	s.publishSplit()
@@ -442,7 +442,7 @@ func (s *Storage) unsplit(st *splitState, b shard.BucketID) shard.BucketID {
 }
 
 // publishSplit lets readers look for the rows of buckets in their halves. The caller has just made
-// these rows visible with Settle.
+// these rows visible with Flush.
 func (s *Storage) publishSplit() {
 	if st := s.splits.state.Load(); st != nil && st.phase == splitting {
 		for _, b := range s.splits.finished {

@@ -66,7 +66,7 @@ func (t *scriptTx) DeleteRange(from, to []byte) {
 	})
 }
 
-func (*scriptTx) Settle() error { return nil }
+func (*scriptTx) Flush() error { return nil }
 
 func (e *scriptEngine) Propose(cmd engine.Command, done func([]byte, error)) {
 	tx := &scriptTx{scriptReader: maps.Clone(e.rows)}

@@ -53,7 +53,7 @@ func (s *Storage) applySplitStep(tx *Tx, args []byte) ([]byte, error) {
 	}
 	// What the previous step has moved becomes visible here, so readers can now be told which
 	// buckets are split.
-	if err := tx.tx.Settle(); err != nil {
+	if err := tx.tx.Flush(); err != nil {
 		return nil, err
 	}
 	s.publishSplit()

@@ -215,7 +215,7 @@ func (s early) WriteAsync(b shard.BucketID, fn string, args []byte, done func([]
 // anybody else has it.
 func TestChecker_seesEarlyAcknowledgement(t *testing.T) {
 	var on atomic.Bool
-	tell := func(bug bool, patience time.Duration) func(*testing.T, *stage) {
+	tell := func(bug bool, timeout time.Duration) func(*testing.T, *stage) {
 		return func(t *testing.T, s *stage) {
 			on.Store(false)
 			client := s.c.clients[0]
@@ -228,7 +228,7 @@ func TestChecker_seesEarlyAcknowledgement(t *testing.T) {
 				ways = append(ways, [2]string{m.id, id})
 			}
 			heal := s.c.net.stall(ways)
-			try, cancel := context.WithTimeout(s.ctx, patience)
+			try, cancel := context.WithTimeout(s.ctx, timeout)
 			s.l.run(try, client, operation{Client: 1000, Key: "k", Func: storage.KVPut, Value: "new"})
 			cancel()
 			if _, err := m.kill(nil); err != nil {

@@ -136,7 +136,7 @@ func (c *cluster) boot(ctx context.Context, members int) error {
 			return err
 		}
 	}
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
 	for {
 		_, err := v1.NewClusterServiceClient(c.nodes[0].admin).BootstrapCluster(limited, &v1.BootstrapClusterRequest{ReplicaSets: 1, Members: int32(members)})
@@ -148,7 +148,7 @@ func (c *cluster) boot(ctx context.Context, members int) error {
 		}
 	}
 	for _, n := range c.nodes[:members] {
-		if err := n.waitReady(ctx, patience); err != nil {
+		if err := n.waitReady(ctx, waitLimit); err != nil {
 			return err
 		}
 	}

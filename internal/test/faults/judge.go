@@ -110,7 +110,7 @@ func (r *run) rules() history.Options {
 // lookUp asks for tasks that seem to be lost, and returns records of those that may still be there: only
 // a node that does not find one says that it is not.
 func (r *run) lookUp(report history.Report) (left []history.Record) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), waitLimit)
 	defer cancel()
 	for _, v := range report.Violations {
 		if v.Kind != history.Lost {
@@ -155,7 +155,7 @@ func (r *run) checkMasters() {
 		sets[n.set] = true
 	}
 	for set := range sets {
-		err := r.eventually(patience, func() error {
+		err := r.eventually(waitLimit, func() error {
 			if m := r.masters(set); len(m) != 1 {
 				return fmt.Errorf("%s has %d masters", set, len(m))
 			}
@@ -172,7 +172,7 @@ func (r *run) checkRows() error {
 	if err := r.whole(); err != nil {
 		return err
 	}
-	return r.eventually(patience, func() error {
+	return r.eventually(waitLimit, func() error {
 		return r.askFor(r.ctx, checkTime, func(ctx context.Context, conn *grpc.ClientConn) error {
 			stream, err := v1.NewClusterServiceClient(conn).CheckStore(ctx, &v1.CheckStoreRequest{})
 			if err != nil {
@@ -198,7 +198,7 @@ func (r *run) checkRows() error {
 
 // whole waits until every member has everything, so that one more may fail.
 func (r *run) whole() error {
-	return r.eventually(patience, func() error {
+	return r.eventually(waitLimit, func() error {
 		store, err := r.describe(r.ctx)
 		// A spare node, which is no member, is worth a yellow alert.
 		spare := store.GetLevel() == "yellow" && r.scenario.spares > 0

@@ -30,7 +30,7 @@ func (r *run) fillKept() error {
 			tasks[k] = recorded.NewTask(500)
 		}
 		c := r.keptClient(r.nodes[i], i)
-		err := r.eventually(patience, func() error {
+		err := r.eventually(waitLimit, func() error {
 			unknown, err := c.Add(r.ctx, tasks) // a second time it is told that they are there
 			if err == nil && len(unknown) > 0 {
 				err = fmt.Errorf("%d tasks are not acknowledged", len(unknown))
@@ -58,7 +58,7 @@ func (r *run) drainKept() []history.Violation {
 	for i := range r.scenario.members() {
 		m := masters[i%len(masters)]
 		if !r.scenario.alone {
-			err := r.eventually(patience, func() error {
+			err := r.eventually(waitLimit, func() error {
 				if m.isMaster() {
 					return nil
 				}
@@ -70,7 +70,7 @@ func (r *run) drainKept() []history.Violation {
 			}
 		}
 		c := r.keptClient(m, i)
-		err := r.eventually(patience, func() error {
+		err := r.eventually(waitLimit, func() error {
 			tasks, err := c.Poll(r.ctx, keptTasks, 0, leaseTime)
 			if err != nil {
 				return err

@@ -48,9 +48,9 @@ type run struct {
 // Times of a run.
 const (
 	calmTime = 1500 * time.Millisecond // before the faults
-	// patience is how long a run waits for what must come in the end. It tells never from late, so it is
+	// waitLimit is how long a run waits for what must come in the end. It tells never from late, so it is
 	// long enough for a machine that has much else to do.
-	patience = time.Minute
+	waitLimit = time.Minute
 	// runTime is what a run may take besides the faults.
 	runTime = 5 * time.Minute
 	// clockError is for two readings of one clock.
@@ -175,13 +175,13 @@ func (r *run) prepare() error {
 		if err := r.nodes[0].start(); err != nil {
 			return err
 		}
-		if err := r.nodes[0].waitReady(r.ctx, patience); err != nil {
+		if err := r.nodes[0].waitReady(r.ctx, waitLimit); err != nil {
 			return err
 		}
 	} else if err := r.boot(r.ctx, r.scenario.members()); err != nil {
 		return err
 	}
-	err := r.eventually(patience, func() error {
+	err := r.eventually(waitLimit, func() error {
 		return r.askQueues(r.ctx, func(ctx context.Context, q v1.QueueServiceClient) error {
 			_, err := q.CreateQueue(ctx, &v1.CreateQueueRequest{Queue: mainQueue, Config: &v1.QueueConfig{LeaseTime: durationpb.New(leaseTime)}})
 			return err
@@ -235,7 +235,7 @@ func (r *run) heal() *result {
 	var all sync.WaitGroup
 	for _, n := range r.nodes {
 		all.Go(func() {
-			if err := r.eventually(patience, func() error { return r.roundTrip(n) }); err != nil {
+			if err := r.eventually(waitLimit, func() error { return r.roundTrip(n) }); err != nil {
 				r.fault("%s does not serve after healing: %v", n.name, err)
 				return
 			}
@@ -244,7 +244,7 @@ func (r *run) heal() *result {
 	}
 	all.Wait()
 	res.serving = time.Since(healed)
-	err := r.eventually(patience, func() error {
+	err := r.eventually(waitLimit, func() error {
 		var found bool
 		if res.firstAdd, found = firstAdd(r.recorder.Records(), since); !found {
 			return errors.New("no producer could add a task after healing")
@@ -259,7 +259,7 @@ func (r *run) heal() *result {
 	// What was acknowledged before is delivered soon.
 	r.load.endProducers()
 	r.load.hurried.Store(true)
-	err = r.eventually(patience, r.empty)
+	err = r.eventually(waitLimit, r.empty)
 	res.delivered, res.emptied = time.Since(healed), err == nil
 	switch {
 	case err != nil:

@@ -24,7 +24,7 @@ const heldBackName = "do-not-start"
 
 // heldBack waits until a directory is not used any more.
 func (r *run) heldBack(data string) error {
-	return r.eventually(patience, func() error {
+	return r.eventually(waitLimit, func() error {
 		_, err := os.Stat(filepath.Join(data, heldBackName))
 		return err
 	})
@@ -62,7 +62,7 @@ func forgets(r *run) {
 		}
 		err := r.rollBack(old, saved)
 		r.start(behind)
-		err = errors.Join(err, r.eventually(patience, func() error {
+		err = errors.Join(err, r.eventually(waitLimit, func() error {
 			if m := r.master("s1"); m == nil {
 				return errors.New("the two have no master")
 			}
@@ -85,7 +85,7 @@ func forgets(r *run) {
 
 // alertNames waits until a red alert says that a node holds what the others have forgotten.
 func (r *run) alertNames(n *node) error {
-	return r.eventually(patience, func() error {
+	return r.eventually(waitLimit, func() error {
 		store, err := r.describe(r.ctx)
 		if err != nil {
 			return err
@@ -118,7 +118,7 @@ func (r *run) refill(nodes []*node) error {
 		r.anew(m)
 	}
 	for _, m := range nodes {
-		if err := r.eventually(patience, func() error { return r.askCluster(r.ctx, addMember(m)) }); err != nil {
+		if err := r.eventually(waitLimit, func() error { return r.askCluster(r.ctx, addMember(m)) }); err != nil {
 			return err
 		}
 	}
@@ -161,7 +161,7 @@ func (r *run) moves(victim, machine *node) error {
 	r.say("%s moves to the machine of %s", victim.name, machine.name)
 	began := time.Now()
 	r.start(machine)
-	if err := machine.waitReady(r.ctx, patience); err != nil {
+	if err := machine.waitReady(r.ctx, waitLimit); err != nil {
 		return err
 	}
 	r.say("it is ready after %.2f s", time.Since(began).Seconds())
@@ -179,7 +179,7 @@ func (r *run) copied(victim, other, behind, machine *node) error {
 		return err
 	}
 	r.start(victim)
-	if err := victim.waitReady(r.ctx, patience); err != nil {
+	if err := victim.waitReady(r.ctx, waitLimit); err != nil {
 		return err
 	}
 	r.say("a copy of %s runs on the machine of %s", victim.name, machine.name)
@@ -187,7 +187,7 @@ func (r *run) copied(victim, other, behind, machine *node) error {
 	behind.kill()
 	// If the original died before the copy has met it, the copy would be a member that starts from older data,
 	// which nobody can detect. A copy that is not held back at all shows below.
-	_ = r.eventually(patience/4, func() error {
+	_ = r.eventually(waitLimit/4, func() error {
 		_, err := os.Stat(filepath.Join(saved, heldBackName))
 		return err
 	})
@@ -245,7 +245,7 @@ func (r *run) recoverTooEarly(n *node) error {
 func (r *run) formerMembersReturn(n *node) error {
 	// Only the master is sure to have everything that was acknowledged.
 	goOn := r.load.rest()
-	err := r.eventually(patience, func() error {
+	err := r.eventually(waitLimit, func() error {
 		if n = r.master("s1"); n == nil {
 			return errors.New("there is no master")
 		}
@@ -262,7 +262,7 @@ func (r *run) formerMembersReturn(n *node) error {
 		return err
 	}
 	r.start(n)
-	if err := r.eventually(patience, func() error {
+	if err := r.eventually(waitLimit, func() error {
 		if !n.isMaster() {
 			return fmt.Errorf("%s is not the master after its recovery", n.name)
 		}

@@ -76,7 +76,7 @@ var damages = []string{"log", "log-end", "table", "table-cut", "snapshot", "snap
 // awaitDamageable waits until a node has a file for a kind of damage: tables and snapshots come with some
 // load only.
 func (r *run) awaitDamageable(n *node, kind string) error {
-	return r.eventually(patience, func() error {
+	return r.eventually(waitLimit, func() error {
 		if len(damageable(n.data, kind)) == 0 {
 			return fmt.Errorf("%s has no file for %s", n.name, kind)
 		}
@@ -353,7 +353,7 @@ func (r *run) powerCut(nodes ...*node) {
 			cut := n.image() + ".cut"
 			err := command("cp", "--sparse=always", n.image(), cut)
 			n.kill()
-			err = errors.Join(err, r.eventually(patience, func() error { return command("umount", n.data) }))
+			err = errors.Join(err, r.eventually(waitLimit, func() error { return command("umount", n.data) }))
 			if err = errors.Join(err, os.Rename(cut, n.image()), n.mount()); err != nil {
 				r.fault("the test's own: %v", err)
 			}

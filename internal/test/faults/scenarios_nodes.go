@@ -179,7 +179,7 @@ func stale(r *run) {
 		r.start(dead)
 		old.kill()
 		r.anew(old)
-		if err := dead.waitReady(r.ctx, patience); err != nil {
+		if err := dead.waitReady(r.ctx, waitLimit); err != nil {
 			r.say("%v", err)
 		}
 		recorded.Pause(r.ctx, 500*time.Millisecond)
@@ -307,7 +307,7 @@ func wrongStarts(r *run) {
 		}
 		r.say("the clock of %s is right", n.name)
 		n.setClock(0)
-		if err := n.waitReady(r.ctx, patience); err != nil {
+		if err := n.waitReady(r.ctx, waitLimit); err != nil {
 			r.fault("%v", err)
 		}
 	}
@@ -318,7 +318,7 @@ func (r *run) endTasks() (tasks []*v1.TaskSpec) {
 	for i := range 12 {
 		task := recorded.NewTask(100)
 		c := r.endedClient(r.nodes[0], i)
-		err := r.eventually(patience, func() error {
+		err := r.eventually(waitLimit, func() error {
 			if _, err := c.Add(r.ctx, []*v1.TaskSpec{task}); err != nil {
 				return err
 			}

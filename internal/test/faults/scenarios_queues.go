@@ -25,7 +25,7 @@ import (
 
 // setQueue gives a queue its partitions, and makes it when it is not there.
 func (r *run) setQueue(name string, partitions int32) {
-	err := r.eventually(patience, func() error {
+	err := r.eventually(waitLimit, func() error {
 		return r.askQueues(r.ctx, func(ctx context.Context, q v1.QueueServiceClient) error {
 			config := &v1.QueueConfig{LeaseTime: durationpb.New(leaseTime), Partitions: partitions}
 			_, err := q.CreateQueue(ctx, &v1.CreateQueueRequest{Queue: name, Config: config})
@@ -64,7 +64,7 @@ func (r *run) killing() (wait func()) {
 func (r *run) insist(what string, do func(*recorded.Client) error) {
 	began := time.Now()
 	at := r.rnd.IntN(len(r.nodes))
-	err := r.eventually(patience, func() error {
+	err := r.eventually(waitLimit, func() error {
 		at = (at + 1) % len(r.nodes)
 		return do(r.client(r.nodes[at]))
 	})
@@ -87,7 +87,7 @@ func changes(r *run) {
 		r.pause(0.1, 0.8)
 	}
 	r.atEnd(func() {
-		err := r.eventually(patience, func() error {
+		err := r.eventually(waitLimit, func() error {
 			return r.askQueues(r.ctx, func(ctx context.Context, q v1.QueueServiceClient) error {
 				_, err := q.ResumeQueue(ctx, &v1.ResumeQueueRequest{Queue: mainQueue})
 				return err
@@ -249,7 +249,7 @@ func abandoned(r *run) {
 	}
 	stop()
 	killing.Wait()
-	err := r.eventually(patience, func() error {
+	err := r.eventually(waitLimit, func() error {
 		tasks := c.poll(r.ctx, 1, time.Second)
 		if c.complete(r.ctx, tasks...); len(tasks) == 0 {
 			return errors.New("it did not come")
@@ -274,7 +274,7 @@ func rolls(r *run) {
 				r.fault("%s stopped in %v with exit code %d, error %v: %s", n.name, took, code, err, n.lastWords())
 			}
 			r.start(n)
-			if err := errors.Join(n.waitReady(r.ctx, patience), r.whole()); err != nil {
+			if err := errors.Join(n.waitReady(r.ctx, waitLimit), r.whole()); err != nil {
 				r.fault("%v", err)
 			}
 			r.say("%s stopped in %.2f s and was back after %.2f s", n.name, took.Seconds(), time.Since(began).Seconds())
@@ -359,7 +359,7 @@ func everySecond(r *run) {
 			n.kill()
 			continue
 		}
-		if err := n.waitReady(r.ctx, patience); err != nil {
+		if err := n.waitReady(r.ctx, waitLimit); err != nil {
 			r.fault("%v", err)
 		}
 		r.pause(0.2, 1.2)

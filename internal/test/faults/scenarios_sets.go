@@ -26,7 +26,7 @@ type operation = func(context.Context, v1.ClusterServiceClient) error
 // try did.
 func (r *run) operate(what, done string, do operation) {
 	began, first := time.Now(), ""
-	err := r.eventually(patience, func() error {
+	err := r.eventually(waitLimit, func() error {
 		err := r.askCluster(r.ctx, do)
 		if err != nil && done != "" && (reason.Of(err) == done || strings.Contains(err.Error(), done)) {
 			return nil
@@ -168,7 +168,7 @@ func (r *run) ballast(tasks int) (check func()) {
 		}
 	}
 	return func() {
-		err := r.eventually(patience, func() error {
+		err := r.eventually(waitLimit, func() error {
 			counts, err := c.node().Counts(r.ctx)
 			if c.next(); err == nil && counts.GetReady() != int64(tasks) {
 				err = fmt.Errorf("%v instead of %d tasks", counts, tasks)
@@ -264,7 +264,7 @@ func drains(r *run) {
 		r.amid(func() { r.operate("add "+n.set, exists, addSet(n.set)) }, "s1")
 		r.amid(func() { r.send(n.set) }, []string{"s1", n.set}[r.rnd.IntN(2)])
 		r.amid(func() { r.operate("drain "+n.set, "", weigh(n.set, 0)) }, []string{"s1", n.set}[r.rnd.IntN(2)])
-		if err := r.eventually(patience, drained); err != nil {
+		if err := r.eventually(waitLimit, drained); err != nil {
 			r.fault("%s is not drained: %v", n.set, err)
 			return
 		}
@@ -320,7 +320,7 @@ func doublings(r *run) {
 				r.pause(0, 0.7)
 				r.start(other)
 			}
-			if err := n.waitReady(r.ctx, patience); err != nil {
+			if err := n.waitReady(r.ctx, waitLimit); err != nil {
 				r.fault("with the new count: %v", err)
 			}
 		}

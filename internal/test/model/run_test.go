@@ -24,8 +24,8 @@ const (
 	// grace is how close two events may be for their order to be open. Before each operation, the run passes such
 	// moments.
 	grace = 100 * time.Millisecond
-	// patience is how long something may take that has to happen by itself.
-	patience = 15 * time.Second
+	// waitLimit is how long something may take that has to happen by itself.
+	waitLimit = 15 * time.Second
 )
 
 // operation is a step of a program. Its seed decides the particulars, by what is there.
@@ -244,7 +244,7 @@ func (r *run) learn(now time.Time) (again bool, err error) {
 				t.deadAt = time.Now()
 				return true, nil
 			}
-			if time.Since(begin) > patience+t.lease {
+			if time.Since(begin) > waitLimit+t.lease {
 				return false, fmt.Errorf("task %s stays %v", t.spec.GetId(), got)
 			}
 		}
@@ -252,7 +252,7 @@ func (r *run) learn(now time.Time) (again bool, err error) {
 	if len(r.polls) == 0 || !r.q.open() || len(r.q.ready(now)) == 0 {
 		return false, nil
 	}
-	for begin := time.Now(); time.Since(begin) < patience; {
+	for begin := time.Now(); time.Since(begin) < waitLimit; {
 		n := len(r.polls)
 		if err := r.pass(grace); err != nil {
 			return false, err

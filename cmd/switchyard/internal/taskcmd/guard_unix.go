@@ -37,8 +37,8 @@ type Guard struct {
 const (
 	// guardPause is the least time between two starts of the guard's process, which may end at once each time.
 	guardPause = time.Second
-	// guardPatience is how long the process may take to read a line, or to end. One that takes longer is killed.
-	guardPatience = 5 * time.Second
+	// guardTimeout is how long the process may take to read a line, or to end. One that takes longer is killed.
+	guardTimeout = 5 * time.Second
 )
 
 // StartGuard starts this program again with arguments that make it call KillLeft. If that process ends, another
@@ -117,7 +117,7 @@ func (g *Guard) keep(cmd *exec.Cmd) {
 
 // tell writes a line to the process. The caller holds g.mu.
 func (g *Guard) tell(what rune, run uint64, group int) {
-	_ = g.pipe.SetWriteDeadline(time.Now().Add(guardPatience))
+	_ = g.pipe.SetWriteDeadline(time.Now().Add(guardTimeout))
 	if _, err := fmt.Fprintf(g.pipe, "%c %d %d\n", what, run, group); err != nil {
 		// It is dead, or stopped and its pipe full. The next one is told of all runs.
 		_ = g.process.Kill()
@@ -172,7 +172,7 @@ func (g *Guard) Close() {
 	g.mu.Unlock()
 	select {
 	case <-g.ended:
-	case <-time.After(guardPatience):
+	case <-time.After(guardTimeout):
 		_ = g.process.Kill()
 		<-g.ended
 	}

@@ -34,7 +34,7 @@ type World struct {
 	Resize []Resize
 }
 
-// Fault is what is wrong with a server during a time. To 0 means for ever.
+// Fault is what is wrong with a server during a time. To 0 means forever.
 type Fault struct {
 	Server   int
 	From, To time.Duration

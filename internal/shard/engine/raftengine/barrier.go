@@ -133,8 +133,8 @@ func (e *Engine) confirm() error {
 	// Requests are numbered in the order in which they are sent. Raft's own heartbeats count as
 	// well.
 	from := t.Stamp()
-	patience := time.NewTimer(2*e.opts.HeartbeatTimeout + 2*e.opts.ElectionTimeout)
-	defer patience.Stop()
+	timeout := time.NewTimer(2*e.opts.HeartbeatTimeout + 2*e.opts.ElectionTimeout)
+	defer timeout.Stop()
 	ask := time.NewTicker(max(e.opts.HeartbeatTimeout/4, time.Millisecond))
 	defer ask.Stop()
 	// At first only as many voters are asked as a majority needs, the most recently heard first.
@@ -205,7 +205,7 @@ func (e *Engine) confirm() error {
 			return e.notMaster()
 		case <-e.stop:
 			return errClosed()
-		case <-patience.C:
+		case <-timeout.C:
 			return &shard.Error{Code: shard.NonMaster, Reason: "cannot reach a majority of the members"}
 		}
 	}

@@ -285,15 +285,15 @@ func (e *Engine) askAtStart(ctx context.Context) error {
 
 // ask gives the others some time to say that they can spare this member, and returns errSpared then.
 func (e *Engine) ask(ctx context.Context, atMost time.Duration) error {
-	patience := time.NewTimer(atMost)
-	defer patience.Stop()
+	timeout := time.NewTimer(atMost)
+	defer timeout.Stop()
 	for len(e.others()) > 0 {
 		if e.canBeSpared() {
 			return errSpared
 		}
 		select {
 		case <-time.After(askPause):
-		case <-patience.C:
+		case <-timeout.C:
 			return nil
 		case <-e.stop:
 			return errClosed()
@@ -349,7 +349,7 @@ func (e *Engine) HoldsBack() bool {
 // those that have no rows either refuse. When nobody takes over, all that is left may be damaged. Then
 // this member goes on with the rows that it has, for as long as they can be read.
 func (e *Engine) passOn() {
-	patience := time.Now().Add(passOnTries * e.opts.HeartbeatTimeout)
+	deadline := time.Now().Add(passOnTries * e.opts.HeartbeatTimeout)
 	for e.raft.State() == raft.Leader && e.failure() == nil {
 		for _, s := range e.servers() {
 			if s.Suffrage != raft.Voter || string(s.ID) == e.Identity() {
@@ -364,7 +364,7 @@ func (e *Engine) passOn() {
 			}
 		}
 		// The decision to use damaged rows is stored before the restart, which would otherwise try the same again.
-		if time.Now().After(patience) && !e.ail.hopeless {
+		if time.Now().After(deadline) && !e.ail.hopeless {
 			if err := e.updateMeta(func(m *meta) { m.Trying = true }); err != nil {
 				e.fail(err)
 				return

@@ -233,7 +233,7 @@ func (e *Engine) open(ctx context.Context) error {
 		return &shard.Error{Code: shard.StoreFailed, Err: err}
 	}
 	e.snaps.clusterID, e.snaps.bucketCount = e.ClusterID, e.BucketCount()
-	_, e.snaps.doubles = e.opts.Machine.(engine.Doubler)
+	_, e.snaps.doubles = e.opts.Machine.(engine.Splitter)
 	e.snaps.renew, e.snaps.damaged = e.renewSnapshot, e.sendFailed
 	if e.ail.part == partLog {
 		return e.openLogOnly(ctx)

@@ -87,8 +87,8 @@ func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft
 	t := e.opts.Transport
 	from := t.Stamp()
 	// The callers of the master are already waiting, so it keeps its place rather than wait for long.
-	patience := time.NewTimer(settleTimeout)
-	defer patience.Stop()
+	timeout := time.NewTimer(settleTimeout)
+	defer timeout.Stop()
 	for {
 		// Taken before the members are looked at, so that no answer is missed in between.
 		changed := t.Changed()
@@ -118,7 +118,7 @@ func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft
 		case <-changed:
 		case <-m.lost:
 			return nil, nil
-		case <-patience.C:
+		case <-timeout.C:
 			return nil, &shard.Error{Code: shard.UnreachableReplica, Reason: "no eligible successor is responding"}
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -133,13 +133,13 @@ func (e *Engine) successor(ctx context.Context, m *mastership, id string) (*raft
 func (e *Engine) awaitSuccessor(ctx context.Context, m *mastership) error {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	patience := time.NewTimer(2 * e.opts.ElectionTimeout)
-	defer patience.Stop()
+	timeout := time.NewTimer(2 * e.opts.ElectionTimeout)
+	defer timeout.Stop()
 	// Stepping down is not enough: until this member knows its successor, it cannot redirect callers.
 	for e.lead.master.Load() == m || e.knownMaster() == "" {
 		select {
 		case <-tick.C:
-		case <-patience.C:
+		case <-timeout.C:
 			if e.lead.master.Load() == m {
 				return &shard.Error{Code: shard.UnreachableReplica, Reason: "the other member did not take over"}
 			}

@@ -80,7 +80,7 @@ type modelBounds struct {
 type group struct {
 	m [most]member
 	// By term: who became the master, all that it logged, and what it committed. What a master
-	// logged stays deliverable for ever.
+	// logged stays deliverable forever.
 	master          [mostTerms + 1]uint8 // 1 + identity
 	sent, committed [mostTerms + 1]logID
 	born            idents

@@ -131,7 +131,7 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 	}
 	// A member that was away may have missed doublings of the number. If the machine supports them,
 	// it checks the number itself once the member has caught up.
-	if _, doubles := o.Machine.(engine.Doubler); o.BucketCount != m.BucketCount && !(doubles && engine.Doubled(o.BucketCount, m.BucketCount)) {
+	if _, doubles := o.Machine.(engine.Splitter); o.BucketCount != m.BucketCount && !(doubles && engine.Doubled(o.BucketCount, m.BucketCount)) {
 		return nil, badDirectory(dir, "it was created with bucket_count %d and cannot be used with %d", m.BucketCount, o.BucketCount)
 	}
 	if m == twin || twinErr != nil || *m != *twin || !m.CopyFirst {

@@ -66,7 +66,7 @@ func TestRows_thatAreDeletedWhileTheEngineRunsAreMissed(t *testing.T) {
 	}
 	t.Run("by a stop", func(t *testing.T) {
 		e, dir := open(t)
-		// Its context has no end: what fails is not tried for ever.
+		// Its context has no end: what fails is not tried forever.
 		require.ErrorContains(t, e.Close(t.Context()), "no longer writable")
 		again(t, dir)
 	})

@@ -59,9 +59,9 @@ func (t *tx) fault(err error) error {
 // wrote reports whether the command has written anything yet.
 func (t *tx) wrote() bool { return t.f.batch.Count() != t.count }
 
-// Settle commits what earlier commands left in the batch. What this command has written so far
+// Flush commits what earlier commands left in the batch. What this command has written so far
 // stays uncommitted.
-func (t *tx) Settle() error {
+func (t *tx) Flush() error {
 	if t.count == 0 {
 		return nil
 	}
@@ -99,7 +99,7 @@ func (t *tx) settle() error {
 
 // Freeze implements engine.Freezer.
 func (t *tx) Freeze() (engine.Reader, func() error, error) {
-	if err := t.Settle(); err != nil {
+	if err := t.Flush(); err != nil {
 		return nil, nil, err
 	}
 	// The reader lives on after the command. Being counted as a view keeps these rows open for it,
@@ -131,14 +131,14 @@ func (t *tx) cut() error {
 }
 
 func (t *tx) Get(key []byte) ([]byte, bool, error) {
-	if err := t.Settle(); err != nil {
+	if err := t.Flush(); err != nil {
 		return nil, false, err
 	}
 	return t.reader.Get(key)
 }
 
 func (t *tx) Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
-	if err := t.Settle(); err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
 	return t.reader.Scan(from, to, reverse, fn)

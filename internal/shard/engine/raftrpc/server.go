@@ -42,7 +42,7 @@ func (s *server) check(m *v1.RaftSender) (Host, error) {
 }
 
 // checkMaster is check for what only a master sends. A second master of the same term can only have been elected
-// with the help of a member that has forgotten its vote. Raft would let the two depose each other for ever.
+// with the help of a member that has forgotten its vote. Raft would let the two depose each other forever.
 func (s *server) checkMaster(m *v1.RaftSender, term uint64) (Host, error) {
 	h, err := s.check(m)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // TestDamage_ofTheMastersTableIsNotCopied: the master has its rows in the cache, so nothing but the
@@ -32,11 +33,13 @@ func TestDamage_ofTheMastersTableIsNotCopied(t *testing.T) {
 			require.NoError(t, err)
 			require.Empty(t, rows+snapshot)
 			if shared {
-				// On a busy machine another member may have been elected before this one sent anything.
-				if g.master() != master {
-					_, _ = master.engine.VerifyFiles(testContext(t), 0, 0)
-				}
-				g.wantRebuilt(was, func(m *member) bool { return m == master })
+				// Usually the master has rebuilt itself by now. But a compaction may have replaced the
+				// damaged tables first, or some of them, so all that is certain is that none remains.
+				await.True(t, "the former master is intact", func() bool {
+					master.revive()
+					v, err := master.engine.VerifyFiles(t.Context(), 0, 0)
+					return err == nil && v.RowsDamage == "" && master.votes()
+				})
 			} else {
 				require.Empty(t, master.fatal)
 			}
@@ -49,18 +52,18 @@ func TestDamage_ofTheMastersTableIsNotCopied(t *testing.T) {
 // them, and files that are open, stay intact.
 func spoilTables(t *testing.T, pattern string) {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(pattern, "*.sst"))
-	require.NoError(t, err)
-	spoiled, tmp := 0, filepath.Join(t.TempDir(), "table")
-	for _, path := range paths {
-		// A compaction or a snapshot may be removing it.
-		if b, err := os.ReadFile(path); err == nil && len(b) > 0 {
-			b[len(b)/2] ^= 4
-			require.NoError(t, os.WriteFile(tmp, b, 0o600))
-			if os.Rename(tmp, path) == nil {
-				spoiled++
+	tmp := filepath.Join(t.TempDir(), "table")
+	await.True(t, "a table is damaged", func() (spoiled bool) {
+		paths, err := filepath.Glob(filepath.Join(pattern, "*.sst"))
+		require.NoError(t, err)
+		for _, path := range paths {
+			// A compaction or a snapshot may be removing it.
+			if b, err := os.ReadFile(path); err == nil && len(b) > 0 {
+				b[len(b)/2] ^= 4
+				require.NoError(t, os.WriteFile(tmp, b, 0o600))
+				spoiled = os.Rename(tmp, path) == nil || spoiled
 			}
 		}
-	}
-	require.NotZero(t, spoiled)
+		return spoiled
+	})
 }

@@ -82,7 +82,7 @@ func TestDiscard_makesTheOthersFillAMember(t *testing.T) {
 			if !errors.Is(err, reason) {
 				t.Errorf("it failed with %v", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitLimit):
 			t.Fatal("it goes on")
 		}
 		victim.kill()

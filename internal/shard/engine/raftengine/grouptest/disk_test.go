@@ -72,7 +72,7 @@ func TestFullLog_ofAnyMemberDoesNotStopTheSet(t *testing.T) {
 				if !errors.Is(err, shard.StoreFailed) {
 					t.Errorf("OnFatal: %v", err)
 				}
-			case <-time.After(patience):
+			case <-time.After(waitLimit):
 				t.Error("nobody was told that the member failed")
 			}
 			g.add("c", victim)
@@ -138,7 +138,7 @@ func TestHangingDisk_ofTheMasterMakesAnotherOneMaster(t *testing.T) {
 		} else if !errors.Is(err, shard.OutcomeUnknown) && !errors.Is(err, shard.NonMaster) {
 			t.Errorf("the command that was under way: %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		t.Fatal("the command that was under way has no answer")
 	}
 	g.add("d")
@@ -289,7 +289,7 @@ func TestFullDisk_ofTheReceiverOfASnapshot(t *testing.T) {
 			if path == "meta.json" {
 				select {
 				case <-late.fatal:
-				case <-time.After(patience):
+				case <-time.After(waitLimit):
 					t.Fatal("a member that cannot write down where its rows are goes on")
 				}
 			}

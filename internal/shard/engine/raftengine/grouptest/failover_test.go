@@ -75,7 +75,7 @@ func TestCutOffMaster_refusesReadsAndDoesNotClaimWrites(t *testing.T) {
 		if !errors.Is(err, shard.OutcomeUnknown) && !errors.Is(err, shard.NonMaster) {
 			t.Errorf("a write at a master that is cut off gives %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		t.Fatal("a write at a master that is cut off has no answer")
 	}
 	g.add("b", old)

@@ -112,8 +112,8 @@ func (g gate) Accept() (net.Conn, error) {
 	return gated{c, g.cut}, nil
 }
 
-// patience bounds every wait for a condition.
-const patience = 60 * time.Second
+// waitLimit bounds every wait for a condition.
+const waitLimit = 60 * time.Second
 
 func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -157,7 +157,7 @@ func (m *member) start() {
 	if m.options != nil {
 		o = m.options(o)
 	}
-	o = o.WithCloseGrace(patience)
+	o = o.WithCloseGrace(waitLimit)
 	if m.engine, err = raftengine.Open(testContext(m.t), o); err != nil {
 		m.t.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func (m *member) propose(name string) error {
 		return err
 	case <-m.down:
 		return &shard.Error{Code: shard.StoreFailed}
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		return errors.New("no answer")
 	}
 }
@@ -294,7 +294,7 @@ func (g *group) master(but ...*member) (m *member) {
 // add adds a row through whoever is the master, however often it changes.
 func (g *group) add(name string, but ...*member) {
 	g.t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitLimit)
 	for {
 		err := g.master(but...).propose(name)
 		if err == nil {
@@ -311,7 +311,7 @@ func (g *group) wantEverywhere(want []string) {
 	g.t.Helper()
 	for _, m := range g.members {
 		if m.engine != nil {
-			deadline := time.Now().Add(patience)
+			deadline := time.Now().Add(waitLimit)
 			for !slices.Equal(m.names(), want) {
 				if time.Now().After(deadline) {
 					g.t.Fatalf("member %s has %d rows, not the %d it should; %+v", m.id, len(m.names()), len(want), m.engine.Status())
@@ -350,7 +350,7 @@ func (g *group) addMany(names []string) {
 			if o.err != nil {
 				g.add(o.name)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitLimit):
 			g.t.Fatal("a command has no answer")
 		}
 	}
@@ -365,7 +365,7 @@ func passes(err error) bool {
 // onMaster does something that may be done twice on whoever is the master.
 func (g *group) onMaster(do func(m *member) error) error {
 	g.t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitLimit)
 	for {
 		err := do(g.master())
 		if err == nil || !passes(err) || time.Now().After(deadline) {

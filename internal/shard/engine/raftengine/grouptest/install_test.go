@@ -108,7 +108,7 @@ func TestSnapshot_receiverMayCrashAtEveryStep(t *testing.T) {
 				}
 				crashed++
 				run(left, "")
-				deadline := time.Now().Add(patience)
+				deadline := time.Now().Add(waitLimit)
 				for !caughtUp() {
 					if time.Now().After(deadline) {
 						t.Fatalf("after a crash before step %q it has %d of %d rows, %+v", step, len(c.names()), len(want), c.engine.Status())

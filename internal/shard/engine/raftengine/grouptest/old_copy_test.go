@@ -107,7 +107,7 @@ func TestOldCopy_doesNotMakeTheOthersForget(t *testing.T) {
 				t.Fatalf("a member of the majority stops: %v", err)
 			case err = <-behind.fatal:
 				t.Fatalf("a member of the majority stops: %v", err)
-			case <-time.After(patience):
+			case <-time.After(waitLimit):
 				t.Fatal("nobody says that there are entries which the master lacks")
 			}
 			if !strings.Contains(err.Error(), "set-1") || !strings.Contains(err.Error(), "switchyard recover "+b.dir) {
@@ -171,7 +171,7 @@ func TestOldCopy_nobodyStopsAsLongAsTheOthersNeedIt(t *testing.T) {
 	behind.start()
 	select {
 	case <-b.fatal:
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		t.Fatal("the member that has what the majority lacks does not stop")
 	}
 	g.add("goes on", b)

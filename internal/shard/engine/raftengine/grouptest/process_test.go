@@ -226,7 +226,7 @@ func (g *processes) master() (m *process) {
 // add adds a row through whoever is the master.
 func (g *processes) add(name string) {
 	g.t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitLimit)
 	for {
 		a := g.master().ask(question{Do: "add", Name: name})
 		if a.Err == "" {

@@ -44,7 +44,7 @@ func startLoad(g *group, members []*member) *load {
 }
 
 func (l *load) add(members []*member, name string) bool {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitLimit)
 	for next := 0; ; {
 		err := members[next].propose(name)
 		if err == nil {

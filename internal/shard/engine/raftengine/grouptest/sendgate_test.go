@@ -44,7 +44,7 @@ func (s *stop) wait(t *testing.T) *member {
 	select {
 	case <-s.reached:
 		return s.by
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		t.Fatal("no snapshot is sent")
 		return nil
 	}
