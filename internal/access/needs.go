@@ -80,6 +80,8 @@ var Needs = map[string]Need{
 	v1.ClusterService_SetRebalancing_FullMethodName:    {Admin, ToCluster},
 	v1.ClusterService_StartBucketSplit_FullMethodName:  {Admin, ToCluster},
 	v1.ClusterService_FinishBucketSplit_FullMethodName: {Admin, ToCluster},
+	// Even a check that changes nothing shows rows, which may contain payloads.
+	v1.ClusterService_RepairQueue_FullMethodName: {Admin, ToCluster},
 	// Functions read and write any of a program's own rows.
 	v1.ClusterService_CallFunction_FullMethodName: {Admin, ToCluster},
 	v1.ClusterService_MapFunction_FullMethodName:  {Admin, ToCluster},

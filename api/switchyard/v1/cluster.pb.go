@@ -3664,6 +3664,121 @@ func (x *FinishBucketSplitResponse) GetBucketCount() uint32 {
 	return 0
 }
 
+type RepairQueueRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty means "default".
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Only this partition. Unset: all of them, and the sticky queues.
+	Partition *int32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// Without it, nothing is changed. With it, each partition pauses during its turn.
+	Mend          bool `protobuf:"varint,4,opt,name=mend,proto3" json:"mend,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairQueueRequest) Reset() {
+	*x = RepairQueueRequest{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairQueueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairQueueRequest) ProtoMessage() {}
+
+func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairQueueRequest.ProtoReflect.Descriptor instead.
+func (*RepairQueueRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *RepairQueueRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *RepairQueueRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *RepairQueueRequest) GetPartition() int32 {
+	if x != nil && x.Partition != nil {
+		return *x.Partition
+	}
+	return 0
+}
+
+func (x *RepairQueueRequest) GetMend() bool {
+	if x != nil {
+		return x.Mend
+	}
+	return false
+}
+
+type RepairQueueResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Report        *RepairReport          `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairQueueResponse) Reset() {
+	*x = RepairQueueResponse{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairQueueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairQueueResponse) ProtoMessage() {}
+
+func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairQueueResponse.ProtoReflect.Descriptor instead.
+func (*RepairQueueResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *RepairQueueResponse) GetReport() *RepairReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
 type ShardingKey_Part struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Value:
@@ -3678,7 +3793,7 @@ type ShardingKey_Part struct {
 
 func (x *ShardingKey_Part) Reset() {
 	*x = ShardingKey_Part{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3690,7 +3805,7 @@ func (x *ShardingKey_Part) String() string {
 func (*ShardingKey_Part) ProtoMessage() {}
 
 func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3772,7 +3887,7 @@ type MapFunctionResponse_Result struct {
 
 func (x *MapFunctionResponse_Result) Reset() {
 	*x = MapFunctionResponse_Result{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3784,7 +3899,7 @@ func (x *MapFunctionResponse_Result) String() string {
 func (*MapFunctionResponse_Result) ProtoMessage() {}
 
 func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3833,7 +3948,7 @@ type DescribeBucketSplitResponse_Member struct {
 
 func (x *DescribeBucketSplitResponse_Member) Reset() {
 	*x = DescribeBucketSplitResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3845,7 +3960,7 @@ func (x *DescribeBucketSplitResponse_Member) String() string {
 func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +4029,7 @@ var File_switchyard_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1bswitchyard/v1/cluster.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bswitchyard/v1/storage.proto\"\x18\n" +
+	"\x1bswitchyard/v1/cluster.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1bswitchyard/v1/storage.proto\"\x18\n" +
 	"\x16DescribeClusterRequest\"\xd9\x02\n" +
 	"\vClusterNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -4206,7 +4321,16 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x18FinishBucketSplitRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\">\n" +
 	"\x19FinishBucketSplitResponse\x12!\n" +
-	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount*P\n" +
+	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\"\x8d\x01\n" +
+	"\x12RepairQueueRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
+	"\tpartition\x18\x03 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x12\n" +
+	"\x04mend\x18\x04 \x01(\bR\x04mendB\f\n" +
+	"\n" +
+	"_partition\"J\n" +
+	"\x13RepairQueueResponse\x123\n" +
+	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report*P\n" +
 	"\aKeyHash\x12\x18\n" +
 	"\x14KEY_HASH_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10KEY_HASH_MPCRC32\x10\x01\x12\x15\n" +
@@ -4218,7 +4342,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\rCALL_MODE_BRO\x10\x03\x12\x10\n" +
 	"\fCALL_MODE_RE\x10\x04\x12\x11\n" +
 	"\rCALL_MODE_BRE\x10\x05\x12\x10\n" +
-	"\fCALL_MODE_MR\x10\x062\xab\x10\n" +
+	"\fCALL_MODE_MR\x10\x062\x83\x11\n" +
 	"\x0eClusterService\x12`\n" +
 	"\x0fDescribeCluster\x12%.switchyard.v1.DescribeClusterRequest\x1a&.switchyard.v1.DescribeClusterResponse\x12c\n" +
 	"\x10BootstrapCluster\x12&.switchyard.v1.BootstrapClusterRequest\x1a'.switchyard.v1.BootstrapClusterResponse\x12Z\n" +
@@ -4243,7 +4367,8 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fCallFunction\x12\".switchyard.v1.CallFunctionRequest\x1a#.switchyard.v1.CallFunctionResponse\x12V\n" +
 	"\vMapFunction\x12!.switchyard.v1.MapFunctionRequest\x1a\".switchyard.v1.MapFunctionResponse0\x01\x12S\n" +
 	"\n" +
-	"CheckStore\x12 .switchyard.v1.CheckStoreRequest\x1a!.switchyard.v1.CheckStoreResponse0\x01BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"CheckStore\x12 .switchyard.v1.CheckStoreRequest\x1a!.switchyard.v1.CheckStoreResponse0\x01\x12V\n" +
+	"\vRepairQueue\x12!.switchyard.v1.RepairQueueRequest\x1a\".switchyard.v1.RepairQueueResponse0\x01BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_cluster_proto_rawDescOnce sync.Once
@@ -4258,7 +4383,7 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
 	(CallMode)(0),                              // 1: switchyard.v1.CallMode
@@ -4317,105 +4442,111 @@ var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(*DescribeBucketSplitResponse)(nil),        // 54: switchyard.v1.DescribeBucketSplitResponse
 	(*FinishBucketSplitRequest)(nil),           // 55: switchyard.v1.FinishBucketSplitRequest
 	(*FinishBucketSplitResponse)(nil),          // 56: switchyard.v1.FinishBucketSplitResponse
-	nil,                                        // 57: switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	nil,                                        // 58: switchyard.v1.ReplicaSetStatus.BucketsEntry
-	(*ShardingKey_Part)(nil),                   // 59: switchyard.v1.ShardingKey.Part
-	(*MapFunctionResponse_Result)(nil),         // 60: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeBucketSplitResponse_Member)(nil), // 61: switchyard.v1.DescribeBucketSplitResponse.Member
-	(*timestamppb.Timestamp)(nil),              // 62: google.protobuf.Timestamp
-	(*StorageMember)(nil),                      // 63: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                         // 64: switchyard.v1.BucketMove
-	(BucketChange)(0),                          // 65: switchyard.v1.BucketChange
-	(*durationpb.Duration)(nil),                // 66: google.protobuf.Duration
+	(*RepairQueueRequest)(nil),                 // 57: switchyard.v1.RepairQueueRequest
+	(*RepairQueueResponse)(nil),                // 58: switchyard.v1.RepairQueueResponse
+	nil,                                        // 59: switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	nil,                                        // 60: switchyard.v1.ReplicaSetStatus.BucketsEntry
+	(*ShardingKey_Part)(nil),                   // 61: switchyard.v1.ShardingKey.Part
+	(*MapFunctionResponse_Result)(nil),         // 62: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 63: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*timestamppb.Timestamp)(nil),              // 64: google.protobuf.Timestamp
+	(*StorageMember)(nil),                      // 65: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 66: switchyard.v1.BucketMove
+	(BucketChange)(0),                          // 67: switchyard.v1.BucketChange
+	(*durationpb.Duration)(nil),                // 68: google.protobuf.Duration
+	(*RepairReport)(nil),                       // 69: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
-	62, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
-	62, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
+	64, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
+	64, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
 	3,  // 2: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
-	63, // 3: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
+	65, // 3: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
 	6,  // 4: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
-	57, // 5: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	59, // 5: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
 	5,  // 6: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
 	5,  // 7: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
-	58, // 8: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
+	60, // 8: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
 	16, // 9: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
-	64, // 10: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
+	66, // 10: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
 	14, // 11: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
 	15, // 12: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
 	6,  // 13: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	19, // 14: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
-	59, // 15: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
+	61, // 15: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
 	0,  // 16: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
 	21, // 17: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
 	6,  // 18: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	25, // 19: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	64, // 20: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	66, // 20: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
 	6,  // 21: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	6,  // 22: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	65, // 23: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	66, // 24: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	66, // 25: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	67, // 23: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	68, // 24: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	68, // 25: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
 	1,  // 26: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
 	21, // 27: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
 	1,  // 28: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
 	6,  // 29: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	60, // 30: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	62, // 30: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
 	25, // 31: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
 	6,  // 32: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	6,  // 33: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
 	48, // 34: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
 	50, // 35: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	66, // 36: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	61, // 37: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	2,  // 38: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	7,  // 39: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	9,  // 40: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	11, // 41: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	13, // 42: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	18, // 43: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	22, // 44: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	24, // 45: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	27, // 46: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	29, // 47: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	31, // 48: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	33, // 49: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	35, // 50: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	37, // 51: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	39, // 52: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	41, // 53: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	51, // 54: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	53, // 55: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	55, // 56: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	43, // 57: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	45, // 58: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	47, // 59: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	4,  // 60: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	8,  // 61: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	10, // 62: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	12, // 63: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	17, // 64: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	20, // 65: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	23, // 66: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	26, // 67: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	28, // 68: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	30, // 69: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	32, // 70: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	34, // 71: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	36, // 72: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	38, // 73: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	40, // 74: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	42, // 75: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	52, // 76: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	54, // 77: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	56, // 78: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	44, // 79: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	46, // 80: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	49, // 81: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	60, // [60:82] is the sub-list for method output_type
-	38, // [38:60] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	68, // 36: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	63, // 37: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	69, // 38: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	2,  // 39: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	7,  // 40: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	9,  // 41: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	11, // 42: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	13, // 43: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	18, // 44: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	22, // 45: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	24, // 46: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	27, // 47: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	29, // 48: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	31, // 49: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	33, // 50: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	35, // 51: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	37, // 52: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	39, // 53: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	41, // 54: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	51, // 55: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	53, // 56: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	55, // 57: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	43, // 58: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	45, // 59: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	47, // 60: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	57, // 61: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	4,  // 62: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	8,  // 63: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	10, // 64: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	12, // 65: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	17, // 66: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	20, // 67: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	23, // 68: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	26, // 69: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	28, // 70: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	30, // 71: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	32, // 72: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	34, // 73: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	36, // 74: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	38, // 75: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	40, // 76: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	42, // 77: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	52, // 78: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	54, // 79: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	56, // 80: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	44, // 81: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	46, // 82: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	49, // 83: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	58, // 84: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	62, // [62:85] is the sub-list for method output_type
+	39, // [39:62] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }
@@ -4423,12 +4554,14 @@ func file_switchyard_v1_cluster_proto_init() {
 	if File_switchyard_v1_cluster_proto != nil {
 		return
 	}
+	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_storage_proto_init()
 	file_switchyard_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[13].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[29].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[57].OneofWrappers = []any{
+	file_switchyard_v1_cluster_proto_msgTypes[55].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[59].OneofWrappers = []any{
 		(*ShardingKey_Part_Text)(nil),
 		(*ShardingKey_Part_Number)(nil),
 		(*ShardingKey_Part_Bytes)(nil),
@@ -4439,7 +4572,7 @@ func file_switchyard_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_cluster_proto_rawDesc), len(file_switchyard_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   60,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -41,6 +41,7 @@ const (
 	ClusterService_CallFunction_FullMethodName        = "/switchyard.v1.ClusterService/CallFunction"
 	ClusterService_MapFunction_FullMethodName         = "/switchyard.v1.ClusterService/MapFunction"
 	ClusterService_CheckStore_FullMethodName          = "/switchyard.v1.ClusterService/CheckStore"
+	ClusterService_RepairQueue_FullMethodName         = "/switchyard.v1.ClusterService/RepairQueue"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -106,6 +107,9 @@ type ClusterServiceClient interface {
 	// CheckStore checks that every bucket has exactly one owner, and that the members of each replica
 	// set have the same rows.
 	CheckStore(ctx context.Context, in *CheckStoreRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckStoreResponse], error)
+	// RepairQueue checks the rows of a queue's partitions and sticky queues, one after another, and
+	// mends them on request. If mending was interrupted, call it again.
+	RepairQueue(ctx context.Context, in *RepairQueueRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RepairQueueResponse], error)
 }
 
 type clusterServiceClient struct {
@@ -363,6 +367,25 @@ func (c *clusterServiceClient) CheckStore(ctx context.Context, in *CheckStoreReq
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ClusterService_CheckStoreClient = grpc.ServerStreamingClient[CheckStoreResponse]
 
+func (c *clusterServiceClient) RepairQueue(ctx context.Context, in *RepairQueueRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RepairQueueResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ClusterService_ServiceDesc.Streams[3], ClusterService_RepairQueue_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RepairQueueRequest, RepairQueueResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_RepairQueueClient = grpc.ServerStreamingClient[RepairQueueResponse]
+
 // ClusterServiceServer is the server API for ClusterService service.
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
@@ -426,6 +449,9 @@ type ClusterServiceServer interface {
 	// CheckStore checks that every bucket has exactly one owner, and that the members of each replica
 	// set have the same rows.
 	CheckStore(*CheckStoreRequest, grpc.ServerStreamingServer[CheckStoreResponse]) error
+	// RepairQueue checks the rows of a queue's partitions and sticky queues, one after another, and
+	// mends them on request. If mending was interrupted, call it again.
+	RepairQueue(*RepairQueueRequest, grpc.ServerStreamingServer[RepairQueueResponse]) error
 	mustEmbedUnimplementedClusterServiceServer()
 }
 
@@ -501,6 +527,9 @@ func (UnimplementedClusterServiceServer) MapFunction(*MapFunctionRequest, grpc.S
 }
 func (UnimplementedClusterServiceServer) CheckStore(*CheckStoreRequest, grpc.ServerStreamingServer[CheckStoreResponse]) error {
 	return status.Error(codes.Unimplemented, "method CheckStore not implemented")
+}
+func (UnimplementedClusterServiceServer) RepairQueue(*RepairQueueRequest, grpc.ServerStreamingServer[RepairQueueResponse]) error {
+	return status.Error(codes.Unimplemented, "method RepairQueue not implemented")
 }
 func (UnimplementedClusterServiceServer) mustEmbedUnimplementedClusterServiceServer() {}
 func (UnimplementedClusterServiceServer) testEmbeddedByValue()                        {}
@@ -898,6 +927,17 @@ func _ClusterService_CheckStore_Handler(srv interface{}, stream grpc.ServerStrea
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ClusterService_CheckStoreServer = grpc.ServerStreamingServer[CheckStoreResponse]
 
+func _ClusterService_RepairQueue_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(RepairQueueRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServiceServer).RepairQueue(m, &grpc.GenericServerStream[RepairQueueRequest, RepairQueueResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_RepairQueueServer = grpc.ServerStreamingServer[RepairQueueResponse]
+
 // ClusterService_ServiceDesc is the grpc.ServiceDesc for ClusterService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -996,6 +1036,11 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "CheckStore",
 			Handler:       _ClusterService_CheckStore_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "RepairQueue",
+			Handler:       _ClusterService_RepairQueue_Handler,
 			ServerStreams: true,
 		},
 	},

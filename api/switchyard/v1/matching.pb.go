@@ -3612,11 +3612,131 @@ func (x *PastPartitions) GetReach() int32 {
 	return 0
 }
 
+type RepairPartitionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	StickyWorker  string                 `protobuf:"bytes,4,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
+	Mend          bool                   `protobuf:"varint,5,opt,name=mend,proto3" json:"mend,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairPartitionRequest) Reset() {
+	*x = RepairPartitionRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairPartitionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairPartitionRequest) ProtoMessage() {}
+
+func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
+func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *RepairPartitionRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *RepairPartitionRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *RepairPartitionRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *RepairPartitionRequest) GetStickyWorker() string {
+	if x != nil {
+		return x.StickyWorker
+	}
+	return ""
+}
+
+func (x *RepairPartitionRequest) GetMend() bool {
+	if x != nil {
+		return x.Mend
+	}
+	return false
+}
+
+type RepairPartitionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Report        *RepairReport          `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairPartitionResponse) Reset() {
+	*x = RepairPartitionResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairPartitionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairPartitionResponse) ProtoMessage() {}
+
+func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
+func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *RepairPartitionResponse) GetReport() *RepairReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
 var File_switchyard_v1_matching_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\n" +
-	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a\x19switchyard/v1/queue.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
+	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
 	"\x0fPartitionCounts\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x05R\x04read\x12\x14\n" +
 	"\x05write\x18\x02 \x01(\x05R\x05write\x12\x1f\n" +
@@ -3856,11 +3976,19 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0ePastPartitions\x12)\n" +
 	"\x10write_partitions\x18\x01 \x01(\x05R\x0fwritePartitions\x120\n" +
 	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x14\n" +
-	"\x05reach\x18\x03 \x01(\x05R\x05reach*O\n" +
+	"\x05reach\x18\x03 \x01(\x05R\x05reach\"\xa3\x01\n" +
+	"\x16RepairPartitionRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12#\n" +
+	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\x12\x12\n" +
+	"\x04mend\x18\x05 \x01(\bR\x04mend\"N\n" +
+	"\x17RepairPartitionResponse\x123\n" +
+	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report*O\n" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\x8c\x15\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xee\x15\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -3882,7 +4010,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x12ConfigurePartition\x12(.switchyard.v1.ConfigurePartitionRequest\x1a).switchyard.v1.ConfigurePartitionResponse\x12c\n" +
 	"\x10ConfirmPlacement\x12&.switchyard.v1.ConfirmPlacementRequest\x1a'.switchyard.v1.ConfirmPlacementResponse\x12Z\n" +
 	"\rPublishCounts\x12#.switchyard.v1.PublishCountsRequest\x1a$.switchyard.v1.PublishCountsResponse\x12Z\n" +
-	"\rDropPartition\x12#.switchyard.v1.DropPartitionRequest\x1a$.switchyard.v1.DropPartitionResponse\x12f\n" +
+	"\rDropPartition\x12#.switchyard.v1.DropPartitionRequest\x1a$.switchyard.v1.DropPartitionResponse\x12`\n" +
+	"\x0fRepairPartition\x12%.switchyard.v1.RepairPartitionRequest\x1a&.switchyard.v1.RepairPartitionResponse\x12f\n" +
 	"\x11DescribePartition\x12'.switchyard.v1.DescribePartitionRequest\x1a(.switchyard.v1.DescribePartitionResponse\x12]\n" +
 	"\x0ePurgePartition\x12$.switchyard.v1.PurgePartitionRequest\x1a%.switchyard.v1.PurgePartitionResponse\x12u\n" +
 	"\x16ListPartitionDeadTasks\x12,.switchyard.v1.ListPartitionDeadTasksRequest\x1a-.switchyard.v1.ListPartitionDeadTasksResponse\x12c\n" +
@@ -3904,7 +4033,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                           // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                // 1: switchyard.v1.PartitionCounts
@@ -3965,156 +4094,162 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*StoredQueue)(nil),                    // 56: switchyard.v1.StoredQueue
 	(*StoredPlacement)(nil),                // 57: switchyard.v1.StoredPlacement
 	(*PastPartitions)(nil),                 // 58: switchyard.v1.PastPartitions
-	(*AddTasksRequest)(nil),                // 59: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),               // 60: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),               // 61: switchyard.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),              // 62: switchyard.v1.PollTasksResponse
-	(*CompleteTasksRequest)(nil),           // 63: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),          // 64: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),               // 65: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),              // 66: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),            // 67: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),           // 68: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),            // 69: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),           // 70: switchyard.v1.ReleaseTasksResponse
-	(*GetTaskRequest)(nil),                 // 71: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                // 72: switchyard.v1.GetTaskResponse
-	(*CancelTaskRequest)(nil),              // 73: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),             // 74: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),            // 75: google.protobuf.Duration
-	(*PartitionDescription)(nil),           // 76: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                     // 77: switchyard.v1.QueueStats
-	(*Poller)(nil),                         // 78: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),             // 79: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),           // 80: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),          // 81: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),        // 82: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                    // 83: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                   // 84: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),               // 85: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),              // 86: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),             // 87: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),            // 88: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                    // 89: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),          // 90: google.protobuf.Timestamp
+	(*RepairPartitionRequest)(nil),         // 59: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),        // 60: switchyard.v1.RepairPartitionResponse
+	(*AddTasksRequest)(nil),                // 61: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),               // 62: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),               // 63: switchyard.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),              // 64: switchyard.v1.PollTasksResponse
+	(*CompleteTasksRequest)(nil),           // 65: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),          // 66: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),               // 67: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),              // 68: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),            // 69: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),           // 70: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),            // 71: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),           // 72: switchyard.v1.ReleaseTasksResponse
+	(*GetTaskRequest)(nil),                 // 73: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                // 74: switchyard.v1.GetTaskResponse
+	(*CancelTaskRequest)(nil),              // 75: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),             // 76: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),            // 77: google.protobuf.Duration
+	(*PartitionDescription)(nil),           // 78: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                     // 79: switchyard.v1.QueueStats
+	(*Poller)(nil),                         // 80: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),             // 81: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),           // 82: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),          // 83: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),        // 84: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                    // 85: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                   // 86: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),               // 87: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),              // 88: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),             // 89: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),            // 90: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                    // 91: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),          // 92: google.protobuf.Timestamp
+	(*RepairReport)(nil),                   // 93: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,  // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,  // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,  // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	59, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	60, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	61, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	62, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,  // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,  // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	61, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	62, // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	63, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	64, // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,  // 9: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,  // 10: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	63, // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	64, // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	65, // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	66, // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,  // 13: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	65, // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	66, // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	67, // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	68, // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,  // 16: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	67, // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	68, // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	69, // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	70, // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,  // 19: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	69, // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	70, // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	71, // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	72, // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,  // 22: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	71, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	72, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	73, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	74, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,  // 25: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	73, // 26: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	74, // 27: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	75, // 28: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	75, // 29: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	75, // 26: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	76, // 27: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	77, // 28: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	77, // 29: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
 	21, // 30: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	75, // 31: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	77, // 31: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
 	21, // 32: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
 	1,  // 33: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	76, // 34: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	77, // 35: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	78, // 36: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	78, // 34: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	79, // 35: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	80, // 36: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
 	1,  // 37: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	79, // 38: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	80, // 39: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	81, // 40: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	82, // 41: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	81, // 38: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	82, // 39: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	83, // 40: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	84, // 41: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
 	2,  // 42: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	83, // 43: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	84, // 44: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	85, // 43: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	86, // 44: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
 	1,  // 45: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,  // 46: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	85, // 47: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	86, // 48: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	87, // 47: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	88, // 48: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
 	1,  // 49: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,  // 50: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	87, // 51: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	88, // 52: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	89, // 53: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	90, // 54: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	90, // 55: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	89, // 51: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	90, // 52: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	91, // 53: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	92, // 54: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	92, // 55: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
 	58, // 56: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
 	57, // 57: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	90, // 58: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	3,  // 59: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,  // 60: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,  // 61: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,  // 62: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11, // 63: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13, // 64: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	15, // 65: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	17, // 66: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	19, // 67: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	22, // 68: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	24, // 69: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	26, // 70: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	28, // 71: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	30, // 72: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	32, // 73: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	34, // 74: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	36, // 75: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	38, // 76: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	40, // 77: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	42, // 78: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	44, // 79: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	46, // 80: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	48, // 81: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	50, // 82: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	52, // 83: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	54, // 84: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,  // 85: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,  // 86: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,  // 87: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10, // 88: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12, // 89: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14, // 90: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	16, // 91: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	18, // 92: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	20, // 93: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	23, // 94: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	25, // 95: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	27, // 96: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	29, // 97: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	31, // 98: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	33, // 99: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	35, // 100: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	37, // 101: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	39, // 102: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	41, // 103: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	43, // 104: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	45, // 105: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	47, // 106: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	49, // 107: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	51, // 108: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	53, // 109: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	55, // 110: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	85, // [85:111] is the sub-list for method output_type
-	59, // [59:85] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	92, // 58: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	93, // 59: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	3,  // 60: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,  // 61: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,  // 62: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,  // 63: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11, // 64: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13, // 65: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	15, // 66: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	17, // 67: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	19, // 68: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	22, // 69: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	24, // 70: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	26, // 71: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	28, // 72: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	30, // 73: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	32, // 74: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	34, // 75: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	36, // 76: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	38, // 77: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	40, // 78: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	59, // 79: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	42, // 80: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	44, // 81: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	46, // 82: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	48, // 83: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	50, // 84: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	52, // 85: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	54, // 86: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,  // 87: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,  // 88: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,  // 89: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10, // 90: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12, // 91: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14, // 92: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	16, // 93: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	18, // 94: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	20, // 95: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	23, // 96: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	25, // 97: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	27, // 98: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	29, // 99: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	31, // 100: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	33, // 101: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	35, // 102: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	37, // 103: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	39, // 104: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	41, // 105: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	60, // 106: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	43, // 107: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	45, // 108: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	47, // 109: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	49, // 110: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	51, // 111: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	53, // 112: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	55, // 113: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	87, // [87:114] is the sub-list for method output_type
+	60, // [60:87] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -4124,6 +4259,7 @@ func file_switchyard_v1_matching_proto_init() {
 	}
 	file_switchyard_v1_call_proto_init()
 	file_switchyard_v1_queue_proto_init()
+	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_task_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4131,7 +4267,7 @@ func file_switchyard_v1_matching_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   58,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

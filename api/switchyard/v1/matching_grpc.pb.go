@@ -38,6 +38,7 @@ const (
 	MatchingService_ConfirmPlacement_FullMethodName       = "/switchyard.v1.MatchingService/ConfirmPlacement"
 	MatchingService_PublishCounts_FullMethodName          = "/switchyard.v1.MatchingService/PublishCounts"
 	MatchingService_DropPartition_FullMethodName          = "/switchyard.v1.MatchingService/DropPartition"
+	MatchingService_RepairPartition_FullMethodName        = "/switchyard.v1.MatchingService/RepairPartition"
 	MatchingService_DescribePartition_FullMethodName      = "/switchyard.v1.MatchingService/DescribePartition"
 	MatchingService_PurgePartition_FullMethodName         = "/switchyard.v1.MatchingService/PurgePartition"
 	MatchingService_ListPartitionDeadTasks_FullMethodName = "/switchyard.v1.MatchingService/ListPartitionDeadTasks"
@@ -95,6 +96,8 @@ type MatchingServiceClient interface {
 	PublishCounts(ctx context.Context, in *PublishCountsRequest, opts ...grpc.CallOption) (*PublishCountsResponse, error)
 	// DropPartition deletes a partition with all its rows.
 	DropPartition(ctx context.Context, in *DropPartitionRequest, opts ...grpc.CallOption) (*DropPartitionResponse, error)
+	// RepairPartition is one partition's part of ClusterService.RepairQueue.
+	RepairPartition(ctx context.Context, in *RepairPartitionRequest, opts ...grpc.CallOption) (*RepairPartitionResponse, error)
 	// Parts of the queue-wide calls of QueueService.
 	DescribePartition(ctx context.Context, in *DescribePartitionRequest, opts ...grpc.CallOption) (*DescribePartitionResponse, error)
 	PurgePartition(ctx context.Context, in *PurgePartitionRequest, opts ...grpc.CallOption) (*PurgePartitionResponse, error)
@@ -304,6 +307,16 @@ func (c *matchingServiceClient) DropPartition(ctx context.Context, in *DropParti
 	return out, nil
 }
 
+func (c *matchingServiceClient) RepairPartition(ctx context.Context, in *RepairPartitionRequest, opts ...grpc.CallOption) (*RepairPartitionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RepairPartitionResponse)
+	err := c.cc.Invoke(ctx, MatchingService_RepairPartition_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) DescribePartition(ctx context.Context, in *DescribePartitionRequest, opts ...grpc.CallOption) (*DescribePartitionResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DescribePartitionResponse)
@@ -422,6 +435,8 @@ type MatchingServiceServer interface {
 	PublishCounts(context.Context, *PublishCountsRequest) (*PublishCountsResponse, error)
 	// DropPartition deletes a partition with all its rows.
 	DropPartition(context.Context, *DropPartitionRequest) (*DropPartitionResponse, error)
+	// RepairPartition is one partition's part of ClusterService.RepairQueue.
+	RepairPartition(context.Context, *RepairPartitionRequest) (*RepairPartitionResponse, error)
 	// Parts of the queue-wide calls of QueueService.
 	DescribePartition(context.Context, *DescribePartitionRequest) (*DescribePartitionResponse, error)
 	PurgePartition(context.Context, *PurgePartitionRequest) (*PurgePartitionResponse, error)
@@ -497,6 +512,9 @@ func (UnimplementedMatchingServiceServer) PublishCounts(context.Context, *Publis
 }
 func (UnimplementedMatchingServiceServer) DropPartition(context.Context, *DropPartitionRequest) (*DropPartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropPartition not implemented")
+}
+func (UnimplementedMatchingServiceServer) RepairPartition(context.Context, *RepairPartitionRequest) (*RepairPartitionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RepairPartition not implemented")
 }
 func (UnimplementedMatchingServiceServer) DescribePartition(context.Context, *DescribePartitionRequest) (*DescribePartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribePartition not implemented")
@@ -882,6 +900,24 @@ func _MatchingService_DropPartition_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_RepairPartition_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RepairPartitionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).RepairPartition(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_RepairPartition_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).RepairPartition(ctx, req.(*RepairPartitionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_DescribePartition_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DescribePartitionRequest)
 	if err := dec(in); err != nil {
@@ -1090,6 +1126,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DropPartition",
 			Handler:    _MatchingService_DropPartition_Handler,
+		},
+		{
+			MethodName: "RepairPartition",
+			Handler:    _MatchingService_RepairPartition_Handler,
 		},
 		{
 			MethodName: "DescribePartition",

@@ -30,7 +30,7 @@ type Resources struct {
 	Queues *int64                 `protobuf:"varint,1,opt,name=queues,proto3,oneof" json:"queues,omitempty"`
 	// Stored tasks in any state, including dead ones.
 	Tasks *int64 `protobuf:"varint,2,opt,name=tasks,proto3,oneof" json:"tasks,omitempty"`
-	// The size of these tasks, before compression and replication.
+	// The size of these tasks and their error texts, before compression and replication.
 	Bytes *int64 `protobuf:"varint,3,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`
 	// Tasks added and calls made, with bursts of one second.
 	AddsPerSecond *int64 `protobuf:"varint,4,opt,name=adds_per_second,json=addsPerSecond,proto3,oneof" json:"adds_per_second,omitempty"`
@@ -42,8 +42,11 @@ type Resources struct {
 	InFlightAdds *int64 `protobuf:"varint,7,opt,name=in_flight_adds,json=inFlightAdds,proto3,oneof" json:"in_flight_adds,omitempty"`
 	// Polls in progress.
 	InFlightPolls *int64 `protobuf:"varint,8,opt,name=in_flight_polls,json=inFlightPolls,proto3,oneof" json:"in_flight_polls,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Partitions and sticky queues of any one queue. The usage is that of the queue with the most.
+	PartitionsPerQueue   *int64 `protobuf:"varint,9,opt,name=partitions_per_queue,json=partitionsPerQueue,proto3,oneof" json:"partitions_per_queue,omitempty"`
+	StickyQueuesPerQueue *int64 `protobuf:"varint,10,opt,name=sticky_queues_per_queue,json=stickyQueuesPerQueue,proto3,oneof" json:"sticky_queues_per_queue,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Resources) Reset() {
@@ -128,6 +131,20 @@ func (x *Resources) GetInFlightAdds() int64 {
 func (x *Resources) GetInFlightPolls() int64 {
 	if x != nil && x.InFlightPolls != nil {
 		return *x.InFlightPolls
+	}
+	return 0
+}
+
+func (x *Resources) GetPartitionsPerQueue() int64 {
+	if x != nil && x.PartitionsPerQueue != nil {
+		return *x.PartitionsPerQueue
+	}
+	return 0
+}
+
+func (x *Resources) GetStickyQueuesPerQueue() int64 {
+	if x != nil && x.StickyQueuesPerQueue != nil {
+		return *x.StickyQueuesPerQueue
 	}
 	return 0
 }
@@ -655,7 +672,7 @@ var File_switchyard_v1_namespace_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_namespace_proto_rawDesc = "" +
 	"\n" +
-	"\x1dswitchyard/v1/namespace.proto\x12\rswitchyard.v1\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb8\x03\n" +
+	"\x1dswitchyard/v1/namespace.proto\x12\rswitchyard.v1\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\x04\n" +
 	"\tResources\x12\x1b\n" +
 	"\x06queues\x18\x01 \x01(\x03H\x00R\x06queues\x88\x01\x01\x12\x19\n" +
 	"\x05tasks\x18\x02 \x01(\x03H\x01R\x05tasks\x88\x01\x01\x12\x19\n" +
@@ -664,7 +681,10 @@ const file_switchyard_v1_namespace_proto_rawDesc = "" +
 	"\x10polls_per_second\x18\x05 \x01(\x03H\x04R\x0epollsPerSecond\x88\x01\x01\x12%\n" +
 	"\vconnections\x18\x06 \x01(\x03H\x05R\vconnections\x88\x01\x01\x12)\n" +
 	"\x0ein_flight_adds\x18\a \x01(\x03H\x06R\finFlightAdds\x88\x01\x01\x12+\n" +
-	"\x0fin_flight_polls\x18\b \x01(\x03H\aR\rinFlightPolls\x88\x01\x01B\t\n" +
+	"\x0fin_flight_polls\x18\b \x01(\x03H\aR\rinFlightPolls\x88\x01\x01\x125\n" +
+	"\x14partitions_per_queue\x18\t \x01(\x03H\bR\x12partitionsPerQueue\x88\x01\x01\x12:\n" +
+	"\x17sticky_queues_per_queue\x18\n" +
+	" \x01(\x03H\tR\x14stickyQueuesPerQueue\x88\x01\x01B\t\n" +
 	"\a_queuesB\b\n" +
 	"\x06_tasksB\b\n" +
 	"\x06_bytesB\x12\n" +
@@ -672,7 +692,9 @@ const file_switchyard_v1_namespace_proto_rawDesc = "" +
 	"\x11_polls_per_secondB\x0e\n" +
 	"\f_connectionsB\x11\n" +
 	"\x0f_in_flight_addsB\x12\n" +
-	"\x10_in_flight_polls\"\x8c\x01\n" +
+	"\x10_in_flight_pollsB\x17\n" +
+	"\x15_partitions_per_queueB\x1a\n" +
+	"\x18_sticky_queues_per_queue\"\x8c\x01\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\x06quotas\x18\x02 \x01(\v2\x18.switchyard.v1.ResourcesR\x06quotas\x129\n" +

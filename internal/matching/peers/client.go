@@ -169,6 +169,11 @@ func (c *Client) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	return call(ctx, CallTimeout, c.client.DescribePartition, req)
 }
 
+// RepairPartition implements v1.MatchingServiceServer.
+func (c *Client) RepairPartition(ctx context.Context, req *v1.RepairPartitionRequest) (*v1.RepairPartitionResponse, error) {
+	return change(ctx, CallTimeout, c.client.RepairPartition, req)
+}
+
 // PurgePartition implements v1.MatchingServiceServer.
 func (c *Client) PurgePartition(ctx context.Context, req *v1.PurgePartitionRequest) (*v1.PurgePartitionResponse, error) {
 	return change(ctx, CallTimeout, c.client.PurgePartition, req)
