@@ -1,33 +1,48 @@
 package switchyard_test
 
 import (
+	"context"
 	"crypto/tls"
-	"crypto/x509"
+	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"os"
+	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
+// nodeFor starts a node that runs until the test ends, and returns its address.
+func nodeFor(t testing.TB, change func(*server.Config)) string {
+	address, stop, err := startNode(change)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, stop()) })
+	return address
+}
+
+// mutualTLS returns the configuration of a client that has the same certificates as its node.
+func mutualTLS(t testing.TB, files grpctest.Certificates) *tls.Config {
+	source, err := certs.Open(certs.Files(files), nil)
+	require.NoError(t, err)
+	return source.Client(tls.VersionTLS12)
+}
+
 func TestReal_overTLSBothTransportsWork(t *testing.T) {
 	files := grpctest.NewCertificates(t)
-	address, stop, err := startNode(func(c *server.Config) {
-		c.TLS = server.TLSConfig{Cert: files.Cert, Key: files.Key, CA: files.CA}
-	})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, stop()) }()
-	pem, err := os.ReadFile(files.CA)
-	require.NoError(t, err)
-	pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)
-	require.NoError(t, err)
-	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
-	require.True(t, config.RootCAs.AppendCertsFromPEM(pem))
+	address := nodeFor(t, func(c *server.Config) { c.TLS = server.TLSConfig(files) })
+	config := mutualTLS(t, files)
 	// What the handshakes of the fast transport agree on.
 	agreed := make(chan string, 10)
 	config.VerifyConnection = func(s tls.ConnectionState) error { agreed <- s.NegotiatedProtocol; return nil }
@@ -54,4 +69,51 @@ func TestReal_overTLSBothTransportsWork(t *testing.T) {
 	}
 	require.Error(t, err)
 	require.NotErrorIs(t, err, net.ErrClosed)
+}
+
+// The calls use HTTP, because the Go client would hide a failure by retrying.
+func TestReal_noCallFailsWhileCertificatesAreReplaced(t *testing.T) {
+	files := grpctest.NewCertificates(t)
+	url := "https://" + nodeFor(t, func(c *server.Config) { c.TLS = server.TLSConfig(files) }) + "/v1/namespaces/default/queues/q/tasks:add"
+	config := mutualTLS(t, files)
+	add := func(over *http.Transport) (servedAs string) {
+		resp, err := (&http.Client{Transport: over}).Post(url, "application/json", strings.NewReader(`{"tasks":[{"kind":"k"}]}`))
+		if !assert.NoError(t, err) {
+			return ""
+		}
+		defer resp.Body.Close()
+		body, err := io.ReadAll(resp.Body)
+		assert.NoError(t, err)
+		assert.Equal(t, http.StatusOK, resp.StatusCode, string(body))
+		return resp.TLS.PeerCertificates[0].Subject.CommonName
+	}
+	reconnecting := &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}
+	connected := &http.Transport{TLSClientConfig: config}
+	defer connected.CloseIdleConnections()
+	add(connected)
+
+	var load sync.WaitGroup
+	defer load.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	for _, over := range []*http.Transport{connected, reconnecting, reconnecting} {
+		load.Go(func() {
+			for ctx.Err() == nil && add(over) != "" {
+			}
+		})
+	}
+	authority, err := certs.OpenAuthority(files.CA, filepath.Join(filepath.Dir(files.CA), "ca-key.pem"))
+	require.NoError(t, err)
+	for i := range 5 {
+		name := fmt.Sprint("renewed-", i)
+		made, err := authority.Issue(certs.Request{Name: name, Hosts: []string{"127.0.0.1"}, Valid: time.Hour}, time.Now())
+		require.NoError(t, err)
+		// A renewal passes through a file that is half written, and a certificate without its key.
+		for _, cert := range [][]byte{made.Cert[:len(made.Cert)/2], made.Cert} {
+			require.NoError(t, os.WriteFile(files.Cert, cert, 0o600))
+			require.NotEqual(t, name, add(reconnecting))
+		}
+		require.NoError(t, os.WriteFile(files.Key, made.Key, 0o600))
+		require.Equal(t, name, add(reconnecting))
+	}
 }
