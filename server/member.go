@@ -65,6 +65,7 @@ type member struct {
 	rebalancing     sync.WaitGroup
 	stopRebalancing context.CancelFunc
 	// With the role matching.
+	queues *queues.Queues
 	engine *matching.Engine
 
 	cluster v1.ClusterServiceServer
@@ -142,6 +143,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	}
 	n.cluster, err = admin.New(admin.Options{
 		Router: n.router, Members: n.members, ClusterID: c.Cluster.ID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
+		RepairQueue: n.queues.RepairQueue,
 	})
 	if err != nil {
 		return nil, err
@@ -309,7 +311,7 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer) (err 
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
 		})
 		if err == nil {
-			n.Backend = q
+			n.Backend, n.queues = q, q
 			n.quotas.Start(n.router, q)
 		}
 		return err
@@ -317,7 +319,7 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer) (err 
 	if n.engine, err = matching.New(o); err != nil {
 		return err
 	}
-	n.Backend = n.engine
+	n.Backend, n.queues = n.engine, n.engine.Queues
 	n.quotas.Start(n.router, n.engine.Queues)
 	n.peers.Attach(n.engine)
 	peers.Register(n.grpc, n.engine, n.logger)

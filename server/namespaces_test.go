@@ -16,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/quota"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -74,6 +75,61 @@ func TestQuotas_onOneNode(t *testing.T) {
 			await.NoError(t, "there is room", func() error { _, err := tasks.AddTasks(shortly(t), tasksFor(name, 1)); return err })
 		})
 	}
+
+	t.Run("error texts count as bytes, and are shortened when there is no room", func(t *testing.T) {
+		createNamespace(t, s, "errors", &v1.Resources{Bytes: new(int64(3000))})
+		_, err := tasks.AddTasks(shortly(t), tasksFor("errors", 1))
+		require.NoError(t, err)
+		before := usageOf(t, s, "errors").GetBytes()
+		polled, err := tasks.PollTasks(shortly(t), &v1.PollTasksRequest{Namespace: "errors", Queue: "q"})
+		require.NoError(t, err)
+		_, err = tasks.FailTasks(shortly(t), &v1.FailTasksRequest{Namespace: "errors", Queue: "q", Failures: []*v1.FailTasksRequest_Failure{
+			{LeaseToken: polled.Tasks[0].LeaseToken, Error: strings.Repeat("€", 900)},
+		}})
+		require.NoError(t, err)
+		require.Equal(t, before+126, usageOf(t, s, "errors").GetBytes(), "whole characters within 128 bytes")
+	})
+
+	t.Run("no setting gives a queue more partitions than the quota", func(t *testing.T) {
+		queues := v1.NewQueueServiceClient(connect(t, s))
+		create := func(name string, c *v1.QueueConfig) error {
+			_, err := queues.CreateQueue(shortly(t), &v1.CreateQueueRequest{Namespace: "wide", Queue: name, Config: c})
+			return err
+		}
+		update := func(c *v1.QueueConfig) error {
+			_, err := queues.UpdateQueue(shortly(t), &v1.UpdateQueueRequest{Namespace: "wide", Queue: "old", Config: c})
+			return err
+		}
+		require.NoError(t, create("old", &v1.QueueConfig{Partitions: 3}))
+		createNamespace(t, s, "wide", &v1.Resources{PartitionsPerQueue: new(int64(2))})
+		on := v1.QueueScaling_MODE_ON
+		for _, c := range []*v1.QueueConfig{
+			{Partitions: 4}, {Scaling: &v1.QueueScaling{Mode: on}}, {Scaling: &v1.QueueScaling{Mode: on, MaxPartitions: 2, FixedPartitions: 4}},
+		} {
+			requireOverQuota(t, create("new", c), "partitions_per_queue")
+			requireOverQuota(t, update(c), "partitions_per_queue")
+		}
+		require.NoError(t, create("new", &v1.QueueConfig{Partitions: 2}))
+		require.NoError(t, update(&v1.QueueConfig{Partitions: 3, MaxAttempts: 1}), "a queue may keep what it has")
+		require.EqualValues(t, 3, usageOf(t, s, "wide").GetPartitionsPerQueue())
+	})
+
+	t.Run("sticky queues that are created at once keep the quota exactly", func(t *testing.T) {
+		createNamespace(t, s, "sticky", &v1.Resources{StickyQueuesPerQueue: new(int64(3))})
+		var all sync.WaitGroup
+		var refused atomic.Int32
+		for i := range 10 {
+			all.Go(func() {
+				_, err := tasks.PollTasks(shortly(t), &v1.PollTasksRequest{Namespace: "sticky", Queue: "q", StickyWorker: fmt.Sprint(i), Wait: durationpb.New(0)})
+				if reason.Of(err) == reason.QuotaExceeded {
+					refused.Add(1)
+				}
+			})
+		}
+		all.Wait()
+		require.EqualValues(t, 7, refused.Load())
+		require.EqualValues(t, 3, usageOf(t, s, "sticky").GetStickyQueuesPerQueue())
+	})
 
 	t.Run("quotas of zero stop new work but not completions", func(t *testing.T) {
 		_, err := tasks.AddTasks(shortly(t), tasksFor("zero", 1))
@@ -173,7 +229,7 @@ func TestQuotas_areSharedByAllFrontends(t *testing.T) {
 	b := c.add("b", "", RoleFrontend)
 	c.bootstrap(a)
 	createNamespace(t, a.Server, "n", &v1.Resources{Queues: new(int64(1)), Tasks: new(int64(10))})
-	await.True(t, "both know the quotas", func() bool { limit, _ := b.core.Namespaces().QueueQuota("n"); return limit == 1 })
+	await.True(t, "both know the quotas", func() bool { limit, _ := b.core.Namespaces().QueueQuota("n", quota.Queues); return limit == 1 })
 	for _, n := range []*testNode{a, b} {
 		tasks := v1.NewTaskServiceClient(connect(t, n.Server))
 		await.NoError(t, "tasks are added", func() error { _, err := tasks.AddTasks(shortly(t), tasksFor("n", 7)); return err })

@@ -91,7 +91,7 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	if err != nil {
 		return nil, err
 	}
-	operators, err := admin.New(admin.Options{Router: r, Internal: functions.Internal, Logger: logger})
+	operators, err := admin.New(admin.Options{Router: r, Internal: functions.Internal, RepairQueue: queues.RepairQueue, Logger: logger})
 	if err != nil {
 		return nil, errors.Join(err, queues.Stop(ctx))
 	}

@@ -39,6 +39,8 @@ func (a *app) callNamespaces(c *cobra.Command, fn func(context.Context, v1.Names
 
 var quotaHelp = [quota.Resources]string{
 	quota.Queues:        "at most `N` queues",
+	quota.Partitions:    "at most `N` partitions in each queue",
+	quota.StickyQueues:  "at most `N` sticky queues beside each queue",
 	quota.Tasks:         "at most `N` stored tasks, including dead ones",
 	quota.Bytes:         "total `SIZE` of stored tasks, such as 10GiB",
 	quota.Adds:          "at most `N` added tasks and calls per second",

@@ -35,9 +35,14 @@ type Options struct {
 	Forget func(replicaSet string)
 	// Internal reports whether operators may not call a function. With nil, they may call all.
 	Internal func(function string) bool
+	// RepairQueue carries out the call of that name. With nil, it is not implemented.
+	RepairQueue RepairFunc
 	// Logger takes what was changed. Default: nothing.
 	Logger *slog.Logger
 }
+
+// RepairFunc checks or mends a queue, and sends a report about each partition.
+type RepairFunc func(ctx context.Context, req *v1.RepairQueueRequest, send func(*v1.RepairQueueResponse) error) error
 
 // Service implements v1.ClusterService. All methods may be called from any goroutine.
 type Service struct {
@@ -48,6 +53,7 @@ type Service struct {
 	clusterID string
 	forget    func(string)
 	internal  func(string) bool
+	repair    RepairFunc
 	log       *slog.Logger
 }
 
@@ -62,11 +68,19 @@ func New(o Options) (*Service, error) {
 	if o.Forget == nil {
 		o.Forget = func(string) {}
 	}
-	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, log: o.Logger}, nil
+	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, repair: o.RepairQueue, log: o.Logger}, nil
 }
 
 // Register makes r serve the service.
 func (s *Service) Register(r grpc.ServiceRegistrar) { v1.RegisterClusterServiceServer(r, s) }
+
+// RepairQueue implements v1.ClusterService.
+func (s *Service) RepairQueue(req *v1.RepairQueueRequest, stream grpc.ServerStreamingServer[v1.RepairQueueResponse]) error {
+	if s.repair == nil {
+		return s.UnimplementedClusterServiceServer.RepairQueue(req, stream)
+	}
+	return userError(s.repair(stream.Context(), req, stream.Send))
+}
 
 // within returns a context that ends soon enough for the answer to reach the caller.
 func within(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -35,7 +35,7 @@ type Options struct {
 	// AutoCreateQueues makes adding to, and polling, a queue that does not exist
 	// create it.
 	AutoCreateQueues bool
-	// Quota limits the number of queues; nil for no limit.
+	// Quota limits queues and their partitions; nil for no limit.
 	Quota queues.Quota
 	// Partitions is how many a new queue has that does not say. Default 4.
 	Partitions int
@@ -99,6 +99,7 @@ type Engine struct {
 	mu       sync.Mutex
 	runners  map[routing.Partition]*runner
 	deleting map[routing.Partition]struct{} // being deleted: not to be loaded
+	mending  map[routing.Partition]bool     // being repaired: not to be loaded either
 	stopping bool
 	seed     *rand.Rand // for uids; under mu
 
@@ -137,7 +138,7 @@ func New(o Options) (*Engine, error) {
 	o.Forwarding = o.Forwarding.WithDefaults()
 	e := &Engine{
 		options: o, changed: make(chan struct{}, 1),
-		runners: map[routing.Partition]*runner{}, deleting: map[routing.Partition]struct{}{},
+		runners: map[routing.Partition]*runner{}, deleting: map[routing.Partition]struct{}{}, mending: map[routing.Partition]bool{},
 		seed:        rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		janitorStop: make(chan struct{}), janitorDone: make(chan struct{}),
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/matching/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/repair"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -18,6 +19,7 @@ const (
 	fnTake  = "matching.take"
 	fnWrite = "matching.write"
 	fnDrop  = "matching.drop"
+	fnCheck = "matching.check"
 )
 
 // RegisterFunctions adds the functions that queues need to a store's registry.
@@ -27,6 +29,7 @@ func RegisterFunctions(reg *storage.Registry) {
 	reg.RegisterVersioned(fnTake, take, queues.KnownArgs)
 	reg.RegisterVersioned(fnWrite, write, knownWrite)
 	reg.RegisterVersioned(fnDrop, drop, knownWrite)
+	reg.RegisterRead(fnCheck, func(v *storage.View, args []byte) ([]byte, error) { return repair.ReadPage(v, args) })
 }
 
 // knownWrite is KnownArgs of a batch. The partition's meta row in it is read by the writes that follow, so

@@ -50,7 +50,7 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 		loads: prometheus.NewCounter(prometheus.CounterOpts{Name: "switchyard_matching_partition_loads_total",
 			Help: "Partitions loaded into memory."}),
 		panics: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_partition_panics_total",
-			Help: "Partitions unloaded because of a bug in the server."}, queue),
+			Help: "Partitions unloaded because of a bug in the server. Check their queue with `switchyard queue repair`."}, queue),
 		forwards: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_forwards_total",
 			Help: "Calls between the partitions of a queue by kind (forward_poll, offer, poll_child) and result (match, none, failed)."}, []string{"kind", "result"}),
 		forces: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_force_loads_total",

@@ -162,6 +162,12 @@ func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionReque
 		return nil, err
 	}
 	resp := &v1.PurgePartitionResponse{}
+	if e.present(id) == nil {
+		// Loading a partition that has never been used would cost a write and memory for nothing.
+		if _, ok, err := e.StoredMeta(ctx, id); err != nil || !ok {
+			return resp, err
+		}
+	}
 	var before uint64 // tasks added later stay
 	purge := func(find findTasks) error {
 		pause := backoff.New(firstRetry, lastRetry)

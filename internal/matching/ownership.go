@@ -29,7 +29,7 @@ import (
 //   - a write or a read fails for another reason (runner.go)
 //   - it has been idle for Options.IdleTime (unloadIdle)
 //   - it is deleted, with its queue or because the queue has shrunk (DropPartition)
-//   - it panics (panics.go)
+//   - it panics (panics.go), or is mended (repair.go)
 //   - the node shuts down (Engine.Stop)
 //
 // partition/failure.go decides what happens to the requests in flight.
@@ -111,6 +111,10 @@ func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) 
 	if !e.owns(id) {
 		e.mu.Unlock()
 		return nil, errNotOwned
+	}
+	if e.mending[id] {
+		e.mu.Unlock()
+		return nil, errMending
 	}
 	if err := e.away(id); err != nil && why != loadDrop {
 		e.mu.Unlock()
@@ -211,6 +215,13 @@ func (e *Engine) loadPartition(ctx context.Context, o *runner, uid uint64, rng *
 	if _, err := e.queueToLoad(ctx, o.id, why); err != nil {
 		return nil, err
 	}
+	// This comes first, so that a sticky queue beyond the quota leaves no rows.
+	if o.id.Sticky != "" && why != loadDrop {
+		if err := e.NoteSticky(ctx, o.id, e.now()); err != nil {
+			return nil, err
+		}
+		o.maintainedAt = e.monotonic()
+	}
 	row, err := e.router.Call(ctx, o.bucket, router.CallRW, fnTake, takeArgs(o.id.Hash(), uid, o.id.Key()))
 	if err != nil {
 		return nil, err
@@ -229,12 +240,6 @@ func (e *Engine) loadPartition(ctx context.Context, o *runner, uid uint64, rng *
 	from, err := viewOwned(ctx, e, o, func(v *storage.View) (rows.Loaded, error) { return rows.Load(v, m) })
 	if err != nil {
 		return nil, err
-	}
-	if o.id.Sticky != "" && why != loadDrop {
-		if err := e.NoteSticky(ctx, o.id, e.now()); err != nil {
-			return nil, err
-		}
-		o.maintainedAt = e.monotonic()
 	}
 	e.log.Debug("partition loaded", "partition", o.id.String(), "range_id", o.rangeID)
 	st := settingsOf(q)

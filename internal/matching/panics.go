@@ -24,7 +24,7 @@ const (
 	// maxPanicText is where the text of a panic is cut.
 	maxPanicText = 4096
 	// maxPanics within panicWindow keep a partition away for panicRest, or until somebody
-	// changes, pauses or resumes its queue, or the node is started again.
+	// repairs, changes, pauses or resumes its queue, or the node is started again.
 	maxPanics   = 3
 	panicWindow = int64(10 * time.Minute)
 	panicRest   = int64(time.Hour)
@@ -91,7 +91,7 @@ func (b *panicBook) of(id routing.Partition, now int64) (what string, away bool)
 	case r == nil || r.over(now):
 		return "", false
 	case r.until > now:
-		return fmt.Sprintf("it panicked %d times and stays unloaded for %v, or until its queue is resumed or updated; last panic: %s",
+		return fmt.Sprintf("it panicked %d times and stays unloaded for %v, or until its queue is repaired, resumed or updated; last panic: %s",
 			len(r.times), time.Duration(r.until-now).Round(time.Second), r.last), true
 	}
 	return fmt.Sprintf("it panicked %v ago and was reloaded; last panic: %s", time.Duration(now-r.times[len(r.times)-1]).Round(time.Second), r.last), false
@@ -99,7 +99,8 @@ func (b *panicBook) of(id routing.Partition, now int64) (what string, away bool)
 
 func errPartitionFailed(id routing.Partition, what string) error {
 	return reason.New(codes.Unavailable, reason.PartitionFailed, map[string]string{"queue": id.Queue},
-		"partition %v failed because of a bug in the server: %s; see the log of the server", id, what)
+		"partition %v failed because of a bug in the server: %s; see the log of the server, and run `switchyard queue repair %s --namespace %s`",
+		id, what, id.Queue, id.Namespace)
 }
 
 // panicked notes that a partition's work panicked, and returns the error for its callers.

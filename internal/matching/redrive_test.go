@@ -97,3 +97,11 @@ func TestRedrive_of_ids_with_a_limit_takes_those_that_have_been_dead_longest(t *
 		require.Equal(t, i == 4 || i == 5, f.get("q", id).GetState() == v1.TaskState_TASK_STATE_READY, "task %d", i)
 	}
 }
+
+func TestPurge_doesNotLoadPartitionsThatWereNeverUsed(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", 8)
+	_, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
+	require.NoError(t, err)
+	require.Empty(t, f.inMemory())
+}

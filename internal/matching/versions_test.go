@@ -22,7 +22,7 @@ func TestFunctions_refuse_arguments_of_another_version_before_they_are_logged(t 
 	b.Begin(w.id.Hash(), w.m.UID, w.m.RangeID, w.id.Key())
 	w.m.Batch = 1
 	b.Seal(&w.m)
-	for _, fn := range []string{fnTake, fnWrite, fnDrop, queues.FnQueueCreate, queues.FnQueueCreateWithin, queues.FnQueueSwap, queues.FnQueueDelete, queues.FnStickyUse, queues.FnStickyForget} {
+	for _, fn := range []string{fnTake, fnWrite, fnDrop, queues.FnQueueCreate, queues.FnQueueCreateWithin, queues.FnQueueSwap, queues.FnQueueDelete, queues.FnStickyUse, queues.FnStickyUseWithin, queues.FnStickyForget} {
 		args := newer(queues.QueueArgs(1, []byte("key"), nil))
 		_, err := w.call(fn, args)
 		require.ErrorIs(t, err, shard.InvalidArguments, fn)

@@ -2,6 +2,7 @@ package namespaces
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -135,4 +136,34 @@ func (b *backend) alreadyAdded(ctx context.Context, t *tenant, req *v1.AddTasksR
 	defer t.release(taken, quota.Amounts{})
 	found, err := b.GetTask(ctx, &v1.GetTaskRequest{Namespace: req.Namespace, Queue: req.Queue, Id: id})
 	return err == nil && time.Since(found.GetTask().GetAddedAt().AsTime()) < time.Duration(rows.DedupWindow)
+}
+
+const (
+	// shortError is how many bytes of an error text are kept even if the namespace is full.
+	shortError = 128
+	// errorWait bounds how long a failure waits for the ledger. Its lease is running out meanwhile.
+	errorWait = 250 * time.Millisecond
+)
+
+// FailTasks is never refused. If there is no room for the error texts, it shortens them.
+func (b *backend) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (*v1.FailTasksResponse, error) {
+	var need quota.Amounts
+	for _, f := range req.Failures {
+		need[quota.Bytes] += int64(max(len(f.Error)-shortError, 0))
+	}
+	t := b.service.all()[req.Namespace]
+	if t == nil || need[quota.Bytes] == 0 {
+		return b.Backend.FailTasks(ctx, req)
+	}
+	wait, cancel := context.WithTimeout(ctx, errorWait)
+	defer cancel()
+	taken, refusal, err := t.take(wait, nil, quota.Demand{Fixed: need})
+	defer t.release(taken, taken)
+	if refusal != nil || err != nil {
+		for _, f := range req.Failures {
+			// A clone lets go of the memory of the long text.
+			f.Error = strings.Clone(strings.ToValidUTF8(f.Error[:min(len(f.Error), shortError)], ""))
+		}
+	}
+	return b.Backend.FailTasks(ctx, req)
 }

@@ -18,9 +18,12 @@ import (
 // fnReport takes a report to the ledger of a namespace. It reads no rows. It is a function of the store because the
 // store already elects one master for a bucket, and the router finds it. A report without a number only asks for the usage.
 //
-//	arguments   version | quota.Report | namespace
+//	arguments   reportVersion | quota.Report | namespace
 //	result      quota.Grant
 const fnReport = "namespace.report"
+
+// reportVersion changes with the list of resources.
+const reportVersion = 2
 
 const (
 	// countTime bounds a count of a namespace's tasks.
@@ -36,7 +39,7 @@ type ledger struct {
 
 // send is the caller's side of fnReport.
 func (s *Service) send(ctx context.Context, namespace string, p *quota.Report) (*quota.Grant, error) {
-	args, err := binary.Append([]byte{version}, binary.BigEndian, p)
+	args, err := binary.Append([]byte{reportVersion}, binary.BigEndian, p)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +54,7 @@ func (s *Service) send(ctx context.Context, namespace string, p *quota.Report) (
 
 // answer is fnReport.
 func (s *Service) answer(_ *storage.View, args []byte) ([]byte, error) {
-	if len(args) == 0 || args[0] != version {
+	if len(args) == 0 || args[0] != reportVersion {
 		return nil, rows.Corrupt("arguments of " + fnReport)
 	}
 	var p quota.Report
@@ -106,6 +109,7 @@ func (s *Service) recount(namespace string, l *ledger) {
 func (s *Service) count(ctx context.Context, namespace string, a *quota.Amounts) error {
 	u, err := s.queues.Usage(ctx, namespace)
 	a[quota.Queues], a[quota.Tasks], a[quota.Bytes] = u.Queues, u.Tasks, u.Bytes
+	a[quota.Partitions], a[quota.StickyQueues] = u.Partitions, u.StickyQueues
 	return err
 }
 

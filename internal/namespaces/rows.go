@@ -24,7 +24,7 @@ const (
 	space shard.Space = 0x28
 	// hash is the sharding hash of all of them.
 	hash uint32 = 0x6e616d65
-	// version begins every row and the arguments of every function.
+	// version begins every row and the arguments of fnSwap.
 	version = 1
 	// maxNamespaces bounds what every node reads twice a second, and the number of metrics.
 	maxNamespaces = 1000

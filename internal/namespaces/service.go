@@ -152,14 +152,14 @@ func (s *Service) tenant(name string) *tenant {
 }
 
 // QueueQuota implements queues.Quota.
-func (s *Service) QueueQuota(namespace string) (limit int64, refuse func() error) {
+func (s *Service) QueueQuota(namespace string, r quota.Resource) (limit int64, refuse func() error) {
 	t := s.tenant(namespace)
 	if t == nil {
 		return quota.Unlimited, nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f := &quota.Refusal{Resource: quota.Queues, Limit: t.holder.Limits()[quota.Queues]}
+	f := &quota.Refusal{Resource: r, Limit: t.holder.Limits()[r]}
 	return f.Limit, func() error { return t.refuse(f) }
 }
 

@@ -5,9 +5,11 @@ import "time"
 // Resource is something that a quota limits.
 type Resource int
 
-// The resources, in the order of the fields of switchyard.v1.Resources.
+// The resources, which are the fields of switchyard.v1.Resources.
 const (
-	Queues Resource = iota
+	Queues       Resource = iota
+	Partitions            // of one queue
+	StickyQueues          // of one queue
 	Tasks
 	Bytes
 	Adds
@@ -19,7 +21,10 @@ const (
 	Resources
 )
 
-var names = [Resources]string{"queues", "tasks", "bytes", "adds_per_second", "polls_per_second", "connections", "in_flight_adds", "in_flight_polls"}
+var names = [Resources]string{
+	"queues", "partitions_per_queue", "sticky_queues_per_queue", "tasks", "bytes",
+	"adds_per_second", "polls_per_second", "connections", "in_flight_adds", "in_flight_polls",
+}
 
 // String returns the name that the resource has in the API.
 func (r Resource) String() string { return names[r] }

@@ -167,16 +167,18 @@ func (c *Partition) expire(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
 	id, _ := rows.BodyID(t.body)
-	c.erase(b, t.seq, id, rows.BodyAddedAt(t.body), t.loc, len(t.body), rows.EndingExpired)
+	c.erase(b, t.seq, id, rows.BodyAddedAt(t.body), t.loc, len(t.body)+len(t.lastError), rows.EndingExpired)
 	c.stats.count(c.now, StatExpired, 1)
 }
+
+// countBytes changes the size of what is stored. That could fall below 0, since earlier versions counted less.
+func (c *Partition) countBytes(n int) { c.m.Bytes = max(c.m.Bytes+int64(n), 0) }
 
 // erase deletes the body of a task that has ended. Its id stays for the rest of the deduplication window, so that a
 // repeated add does not bring the task back.
 func (c *Partition) erase(b *Batch, seq uint64, id routing.TaskID, addedAt int64, loc rows.Location, size int, how rows.Ending) {
 	b.DeleteBody(loc, c.m.UID, seq)
-	// A task that an earlier version has added was never counted.
-	c.m.Bytes = max(c.m.Bytes-int64(size), 0)
+	c.countBytes(-size)
 	if c.early()-addedAt >= rows.DedupWindow {
 		b.DeleteID(c.m.UID, id)
 		return

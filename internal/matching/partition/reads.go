@@ -142,7 +142,7 @@ func viewSweep(v rows.View, uid uint64, r sweepIDs) (out sweptIDs, err error) {
 	from := binary.BigEndian.AppendUint64(nil, uid)
 	to := binary.BigEndian.AppendUint64(from[:8:8], uint64(max(r.before, 0)))
 	err = v.Scan(rows.SpaceEnded, from, to, false, func(key, value []byte) bool {
-		if len(lists) >= r.limit*endedSize {
+		if len(lists) >= r.limit*rows.EndedSize {
 			out.more = true
 			return false
 		}
@@ -154,11 +154,11 @@ func viewSweep(v rows.View, uid uint64, r sweepIDs) (out sweptIDs, err error) {
 	if err != nil {
 		return out, err
 	}
-	if len(lists)%endedSize != 0 {
+	if len(lists)%rows.EndedSize != 0 {
 		return out, rows.Corrupt("list of ended tasks")
 	}
 	var key []byte
-	for ; len(lists) > 0; lists = lists[endedSize:] {
+	for ; len(lists) > 0; lists = lists[rows.EndedSize:] {
 		id := routing.TaskID(lists[:16])
 		key = rows.AppendIDKey(key[:0], uid, id)
 		value, ok, err := v.Get(rows.SpaceIDs, key)

@@ -116,7 +116,7 @@ func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) {
 		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
 		c.m.Counts.Dead--
 	}
-	c.erase(b, t.Seq, t.ID, t.AddedAt, t.Loc, t.Size, how)
+	c.erase(b, t.Seq, t.ID, t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)
 }
 
 // unschedule removes a scheduled task from memory, if it is there.
@@ -151,6 +151,7 @@ func (c *Partition) redrive(r *Redrive) {
 		b := c.open()
 		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
 		c.m.Counts.Dead--
+		c.countBytes(-t.ErrorSize)
 		// The task is due immediately. It goes through the schedule because its body is not in memory, and reading the
 		// bodies of due tasks is what the schedule does.
 		u := &upcomingTask{at: c.time() + rows.OwnTime, seq: t.Seq, batch: b.number, Scheduled: rows.Scheduled{Loc: t.Loc}}

@@ -122,7 +122,7 @@ func (c *Partition) park(b *Batch, l *heldLease) {
 func (c *Partition) complete(l *heldLease) {
 	b := c.open()
 	c.endLease(b, l)
-	c.erase(b, l.seq, l.ID, l.AddedAt, l.Loc, int(l.Size), rows.EndingNone)
+	c.erase(b, l.seq, l.ID, l.AddedAt, l.Loc, int(l.Size)+len(l.LastError), rows.EndingNone)
 }
 
 // failAttempt ends a lease with a failure. It returns nil if the task is dead.
@@ -152,6 +152,7 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 // markDead keeps a task whose lease has just ended as dead. It is not handed out again unless it is redriven.
 func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
 	c.park(b, l)
+	c.countBytes(len(text) - len(l.LastError))
 	c.putDead(b, l.seq, &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text})
 }
 
@@ -159,6 +160,7 @@ func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
 // count.
 func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64, text string) *upcomingTask {
 	c.park(b, l)
+	c.countBytes(len(text) - len(l.LastError))
 	// This goes through the schedule even if the time has come already. So there is one way back to the ready tasks,
 	// and it starts from what is stored.
 	at += rows.OwnTime

@@ -177,14 +177,10 @@ func (s *sim) checkStore() {
 		if m.Counts != want {
 			s.fatalf("partition %d: counts are %+v, the rows say %+v", r.ID.Number, m.Counts, want)
 		}
-		for _, space := range []shard.Space{rows.SpaceBacklog, rows.SpaceDeferred} {
-			_ = s.Store.Scan(space, rows.UIDEnd(r.UID-1), rows.UIDEnd(r.UID), false, func(_, body []byte) bool {
-				m.Bytes -= int64(len(body))
-				return true
-			})
-		}
-		if m.Bytes != 0 {
-			s.fatalf("partition %d counts %d bytes more than its bodies have", r.ID.Number, m.Bytes)
+		// This covers the count of bytes, and shows that a repair leaves alone whatever a healthy partition writes.
+		page, err := rows.Check{UID: r.UID, Rows: 1 << 30}.Read(s.Store)
+		if _, wrong := page.Next.Census.Correct(r.ID.Key(), m.Append(nil), 0); err != nil || len(page.Findings)+len(wrong) > 0 {
+			s.fatalf("partition %d: a check finds %q and %q, error %v", r.ID.Number, page.Findings, wrong, err)
 		}
 		if n(rows.SpaceWhen) != n(rows.SpaceSchedule) {
 			s.fatalf("%d rows in when, %d in schedule", n(rows.SpaceWhen), n(rows.SpaceSchedule))

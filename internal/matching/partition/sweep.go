@@ -17,8 +17,6 @@ const (
 	sweepEvery = int64(time.Minute)
 	// sweepRows bounds how many ids one read of a sweep covers, give or take the last list.
 	sweepRows = 4096
-	// endedSize is the size of an element of a list: task id and sequence number.
-	endedSize = 16 + 8
 )
 
 // noteEnded adds the list of the tasks that a batch ends.

@@ -32,7 +32,7 @@ func (q *Queues) StoreError(err error) error {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return err
 	case errors.Is(err, rows.ErrCorrupt):
-		return reason.New(codes.Unavailable, reason.StorageFailed, nil, "%v", err)
+		return reason.New(codes.Unavailable, reason.StorageFailed, nil, "%v; an operator can check the queue with `switchyard queue repair`", err)
 	}
 	return reason.New(codes.Unavailable, reason.StorageFailed, nil, "the store failed: %v", err)
 }

@@ -18,16 +18,18 @@ const (
 	FnQueueSwap         = "matching.queue.swap"
 	FnQueueDelete       = "matching.queue.delete"
 	FnStickyUse         = "matching.sticky.use"
+	FnStickyUseWithin   = "matching.sticky.use_within"
 	FnStickyForget      = "matching.sticky.forget"
 )
 
 // RegisterFunctions adds the functions on the rows of queues to a store's registry.
 func RegisterFunctions(reg *storage.Registry) {
 	reg.RegisterVersioned(FnQueueCreate, createQueueRow, KnownArgs)
-	reg.RegisterVersioned(FnQueueCreateWithin, createQueueRowWithin, KnownArgs)
+	reg.RegisterVersioned(FnQueueCreateWithin, queueRows.putWithin, KnownArgs)
 	reg.RegisterVersioned(FnQueueSwap, swapQueueRow, KnownArgs)
 	reg.RegisterVersioned(FnQueueDelete, deleteQueueRow, KnownArgs)
 	reg.RegisterVersioned(FnStickyUse, useSticky, KnownArgs)
+	reg.RegisterVersioned(FnStickyUseWithin, stickyRows.putWithin, KnownArgs)
 	reg.RegisterVersioned(FnStickyForget, forgetStickyRow, KnownArgs)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/quota"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -37,7 +38,7 @@ type Options struct {
 	// AutoCreateQueues makes adding to, and polling, a queue that does not exist
 	// create it.
 	AutoCreateQueues bool
-	// Quota limits the number of queues; nil for no limit.
+	// Quota limits queues and their partitions; nil for no limit.
 	Quota Quota
 	// Partitions is how many a new queue has that does not say. Default 4.
 	Partitions int
@@ -75,7 +76,7 @@ func New(o Options) (*Queues, error) {
 		return nil, err
 	}
 	if o.Quota == nil {
-		o.Quota = func(string) (int64, func() error) { return -1, nil }
+		o.Quota = func(string, quota.Resource) (int64, func() error) { return -1, nil }
 	}
 	if o.Now == nil {
 		o.Now = func() int64 { return time.Now().UnixNano() }
@@ -129,6 +130,7 @@ func (q *Queues) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*
 // UpdateQueue changes a queue's configuration; see QueueService.
 func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*v1.UpdateQueueResponse, error) {
 	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
+		before := q.mostPartitions(row)
 		c := req.GetConfig()
 		if c == nil {
 			c = &v1.QueueConfig{}
@@ -155,7 +157,10 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		}
 		q.setPartitions(row)
 		// The settings that change must fit those that stay.
-		return checkScaling(row.Config)
+		if err := checkScaling(row.Config); err != nil {
+			return err
+		}
+		return q.admitPartitions(row, before)
 	})
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/quota"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -118,9 +119,19 @@ func (q *Queues) CreateRow(ctx context.Context, namespace, queue string, c *v1.Q
 	n := c.GetPartitions()
 	if n == 0 {
 		n = int32(q.partitions)
+		if limit, _ := q.quota(namespace, quota.Partitions); limit > 0 {
+			n = int32(min(int64(n), limit))
+		}
 	}
 	row := &v1.StoredQueue{Namespace: namespace, Name: queue, Config: c, CreatedAt: now, UpdatedAt: now, WritePartitions: n, ReadPartitions: n}
-	if err := q.insertRow(ctx, row); err != nil {
+	if err := q.admitPartitions(row, 0); err != nil {
+		return nil, err
+	}
+	encoded, err := encodeQueue(row)
+	if err != nil {
+		return nil, err
+	}
+	if err := q.putLimited(ctx, queueRows, namespace, namespaceHash(namespace), queueKey(namespace, queue), encoded); err != nil {
 		if reason.Of(err) == reason.QueueAlreadyExists {
 			err = reason.New(codes.AlreadyExists, reason.QueueAlreadyExists, map[string]string{"queue": queue}, "queue %q already exists", queue)
 		}

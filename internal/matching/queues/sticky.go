@@ -18,12 +18,11 @@ func stickyPrefix(id routing.Partition) []byte { return append(queueKey(id.Names
 
 func stickyKey(id routing.Partition) []byte { return append(stickyPrefix(id), id.Sticky...) }
 
-// NoteSticky writes down when a sticky queue is in use.
+// NoteSticky writes down when a sticky queue is in use. It refuses a new one that would exceed the quota.
 func (q *Queues) NoteSticky(ctx context.Context, id routing.Partition, now int64) error {
 	home := id.Sibling(0)
 	row := binary.BigEndian.AppendUint64([]byte{rows.FormatV1}, uint64(now))
-	_, err := q.router.Call(ctx, q.BucketOf(home), router.CallRW, FnStickyUse, QueueArgs(home.Hash(), stickyKey(id), row))
-	return err
+	return q.putLimited(ctx, stickyRows, id.Namespace, home.Hash(), stickyKey(id), row)
 }
 
 // StickyQueues lists the sticky queues beside a queue that were last used before a

@@ -71,6 +71,20 @@ func (b *Batch) Seal(m *Meta) {
 	b.Args = m.Append(b.Args)
 }
 
+// Fence returns a batch that only raises the range id in a meta row, which MetaIdentity must have accepted. The store
+// refuses it if the partition has changed since the row was read.
+func Fence(id routing.Partition, meta []byte) []byte {
+	uid, rangeID, batch, _ := MetaIdentity(meta)
+	var b Batch
+	b.Begin(id.Hash(), uid, rangeID, id.Key())
+	binary.BigEndian.PutUint64(b.Args[batchAt:], batch+1)
+	a := append(b.Args, meta[0])
+	for _, n := range [...]uint64{uid, rangeID + 1, 0} {
+		a = binary.BigEndian.AppendUint64(a, n)
+	}
+	return append(a, meta[metaFixed:]...)
+}
+
 // Op starts an operation. The caller appends the key to Args and calls EndKey with the returned offset. For a value, it
 // then calls BeginValue, appends the value to Args, and calls EndValue. Building in place saves a copy of every row.
 func (b *Batch) Op(kind byte, space keyspace.Space) (keyAt int) {

@@ -23,6 +23,8 @@ type StoredTask struct {
 	AddedAt int64 // unix nanoseconds
 	Loc     Location
 	Size    int // of the body, in bytes
+	// ErrorSize is the size of the last error, in bytes.
+	ErrorSize int
 	// Key is the fairness key. It is set for fresh tasks only, which memory keeps by key.
 	Key   string
 	State storedState
@@ -92,7 +94,9 @@ func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err erro
 		return f, false, err
 	}
 	f.Key, f.Size = f.Body.FairKey, len(value)
-	return f, true, f.findState(v, uid)
+	err = f.findState(v, uid)
+	f.ErrorSize = len(f.LastError)
+	return f, true, err
 }
 
 // GetBody reads the body of task seq. *loc is where it was put when the task was added. If it has been moved out of the

@@ -9,6 +9,9 @@ import (
 // add with the same id has no effect during that time.
 const DedupWindow = int64(10 * time.Minute)
 
+// EndedSize is the size of an element of a row in the space ended: task id and sequence number.
+const EndedSize = 16 + 8
+
 // Ending says how a task ended. The row of an id is written when the task is added and is not touched by a completion,
 // the most frequent ending. So EndingNone means either that the task exists, or, if it has no body, that it was
 // completed.

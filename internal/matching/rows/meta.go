@@ -22,7 +22,7 @@ type Meta struct {
 	// when another owner, with another clock, takes over.
 	LastAdded int64
 	Counts    Counts
-	// Bytes is the size of the bodies of all tasks. Those that were added under metaWithoutBytes are missing.
+	// Bytes is the size of the bodies and last errors of all tasks. What earlier versions have stored may be missing.
 	Bytes      int64
 	Priorities [MaxPriority + 1]priorityMeta
 	// Used has bit p set if Priorities[p] has ever been counted. The other priorities are not written, which keeps
@@ -51,6 +51,10 @@ type Counts struct {
 
 // Tasks returns the number of all tasks, dead ones included.
 func (c Counts) Tasks() int64 { return c.Fresh + c.Scheduled + c.Leased + c.Dead }
+
+func (c Counts) String() string {
+	return fmt.Sprintf("%d fresh, %d scheduled, %d leased and %d dead tasks", c.Fresh, c.Scheduled, c.Leased, c.Dead)
+}
 
 const (
 	// MetaVersion is the first byte of a meta row.

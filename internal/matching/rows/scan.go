@@ -85,7 +85,8 @@ func DeadTasks(v View, uid, from uint64, limit, maxBytes int) (out []Found, next
 		if size >= maxBytes {
 			return out, r.seq, nil
 		}
-		f := Found{StoredTask: StoredTask{Seq: r.seq, Loc: r.Loc, State: StoredDead}, Attempt: r.Attempt, LastError: r.LastError, DeadAt: r.DeadAt}
+		f := Found{StoredTask: StoredTask{Seq: r.seq, Loc: r.Loc, State: StoredDead, ErrorSize: len(r.LastError)},
+			Attempt: r.Attempt, LastError: r.LastError, DeadAt: r.DeadAt}
 		if ok, err := f.fillBody(v, uid); err != nil {
 			return nil, 0, err
 		} else if !ok {
@@ -143,7 +144,7 @@ func DeadBySeq(v View, uid uint64, tasks []DeadSince) ([]StoredTask, error) {
 		if err := d.decode(value); err != nil {
 			return nil, err
 		}
-		f := Found{StoredTask: StoredTask{Seq: t.Seq, Loc: d.Loc, State: StoredDead}}
+		f := Found{StoredTask: StoredTask{Seq: t.Seq, Loc: d.Loc, State: StoredDead, ErrorSize: len(d.LastError)}}
 		if ok, err := f.fillBody(v, uid); err != nil {
 			return nil, err
 		} else if !ok {
@@ -210,7 +211,7 @@ func waitingScheduled(v View, uid, before uint64, limit int, tasks []StoredTask)
 		}
 		// Removing a task also changes the row of its id, but the schedule knows tasks only by sequence number. The id
 		// is in the body.
-		t.Loc = s.Loc
+		t.Loc, t.ErrorSize = s.Loc, len(s.LastError)
 		body, ok, err := v.Get(t.Loc.Space(), t.Loc.AppendBodyKey(nil, uid, t.Seq))
 		if err == nil && !ok {
 			err = Corrupt("scheduled task without a body")

@@ -59,7 +59,7 @@ func ExpiredTasks(v View, uid uint64, now int64, limit int) (Expired, error) {
 			e.Next = at
 			return false
 		}
-		if len(value) != 1+16 || value[0] != FormatV1 {
+		if !validExpiry(value) {
 			bad = Corrupt("expiry")
 			return false
 		}
@@ -82,6 +82,8 @@ func ExpiredTasks(v View, uid uint64, now int64, limit int) (Expired, error) {
 	}
 	return e, nil
 }
+
+func validExpiry(row []byte) bool { return len(row) == 1+16 && row[0] == FormatV1 }
 
 // firstExpiry returns the time of the first row, or math.MaxInt64.
 func firstExpiry(v View, uid uint64) (at int64, err error) {

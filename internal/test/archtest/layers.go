@@ -48,6 +48,7 @@ var Switchyard = Rules{
 		"internal/matching/routing":   4,
 		"internal/matching/scaling":   4,
 		"internal/matching/depth":     4,
+		"internal/matching/repair":    4,
 		// The partitions of a queue in virtual time, for tests and simulations.
 		"internal/matching/partition/partitiontest": 4,
 		// Lets server hand its store to package store without an exported way.
@@ -130,8 +131,9 @@ var Switchyard = Rules{
 		"internal/membership":       {"internal/membership"},
 		"internal/matching": {
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
-			"internal/matching/depth",
+			"internal/matching/depth", "internal/matching/repair",
 		},
+		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
 		"internal/matching/queues":    {"internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"cmp"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func newQueueRepairCommand(a *app) *cobra.Command {
+	var partition int32
+	var mend bool
+	c := &cobra.Command{
+		Use:   "repair QUEUE",
+		Short: "Find and mend damaged rows of a queue",
+		Long: `Show why partitions of a queue are out of service, and which of their rows cannot
+be read or contradict each other. Without --mend, nothing is changed.
+
+--mend pauses one partition at a time, applies the remedies, and puts it back in
+service. It deletes no task: those in doubt are set aside as dead tasks. If it is
+interrupted, run it again.
+
+The command needs the right admin. The exit code is 1 if something is still wrong.`,
+		Example: `  switchyard queue repair thumbnails
+  switchyard queue repair thumbnails --partition 2 --mend`,
+		Args: exactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			req := &v1.RepairQueueRequest{Namespace: a.namespace, Queue: args[0], Mend: mend}
+			if c.Flags().Changed("partition") {
+				req.Partition = &partition
+			}
+			return a.repair(c, req)
+		},
+	}
+	c.Flags().Int32Var(&partition, "partition", 0, "only partition `N`, instead of all partitions and sticky queues")
+	c.Flags().BoolVar(&mend, "mend", false, "apply the remedies and put the partitions back in service")
+	return c
+}
+
+func (a *app) repair(c *cobra.Command, req *v1.RepairQueueRequest) error {
+	ctx, _, stop := interrupts(c.Context())
+	defer stop()
+	var views []repairView
+	ok := true
+	err := a.withCluster(func(cc v1.ClusterServiceClient) error {
+		stream, err := cc.RepairQueue(ctx, req)
+		if err != nil {
+			return err
+		}
+		return eachOf(stream, func(resp *v1.RepairQueueResponse) error {
+			v := viewRepair(resp.GetReport())
+			ok = ok && (v.Mended || v.FindingCount == 0 && !v.OutOfService)
+			if a.json() {
+				views = append(views, v)
+				return nil
+			}
+			_, err := fmt.Fprint(a.stdout, v.text())
+			return err
+		})
+	})
+	// What was mended is printed even if a later partition has failed.
+	if len(views) > 0 {
+		err = cmp.Or(err, a.printJSON(map[string]any{"ok": ok && err == nil, "partitions": views}))
+	}
+	switch {
+	case err != nil || ok:
+		return err
+	case req.GetMend():
+		return &exitError{code: exitFailed, err: errors.New("not everything could be mended")}
+	}
+	return &exitError{code: exitFailed, err: errors.New("the queue needs a repair; run this command again with --mend")}
+}
+
+type repairView struct {
+	Partition     int32        `json:"partition"`
+	StickyWorker  string       `json:"sticky_worker,omitempty"`
+	Failure       string       `json:"failure,omitempty"`
+	OutOfService  bool         `json:"out_of_service"`
+	Rows          int64        `json:"rows"`
+	CountsChecked bool         `json:"counts_checked"`
+	Mended        bool         `json:"mended"`
+	FindingCount  int64        `json:"finding_count"`
+	Findings      []damageView `json:"findings"`
+}
+
+type damageView struct {
+	Space   string `json:"space"`
+	Key     string `json:"key"`
+	Value   string `json:"value"`
+	Problem string `json:"problem"`
+	Remedy  string `json:"remedy"`
+}
+
+func viewRepair(r *v1.RepairReport) repairView {
+	v := repairView{r.GetPartition(), r.GetStickyWorker(), r.GetFailure(), r.GetOutOfService(), r.GetRows(), r.GetCountsChecked(),
+		r.GetMended(), r.GetFindingCount(), []damageView{}}
+	for _, f := range r.GetFindings() {
+		v.Findings = append(v.Findings, damageView{f.GetSpace(), hex.EncodeToString(f.GetKey()), hex.EncodeToString(f.GetValue()), f.GetProblem(), f.GetRemedy()})
+	}
+	return v
+}
+
+func (v *repairView) text() string {
+	name, state := fmt.Sprint("partition ", v.Partition), ""
+	if v.StickyWorker != "" {
+		name = "sticky queue of " + printable(v.StickyWorker, 80)
+	}
+	switch {
+	case v.Mended && v.FindingCount > 0:
+		state = "; mended and in service"
+	case v.Mended:
+		state = "; in service"
+	case v.OutOfService:
+		state = "; out of service"
+	case !v.CountsChecked && v.FindingCount == 0:
+		state = "; counts not checked, because it is in use"
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s: %s, %s%s\n", name, plural(v.Rows, "row"), plural(v.FindingCount, "finding"), state)
+	if v.Failure != "" && !v.Mended {
+		fmt.Fprintf(&b, "  %s\n", printable(v.Failure, 400))
+	}
+	for _, f := range v.Findings {
+		fmt.Fprintf(&b, "  %s %s: %s\n    remedy: %s\n", f.Space, f.Key, f.Problem, f.Remedy)
+	}
+	if more := v.FindingCount - int64(len(v.Findings)); more > 0 {
+		fmt.Fprintf(&b, "  and %s more\n", count(more))
+	}
+	return b.String()
+}
