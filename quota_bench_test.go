@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// BenchmarkNoisyNeighbour measures the adds of one namespace alone, beside a namespace that floods at its quota, and
-// beside the same flood without a quota. The three take turns, so that what disturbs one disturbs all.
+// BenchmarkNoisyNeighbour measures the adds of one namespace alone, and beside one that uses all of its quota: steadily, by
+// flooding through the SDK, and by flooding without a pause after refusals. They take turns, so that what disturbs one disturbs all.
 func BenchmarkNoisyNeighbour(b *testing.B) {
 	for _, nodes := range []int{1, 3} {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
@@ -33,18 +35,35 @@ func BenchmarkNoisyNeighbour(b *testing.B) {
 			_, err := v1.NewNamespaceServiceClient(quiet.Conn()).CreateNamespace(b.Context(),
 				&v1.CreateNamespaceRequest{Namespace: "limited", Quotas: &v1.Resources{AddsPerSecond: new(int64(1000))}})
 			require.NoError(b, err)
-			turns := []*neighbour{{name: "alone"}, {name: "quota", client: dial("limited")}, {name: "noquota", client: dial("free")}}
+			limited, tasks := dial("limited"), slices.Repeat([]switchyard.Task{neighbourTask}, 10)
+			add := func(ctx context.Context) int {
+				results, _ := limited.AddMany(ctx, "q", tasks)
+				return len(results)
+			}
+			pace := time.Tick(9900 * time.Microsecond) // drifts against the quiet namespace's ticks
+			turns := []*neighbour{
+				{name: "alone"},
+				{name: "steady", add: func(ctx context.Context) int {
+					select {
+					case <-pace:
+						return add(ctx)
+					case <-ctx.Done():
+						return 0
+					}
+				}},
+				{name: "flood", add: add},
+				{name: "rude", add: addWithoutSDK(b, address)},
+			}
 			for b.Loop() {
 				for _, n := range turns {
 					n.turn(b, quiet)
 				}
-				turns[0], turns[1] = turns[1], turns[0] // both follow the unlimited flood equally often
 			}
 			for _, n := range turns {
 				slices.Sort(n.took)
 				b.ReportMetric(n.took[len(n.took)*99/100].Seconds()*1000, n.name+"-p99-ms")
-				if n.client != nil {
-					b.ReportMetric(float64(n.added)/n.time.Seconds(), n.name+"-flood/s")
+				if n.add != nil {
+					b.ReportMetric(float64(n.added)/n.time.Seconds(), n.name+"-adds/s")
 				}
 			}
 		})
@@ -53,12 +72,28 @@ func BenchmarkNoisyNeighbour(b *testing.B) {
 
 var neighbourTask = switchyard.Task{Kind: "k", Payload: make([]byte, 256)}
 
+func addWithoutSDK(b *testing.B, address string) func(context.Context) int {
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	require.NoError(b, err)
+	b.Cleanup(func() { conn.Close() })
+	req := &v1.AddTasksRequest{Namespace: "limited", Queue: "q", Tasks: slices.Repeat([]*v1.TaskSpec{{Kind: "k", Payload: neighbourTask.Payload}}, 10)}
+	return func(ctx context.Context) (added int) {
+		resp, _ := v1.NewTaskServiceClient(conn).AddTasks(ctx, req)
+		for _, r := range resp.GetResults() {
+			if r.GetError() == nil {
+				added++
+			}
+		}
+		return added
+	}
+}
+
 type neighbour struct {
-	name   string
-	client *switchyard.Client // nil does not flood
-	took   []time.Duration    // by the adds of the quiet namespace
-	added  int64
-	time   time.Duration
+	name  string
+	add   func(context.Context) int // returns how many tasks it has added; nil for no neighbour
+	took  []time.Duration           // by the adds of the quiet namespace
+	added int64
+	time  time.Duration
 }
 
 // turn floods for three seconds. The first one, with the burst that a quota allows, is not measured.
@@ -70,9 +105,8 @@ func (n *neighbour) turn(b *testing.B, quiet *switchyard.Client) {
 	var added atomic.Int64
 	for range 64 {
 		flood.Go(func() {
-			for n.client != nil && ctx.Err() == nil {
-				results, _ := n.client.AddMany(ctx, "q", slices.Repeat([]switchyard.Task{neighbourTask}, 10))
-				added.Add(int64(len(results)))
+			for n.add != nil && ctx.Err() == nil {
+				added.Add(int64(n.add(ctx)))
 			}
 		})
 	}

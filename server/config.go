@@ -105,6 +105,8 @@ type ConnectionsConfig struct {
 	MemoryBytesEach int64 `yaml:"memory_bytes_each"`
 	// TransferTimeout is how long a client may take to send a request or to read a response.
 	TransferTimeout time.Duration `yaml:"transfer_timeout"`
+	// RefusalsPerSecond is how many refused requests an IP address may cause before it is slowed down; 0 for any number.
+	RefusalsPerSecond int `yaml:"refusals_per_second"`
 }
 
 // LogConfig has the settings of the log.
@@ -187,7 +189,7 @@ func DefaultConfig() Config {
 		BucketCount:      3000,
 		AutoCreateQueues: true,
 		ShutdownTimeout:  10 * time.Second,
-		Connections:      ConnectionsConfig{Max: 50_000, PerAddress: 10_000, MemoryBytes: 1 << 30, MemoryBytesEach: 512 << 20, TransferTimeout: time.Minute},
+		Connections:      ConnectionsConfig{Max: 50_000, PerAddress: 10_000, MemoryBytes: 1 << 30, MemoryBytesEach: 512 << 20, TransferTimeout: time.Minute, RefusalsPerSecond: 1000},
 		Log:              LogConfig{Level: "info", Format: "text"},
 		Matching: MatchingConfig{
 			Spread:        SpreadConfig{Size: routing.DefaultBatchSize},
@@ -275,6 +277,7 @@ func (c Config) validateRanges() error {
 		between("connections.memory_bytes", c.Connections.MemoryBytes, 16<<20, 1<<40),
 		between("connections.memory_bytes_each", c.Connections.MemoryBytesEach, 8<<20, 1<<40),
 		between("connections.transfer_timeout", c.Connections.TransferTimeout, time.Second, time.Hour),
+		between("connections.refusals_per_second", c.Connections.RefusalsPerSecond, 0, 1_000_000),
 		between("bucket_count", c.BucketCount, 1, 1_000_000),
 
 		between("storage.block_cache_bytes", c.Storage.BlockCacheBytes, 1<<20, 1<<40),

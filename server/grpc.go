@@ -126,10 +126,12 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 	right, needed := admission("/" + name)
 	cost, frontends := costOf("/"+name, r.limits), ofFrontend("/"+name)
 	return func(srv any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (resp any, err error) {
+		in := &received{cost: cost, account: originOf(ctx).account}
 		defer func() {
 			if p := recover(); p != nil {
 				resp, err = nil, panicked(r.logger, name, p)
 			}
+			countWaste(ctx, err, in.size)
 		}()
 		if needed {
 			ended, err := r.gate.admit(ctx, name, right)
@@ -143,7 +145,6 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 				return nil, err
 			}
 		}
-		in := &received{cost: cost, account: originOf(ctx).account}
 		defer in.work.Release()
 		return handler(srv, ctx, func(m any) error {
 			in.message = m
@@ -163,6 +164,7 @@ type received struct {
 	account *budget.Account
 	work    budget.Hold // from decoding until the call ends
 	prefix  [5]byte     // of a gRPC message; it is here to save an allocation
+	size    int         // of the encoded request, once it is known
 	err     error
 }
 
@@ -194,7 +196,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 // decode decodes data if it is within the limits and the budget has room for the result.
 func (in *received) decode(data []byte) {
 	c := in.cost
-	if len(data) > c.limits.RequestBytes {
+	if in.size = len(data); in.size > c.limits.RequestBytes {
 		in.err = requestTooLarge(c.limits.RequestBytes)
 		return
 	}
@@ -234,10 +236,11 @@ func unknownMethod(_ any, stream grpc.ServerStream) error {
 	if !ok {
 		return errors.New("the stream has no method")
 	}
-	return unknownMethodError(name)
+	return unknownMethodError(stream.Context(), name)
 }
 
-func unknownMethodError(name string) error {
+func unknownMethodError(ctx context.Context, name string) error {
+	originOf(ctx).account.Waste(0)
 	return reason.New(codes.Unimplemented, reason.UnknownMethod, map[string]string{"method": name},
 		"the server has no method %s; it may be older than the client", name)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
@@ -55,7 +56,7 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 			if b, ok := r.Body.(*requestBody); ok && b.refused != nil {
 				err = b.refused
 			}
-			writeError(w, o.logger, err)
+			writeError(w, r, o.logger, err)
 		}),
 		runtime.WithRoutingErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int) {
 			writeRoutingError(w, r, o.logger, code)
@@ -107,12 +108,15 @@ func guardHTTP(next http.Handler, o httpOptions) http.Handler {
 	limits, logger := o.frontend.Limits(), o.logger
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := o.gate.screen(withAuthorization(r), r.URL.Path); err != nil {
-			writeError(w, logger, err)
+			writeError(w, r, logger, err)
 			return
 		}
 		body, work, err := admitBody(w, r, &limits)
+		from := originOf(r.Context())
+		from.bodyBytes.Store(int64(len(body)))
+		defer from.bodyBytes.Store(0)
 		if err != nil {
-			writeError(w, logger, err)
+			writeError(w, r, logger, err)
 			return
 		}
 		defer work.Release()
@@ -120,7 +124,7 @@ func guardHTTP(next http.Handler, o httpOptions) http.Handler {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		defer func() {
 			if p := recover(); p != nil {
-				writeError(w, logger, panicked(logger, r.URL.Path, p))
+				writeError(w, r, logger, panicked(logger, r.URL.Path, p))
 			}
 		}()
 		next.ServeHTTP(w, r)
@@ -147,6 +151,10 @@ func (jsonMarshaler) Marshal(v any) ([]byte, error) {
 	m, ok := v.(proto.Message)
 	if !ok {
 		return json.Marshal(v)
+	}
+	if isLargeRead(m) {
+		largeReads <- struct{}{}
+		defer func() { <-largeReads }()
 	}
 	data, err := jsonOut.Marshal(m)
 	if err != nil {
@@ -254,7 +262,8 @@ func statusOfOneTask(_ context.Context, _ http.ResponseWriter, m proto.Message) 
 }
 
 // writeError answers with an error.
-func writeError(w http.ResponseWriter, logger *slog.Logger, err error) {
+func writeError(w http.ResponseWriter, r *http.Request, logger *slog.Logger, err error) {
+	countWaste(r.Context(), err, weigh.JSONCopies*int(originOf(r.Context()).bodyBytes.Load()))
 	e := reason.From(err)
 	if reason.Retryable(e.Reason()) || reason.RetryAfter(e) > 0 {
 		w.Header().Set("Retry-After", "1")
@@ -286,6 +295,7 @@ func writeErrorBody(w http.ResponseWriter, logger *slog.Logger, body errorBody) 
 
 // writeRoutingError answers a request that no call has.
 func writeRoutingError(w http.ResponseWriter, r *http.Request, logger *slog.Logger, code int) {
+	originOf(r.Context()).account.Waste(0)
 	message := "nothing was found at " + r.URL.Path + "; see /openapi.json for all calls"
 	if code == http.StatusMethodNotAllowed {
 		message = r.Method + " is not a method of " + r.URL.Path + "; see /openapi.json for all calls"

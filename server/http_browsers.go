@@ -58,7 +58,7 @@ func guardBrowsers(next http.Handler, o httpOptions) http.Handler {
 		// The body is not worth waiting for.
 		w.Header().Set("Connection", "close")
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(httpHeaderTimeout))
-		writeError(w, o.logger, err)
+		writeError(w, r, o.logger, err)
 	})
 }
 

@@ -32,7 +32,7 @@ func handleOperators(mux *http.ServeMux, o httpOptions) {
 				_, err = o.gate.authorize(ctx, path, right)
 			}
 			if err != nil {
-				writeError(w, o.logger, err)
+				writeError(w, r, o.logger, err)
 				return
 			}
 			if r.ContentLength == 0 {

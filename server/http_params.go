@@ -32,12 +32,12 @@ func useAll(next runtime.HandlerFunc, logger *slog.Logger) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, path map[string]string) {
 		query, err := url.ParseQuery(r.URL.RawQuery)
 		if err != nil {
-			writeError(w, logger, unusable("query", "the URL's parameters cannot be read: %v", err))
+			writeError(w, r, logger, unusable("query", "the URL's parameters cannot be read: %v", err))
 			return
 		}
 		for name := range query {
 			if _, twice := path[name]; twice {
-				writeError(w, logger, unusable(name, "%s is in the URL's path, so it cannot be a parameter too", name))
+				writeError(w, r, logger, unusable(name, "%s is in the URL's path, so it cannot be a parameter too", name))
 				return
 			}
 		}
@@ -48,12 +48,12 @@ func useAll(next runtime.HandlerFunc, logger *slog.Logger) runtime.HandlerFunc {
 		}
 		body, err := io.ReadAll(r.Body) // guardHTTP has it in memory
 		if body = bytes.TrimSpace(body); err != nil || len(body) > 0 && !bytes.Equal(body, []byte("{}")) {
-			writeError(w, logger, unusable("body", "%s requests have no body; put the parameters into the URL", r.Method))
+			writeError(w, r, logger, unusable("body", "%s requests have no body; put the parameters into the URL", r.Method))
 			return
 		}
 		if len(query) > 0 {
 			r.Form = query
-			w = &answerOfQuery{ResponseWriter: w, query: query, logger: logger}
+			w = &answerOfQuery{ResponseWriter: w, request: r, query: query, logger: logger}
 		}
 		next(w, r, path)
 	}
@@ -67,6 +67,7 @@ func unusable(parameter, format string, args ...any) error {
 // only read, so it does no harm that they have run.
 type answerOfQuery struct {
 	http.ResponseWriter
+	request *http.Request
 	query   url.Values // strictQuery empties it
 	logger  *slog.Logger
 	refused bool
@@ -76,7 +77,7 @@ func (a *answerOfQuery) WriteHeader(status int) {
 	for name := range a.query {
 		a.refused = true
 		clear(a.query)
-		writeError(a.ResponseWriter, a.logger, unusable(name, "the method has no parameter %.100q", name))
+		writeError(a.ResponseWriter, a.request, a.logger, unusable(name, "the method has no parameter %.100q", name))
 	}
 	if !a.refused {
 		a.ResponseWriter.WriteHeader(status)

@@ -18,6 +18,9 @@ const AdminPortOffset = 5
 // clients, so that operators can still reach a node whose public port is full.
 const adminConns = 256
 
+// adminMemoryShare sizes the admin address's own memory budget: that of clients divided by this.
+const adminMemoryShare = 4
+
 // AdminConfig has the settings of the address for operators.
 type AdminConfig struct {
 	// Listen is the admin address, "host:port". The default is on loopback, AdminPortOffset above
@@ -85,12 +88,13 @@ func listenAdmin(c Config, logger *slog.Logger) (net.Listener, error) {
 type listener struct {
 	net.Listener
 	admin     bool // It serves operators' calls.
+	reserved  bool // It is for operators alone, and has resources that clients cannot use up.
 	anonymous bool // It needs no credentials as long as none exist.
 }
 
 func newListener(l net.Listener, c Config, admin bool) *listener {
 	certified := c.TLS.CA != "" && !c.Access.CertificateOptional
-	return &listener{Listener: l, admin: admin, anonymous: IsLoopback(l.Addr().String()) || c.Access.AllowAnonymous || certified}
+	return &listener{Listener: l, admin: admin, reserved: admin && !c.Admin.Shared, anonymous: IsLoopback(l.Addr().String()) || c.Access.AllowAnonymous || certified}
 }
 
 // Addr returns the address on which the node serves clients.

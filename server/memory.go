@@ -7,10 +7,13 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/budget"
@@ -19,16 +22,37 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
-// watchMemory returns the memory budget of clients, whose timeouts apply until stop is called.
-func (s *Server) watchMemory() (pool *budget.Pool, stop func()) {
+// watchMemory returns a budget for each listener, whose timeouts apply until stop is called.
+func (s *Server) watchMemory() (pools []*budget.Pool, stop func()) {
 	c := s.config.Connections
-	pool = budget.NewPool(budget.Options{
-		NodeBytes: c.MemoryBytes, ConnectionBytes: c.MemoryBytesEach, Timeout: c.TransferTimeout, Logger: s.logger, Registerer: s.registry,
-	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var watching sync.WaitGroup
-	watching.Go(func() { pool.Watch(ctx) })
-	return pool, func() { cancel(); watching.Wait() }
+	for _, l := range s.listeners {
+		o := budget.Options{
+			NodeBytes: c.MemoryBytes, ConnectionBytes: c.MemoryBytesEach, Timeout: c.TransferTimeout, RefusalsPerSecond: c.RefusalsPerSecond,
+			Logger: s.logger, Registerer: s.registry,
+		}
+		if l.reserved {
+			// The metrics describe the public address only.
+			o.NodeBytes, o.Registerer = c.MemoryBytes/adminMemoryShare, prometheus.NewRegistry()
+		}
+		pool := budget.NewPool(o)
+		watching.Go(func() { pool.Watch(ctx) })
+		pools = append(pools, pool)
+	}
+	return pools, func() { cancel(); watching.Wait() }
+}
+
+// countWaste counts a call that handled n bytes against its client, if err says that it should not have been made. A store that is
+// busy or has failed is no reason to slow a client down. Refusals for lack of memory are counted where they are made.
+func countWaste(ctx context.Context, err error, n int) {
+	if err == nil {
+		return
+	}
+	e := reason.From(err)
+	if audit.Refusal(err) || e.Code() == codes.InvalidArgument || e.Reason() == reason.QuotaExceeded {
+		originOf(ctx).account.Waste(n)
+	}
 }
 
 // healthBytes limits the requests of health checks, which anybody may send.
@@ -95,7 +119,11 @@ func admitWork(a *budget.Account, w weigh.Weight, response int) (budget.Hold, er
 	if err := w.Check(); err != nil {
 		return budget.Hold{}, err
 	}
-	return a.Work(w.Bytes() + response)
+	hold, err := a.Work(w.Bytes() + response)
+	if err != nil {
+		a.Waste(w.Bytes())
+	}
+	return hold, err
 }
 
 // linkMeter counts the memory of a connection of package link.
@@ -110,6 +138,7 @@ func (g gate) meterLink(c net.Conn) link.Meter { return linkMeter{c.(*port.Conn)
 // Receive implements link.Meter.
 func (m linkMeter) Receive(ctx context.Context, method string, n int) (func(), error) {
 	if err := m.gate.screen(ctx, path.Base(method)); err != nil {
+		countWaste(ctx, err, n)
 		return nil, err
 	}
 	hold, err := m.Account().Receive(n)

@@ -123,6 +123,7 @@ func receive(stream grpc.ServerStream, in *received) error {
 	}
 	length := binary.BigEndian.Uint32(in.prefix[1:])
 	if limit := in.cost.limits.RequestBytes; length > uint32(limit) {
+		in.size = limit
 		return requestTooLarge(limit)
 	}
 	n := int(length)

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"runtime"
 	"strings"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -29,6 +31,7 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 		return nil, budget.Hold{}, err
 	}
 	if r.ContentLength > limit {
+		account.Waste(int(limit))
 		return refuse(requestTooLarge(limits.RequestBytes))
 	}
 	var transfer budget.Hold
@@ -45,6 +48,7 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 		}
 	}
 	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
+		account.Waste(int(limit))
 		return nil, work, requestTooLarge(limits.RequestBytes)
 	}
 	if err != io.EOF {
@@ -77,4 +81,16 @@ func readerAt(r *http.Request) string {
 		return v1.TaskService_GetTask_FullMethodName
 	}
 	return ""
+}
+
+// largeReads has an element for each large read that is being encoded as JSON. That takes long and costs the client only a tiny
+// request, so half of the processors are kept for other calls. The memory budget limits how many reads can wait.
+var largeReads = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+
+func isLargeRead(response proto.Message) bool {
+	switch response.(type) {
+	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse:
+		return proto.Size(response) > budget.Small
+	}
+	return false
 }

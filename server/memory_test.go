@@ -31,13 +31,13 @@ const (
 	addPath   = queuePath + "/tasks:add"
 )
 
-// memoryMetric returns the metric switchyard_connections_NAME whose only label has a value.
+// memoryMetric returns the metric switchyard_connections_NAME whose only label, if any, has a value.
 func memoryMetric(t *testing.T, s *Server, name, label string) float64 {
 	families, err := s.registry.(prometheus.Gatherer).Gather()
 	require.NoError(t, err)
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
-			if f.GetName() == "switchyard_connections_"+name && m.GetLabel()[0].GetValue() == label {
+			if f.GetName() == "switchyard_connections_"+name && (label == "" || m.GetLabel()[0].GetValue() == label) {
 				return m.GetGauge().GetValue() + m.GetCounter().GetValue()
 			}
 		}
@@ -221,4 +221,49 @@ func TestPort_malformedInputLeavesNothingBehind(t *testing.T) {
 	}
 	awaitNoMemory(t, s)
 	requireAdds(t, s, reason.BatchEmpty, hostile.EmptyTasks(0), []byte("{}"))
+}
+
+func TestAdmin_getsThroughWhenClientsHaveUsedUpMemoryAndCalls(t *testing.T) {
+	core, free := newTinyCore(), make(chan struct{})
+	defer close(free)
+	core.onAdd = func(ctx context.Context) error {
+		if !originOf(ctx).listener.admin {
+			<-free
+		}
+		return nil
+	}
+	s := start(t, core, func(c *Config) {
+		c.Admin.Shared, c.Connections.MemoryBytes, c.Limits.InFlightRequests = false, 16<<20, 2
+	})
+	large := someTask(strings.Repeat("A", 750_000))
+	message, _ := proto.Marshal(large)
+	for n := range int64(2) {
+		hostile.Send(t, s.Addr(), hostile.Link(1, addMethod, message, 0))
+		await.True(t, "the add is in progress", func() bool { return s.frontend.InFlight() > n })
+	}
+	for _, add := range []*v1.AddTasksRequest{someTask(""), large} {
+		_, err := v1.NewTaskServiceClient(connect(t, s)).AddTasks(shortly(t), add)
+		require.Equal(t, reason.Overloaded, reason.Of(err))
+		_, err = v1.NewTaskServiceClient(connectTo(t, s.AdminAddr())).AddTasks(shortly(t), add)
+		require.NoError(t, err)
+	}
+}
+
+func TestPort_clientsThatKeepBeingRefusedArePaused(t *testing.T) {
+	for name, data := range map[string][]byte{
+		"invalid/grpc": hostile.GRPC(10, addMethod, nil, 0),
+		"invalid/link": hostile.Link(10, addMethod, nil, 0),
+		"invalid/http": bytes.Repeat(hostile.HTTP("POST "+addPath, nil, 0), 10),
+		"unknown/grpc": hostile.GRPC(10, "/no/method", nil, 0),
+		"unknown/link": hostile.Link(10, "/no/method", nil, 0),
+		"unknown/http": bytes.Repeat(hostile.HTTP("GET /nothing", nil, 0), 10),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := start(t, newTinyCore(), func(c *Config) { c.Connections.RefusalsPerSecond = 1 })
+			await.True(t, "a connection is paused", func() bool {
+				hostile.Send(t, s.Addr(), data)
+				return memoryMetric(t, s, "paused_seconds_total", "") > 0
+			})
+		})
+	}
 }

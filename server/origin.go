@@ -27,6 +27,7 @@ type origin struct {
 
 	account   *budget.Account
 	streaming atomic.Int32 // streaming calls in progress
+	bodyBytes atomic.Int64 // of the HTTP request in progress
 }
 
 // AuthType implements credentials.AuthInfo.

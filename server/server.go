@@ -147,6 +147,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		return nil, fmt.Errorf("server: %w", err)
 	}
 	front := frontend.Options{Backend: node, Identify: gate.identify, AdminOnly: gate.adminOnly, Audit: gate.auditCall, Limits: config.Limits, Logger: logger, Registerer: registry}
+	front.Reserved = func(ctx context.Context) bool { return originOf(ctx).listener.reserved }
 	if quotas := node.Namespaces(); quotas != nil {
 		front.Namespaces = quotas
 		front.Backend = quotas.Enforce(node, func(ctx context.Context) context.Context { return originOf(ctx).life })
@@ -272,15 +273,15 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // openPorts starts to accept connections on all listeners.
-func (s *Server) openPorts(memory *budget.Pool) (ports []*port.Port, err error) {
+func (s *Server) openPorts(memory []*budget.Pool) (ports []*port.Port, err error) {
 	_, conns := descriptors(descriptorLimit(), s.config.Connections.Max)
 	for i, l := range s.listeners {
 		o := port.Options{
-			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: helloTimeout, Budget: memory,
+			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: helloTimeout, Budget: memory[i],
 			MaxConns: conns, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns),
 			Logger: s.logger, Registerer: s.registry,
 		}
-		if i > 0 {
+		if l.reserved {
 			// These descriptors come out of the reserve that clients cannot use.
 			few := int(max(1, min(adminConns, descriptorLimit()/16)))
 			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = few, few, nil

@@ -2,6 +2,7 @@ package budget
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -10,6 +11,7 @@ type Account struct {
 	pool       *Pool
 	address    string
 	disconnect func()
+	resumeAt   atomic.Int64 // the end of a pause, as a duration since the pool was created; 0 for none
 
 	mu     sync.Mutex
 	used   [kinds]amount
@@ -29,10 +31,14 @@ type Hold struct {
 // Work holds n bytes for a call in progress, or returns OVERLOADED.
 func (a *Account) Work(n int) (Hold, error) { return a.take(work, int64(n)) }
 
-// Receive holds n bytes for a request that is about to be read, or returns OVERLOADED. A small one is never refused.
+// Receive holds n bytes for a request that is about to be read, or counts them as waste and returns OVERLOADED. A small one is
+// never refused.
 func (a *Account) Receive(n int) (h Hold, err error) {
 	if n > Small {
-		return a.take(transfer, int64(n))
+		if h, err = a.take(transfer, int64(n)); err != nil {
+			a.Waste(n)
+		}
+		return h, err
 	}
 	a.Charge(&h, n)
 	return h, nil
@@ -120,8 +126,8 @@ func (h *Hold) Release() {
 	*h = Hold{}
 }
 
-// Close gives back the memory of all transfers, and reports whether the account was open. Work counts until it is released,
-// because calls can outlive their connection.
+// Close gives back the memory of all transfers, which were a waste, and reports whether the account was open. Work counts until it
+// is released, because calls can outlive their connection.
 func (a *Account) Close() bool {
 	if a == nil {
 		return false
@@ -132,6 +138,9 @@ func (a *Account) Close() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	open := !a.closed
+	if abandoned := a.used[transfer].node; abandoned > Small {
+		a.Waste(int(abandoned))
+	}
 	a.pool.used[transfer].Add(-a.used[transfer].node)
 	a.closed, a.used[transfer] = true, amount{}
 	return open

@@ -23,7 +23,7 @@ type client struct {
 // withClients runs test in virtual time. The node has 16 MiB of each kind, and each client 8 MiB.
 func withClients(t *testing.T, test func(t *testing.T, a, b, c *client)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPool(Options{NodeBytes: 64 * mib, ConnectionBytes: 32 * mib, Timeout: time.Minute,
+		p := NewPool(Options{NodeBytes: 64 * mib, ConnectionBytes: 32 * mib, Timeout: time.Minute, RefusalsPerSecond: 100,
 			Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
 		go p.Watch(t.Context())
 		var all [3]client
@@ -103,5 +103,32 @@ func TestTransfers_slowSendersGiveWayWhenOthersAreRefused(t *testing.T) {
 		require.NotEmpty(t, refusedBy(c.Receive(mib)))
 		time.Sleep(2 * tick)
 		require.Empty(t, refusedBy(c.Receive(mib)))
+	})
+}
+
+func TestWaste_pausesTheOffenderAndItsNewConnectionsOnly(t *testing.T) {
+	withClients(t, func(t *testing.T, offender, neighbour, _ *client) {
+		p, began := offender.pool, time.Now()
+		for range 1000 {
+			time.Sleep(offender.Pause())
+			offender.Waste(0)
+		}
+		require.Equal(t, 10*time.Second-freeDebt, time.Since(began)+offender.Pause())
+		offender.Waste(1000 * mib)
+		require.Equal(t, maxPause, offender.Pause())
+		require.Equal(t, maxPause, p.Open("", nil).Pause())
+		require.Zero(t, neighbour.Pause())
+		require.Zero(t, p.Open("elsewhere", nil).Pause())
+		time.Sleep(freeDebt + maxPause + tick)
+		synctest.Wait()
+		require.Empty(t, p.debts.paidAt)
+	})
+}
+
+func TestWaste_includesResponsesThatWereNeverRead(t *testing.T) {
+	withClients(t, func(t *testing.T, a, _, _ *client) {
+		a.Charge(new(Hold), 5*mib)
+		a.Charge(new(Hold), 5*mib)
+		require.Positive(t, a.pool.Open("", nil).Pause())
 	})
 }

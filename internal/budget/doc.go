@@ -1,4 +1,4 @@
-// Package budget limits the memory that clients can make a node use.
+// Package budget limits the memory that clients can make a node use, and the effort that they can make it waste.
 //
 // A node has one [Pool], and each connection an [Account] in it. Two kinds of memory are counted, and neither can take the
 // other's share:
@@ -8,4 +8,7 @@
 //   - Work waits for the node: decoded requests, and room for their responses. It ends by itself, so it is enough to refuse more.
 //
 // Large requests may fill only three quarters of a share, so that small ones still succeed during a flood.
+//
+// Refusing a request takes processor time, so each address may cause only so many refusals a second. Beyond that, the connections
+// that cause them pause, and so do new ones from that address. Its other connections are not affected.
 package budget

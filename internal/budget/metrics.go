@@ -18,6 +18,9 @@ func (p *Pool) registerMetrics(r prometheus.Registerer) *prometheus.CounterVec {
 	}, []string{"cause"})
 	p.closed.WithLabelValues(causeTimeout)
 	p.closed.WithLabelValues(causeMemory)
-	r.MustRegister(refused, p.closed)
+	p.paused = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "switchyard_connections_paused_seconds_total", Help: "Time for which connections were not read because their address exceeded connections.refusals_per_second.",
+	})
+	r.MustRegister(refused, p.closed, p.paused)
 	return refused
 }

@@ -43,6 +43,8 @@ type Options struct {
 	NodeBytes, ConnectionBytes int64
 	// Timeout is how long a transfer may take.
 	Timeout time.Duration
+	// RefusalsPerSecond is how many refusals an address may cause without a pause; 0 for any number.
+	RefusalsPerSecond int
 	// Logger is told about closed connections.
 	Logger *slog.Logger
 	// Registerer gets the metrics.
@@ -55,6 +57,11 @@ type Pool struct {
 	timeout          time.Duration
 	logger           *slog.Logger
 	closed           *prometheus.CounterVec
+	paused           prometheus.Counter
+
+	created     time.Time
+	refusalCost time.Duration
+	debts       debts
 
 	used    [kinds]atomic.Int64
 	now     atomic.Int64 // in ticks
@@ -69,7 +76,11 @@ type Pool struct {
 
 // NewPool creates a pool. Transfers time out only while Watch runs.
 func NewPool(o Options) *Pool {
-	p := &Pool{timeout: o.Timeout, logger: o.Logger, accounts: map[*Account]struct{}{}}
+	p := &Pool{timeout: o.Timeout, logger: o.Logger, accounts: map[*Account]struct{}{}, created: time.Now()}
+	p.debts.paidAt = map[string]time.Duration{}
+	if o.RefusalsPerSecond > 0 {
+		p.refusalCost = time.Second / time.Duration(o.RefusalsPerSecond)
+	}
 	refused := p.registerMetrics(o.Registerer)
 	p.node = newLimit("node", "connections.memory_bytes", o.NodeBytes, refused)
 	p.connection = newLimit("connection", "connections.memory_bytes_each", min(o.ConnectionBytes, o.NodeBytes/2), refused)
@@ -83,6 +94,7 @@ func (p *Pool) Open(address string, disconnect func()) *Account {
 		return nil
 	}
 	a := &Account{pool: p, address: address, disconnect: disconnect, began: map[int64]int{}}
+	a.owe(0) // Connecting again must not end a pause.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.accounts[a] = struct{}{}
@@ -100,6 +112,7 @@ func (p *Pool) Watch(ctx context.Context) {
 		case <-ticker.C:
 		}
 		p.now.Add(1)
+		p.debts.forgetPaid(time.Since(p.created))
 		crowded := p.crowded.Swap(false)
 		if p.used[transfer].Load() == 0 {
 			continue

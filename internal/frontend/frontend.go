@@ -33,6 +33,9 @@ type Options struct {
 	Identify func(context.Context) (*access.Identity, error)
 	// AdminOnly returns an error unless a call arrived where operators are served. Required with Identify.
 	AdminOnly func(context.Context) error
+	// Reserved reports whether a call may use the room that is kept for operators beyond the limits
+	// on calls in progress. Optional.
+	Reserved func(context.Context) bool
 	// Audit is told of calls that are refused or change queues, and returns a function that takes
 	// their outcome. Optional.
 	Audit func(ctx context.Context, who *access.Identity, method string, req any) func(error)
@@ -51,6 +54,7 @@ type Frontend struct {
 
 	namespaces v1.NamespaceServiceServer
 	adminOnly  func(context.Context) error
+	reserved   func(context.Context) bool
 
 	backend  Backend
 	identify func(context.Context) (*access.Identity, error)
@@ -86,7 +90,7 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, identify: o.Identify, adminOnly: o.AdminOnly, audit: o.Audit, limits: limits{o.Limits}, logger: o.Logger}
+	f := &Frontend{backend: o.Backend, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, limits: limits{o.Limits}, logger: o.Logger}
 	if f.namespaces = o.Namespaces; f.namespaces == nil {
 		f.namespaces = v1.UnimplementedNamespaceServiceServer{}
 	}
@@ -150,7 +154,7 @@ func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Contex
 	if waits {
 		counter, limit, what = &f.polls, int64(f.limits.InFlightPolls), "polls"
 	}
-	if counter.Add(1) > limit {
+	if n := counter.Add(1); n > limit && n > limit+f.reserve(ctx) {
 		counter.Add(-1)
 		return ctx, c, overloaded("in_flight_"+what, limit, "the node already has %d %s in progress, which is its limit; retry later", limit, what)
 	}
@@ -170,6 +174,16 @@ func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Contex
 		}
 	}
 	return ctx, c, nil
+}
+
+// reservedCalls is how far operators may exceed the limits on calls in progress.
+const reservedCalls = 256
+
+func (f *Frontend) reserve(ctx context.Context) int64 {
+	if f.reserved != nil && f.reserved(ctx) {
+		return reservedCalls
+	}
+	return 0
 }
 
 // hold counts bytes as in progress until the call ends.

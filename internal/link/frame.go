@@ -70,14 +70,16 @@ type conn struct {
 	lastRead, lastWrite atomic.Int64
 
 	mu      sync.Mutex
-	unsent  []byte // what waits for the goroutine that is writing
+	unsent  []byte   // what waits for the goroutine that is writing
+	full    [][]byte // what waits before unsent
+	waiting int      // bytes in both
 	spare   []byte
 	writing bool
 	werr    error
 }
 
 func newConn(c net.Conn, maxBody int) *conn {
-	x := &conn{Conn: c, in: bufio.NewReaderSize(c, bufferSize), maxBody: maxBody, meter: unmetered{}}
+	x := &conn{Conn: c, in: bufio.NewReaderSize(c, bufferSize), maxBody: maxBody, meter: unmetered{c}}
 	now := time.Now().UnixNano()
 	x.lastRead.Store(now)
 	x.lastWrite.Store(now)
@@ -141,16 +143,27 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 	for _, p := range parts {
 		n += len(p)
 	}
+	// A frame counts twice, for the caller's copy and for ours. Large ones can pile up at the lock,
+	// so they begin to count before it.
+	uncounted := 2 * n
+	if n > bufferSize/2 {
+		c.meter.Queued(n)
+		uncounted = n
+	}
 	c.mu.Lock()
 	if c.werr != nil {
 		defer c.mu.Unlock()
 		return c.werr
 	}
-	if len(c.unsent)+n > maxUnsent {
+	if c.waiting += n; c.waiting > maxUnsent {
 		c.werr = errSlowPeer
 		c.mu.Unlock()
 		c.Close()
 		return errSlowPeer
+	}
+	if len(c.unsent) > 0 && len(c.unsent)+n > maxSpare {
+		// One buffer that kept growing would be copied again and again, and leave several times its size as garbage.
+		c.full, c.unsent = append(c.full, c.unsent), make([]byte, 0, max(4+n, maxSpare))
 	}
 	b := binary.BigEndian.AppendUint32(c.unsent, uint32(n))
 	b = append(b, byte(k))
@@ -161,17 +174,22 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 	c.unsent = b
 	if c.writing {
 		c.mu.Unlock()
-		c.meter.Queued(2 * n) // a buffer that grows exists twice
+		c.meter.Queued(uncounted)
 		return nil
 	}
 	// Frames that arrive during a write go out together with the next one. So a busy connection needs far
 	// fewer system calls than it has frames.
 	c.writing = true
 	for len(c.unsent) > 0 && c.werr == nil {
-		out := c.unsent
-		c.unsent, c.spare = c.spare[:0], nil
+		full, out := c.full, c.unsent
+		c.full, c.unsent, c.spare, c.waiting = nil, c.spare[:0], nil, 0
 		c.mu.Unlock()
-		_, err := c.Write(out)
+		var err error
+		if full == nil {
+			_, err = c.Write(out)
+		} else {
+			_, err = c.meter.WriteAll(append(full, out)...)
+		}
 		c.lastWrite.Store(time.Now().UnixNano())
 		c.mu.Lock()
 		if cap(out) <= maxSpare {

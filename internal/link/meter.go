@@ -1,6 +1,10 @@
 package link
 
-import "context"
+import (
+	"context"
+	"io"
+	"net"
+)
 
 // Meter limits the memory of a server's connection.
 type Meter interface {
@@ -10,13 +14,20 @@ type Meter interface {
 	Receive(ctx context.Context, method string, n int) (done func(), err error)
 	// Queued reports that n more bytes wait for the write in progress.
 	Queued(n int)
+	// WriteAll writes buffers to the connection, and counts that as one write.
+	WriteAll(buffers ...[]byte) (int, error)
 }
 
 // unmetered is the Meter without limits.
-type unmetered struct{}
+type unmetered struct{ to io.Writer }
 
 func (unmetered) Receive(context.Context, string, int) (func(), error) { return func() {}, nil }
 func (unmetered) Queued(int)                                           {}
+
+func (u unmetered) WriteAll(buffers ...[]byte) (int, error) {
+	n, err := (*net.Buffers)(&buffers).WriteTo(u.to)
+	return int(n), err
+}
 
 // largeBuffer is the least that the pool hands out for a frame that is larger than bufferSize.
 const largeBuffer = 1 << 20

@@ -30,7 +30,7 @@ type ServerOptions struct {
 	// ConnContext derives the context of a connection's calls. Optional.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// Unknown makes the error for a method that no service has. Optional.
-	Unknown func(method string) error
+	Unknown func(ctx context.Context, method string) error
 	// Meter returns the meter of a new connection. Optional.
 	Meter func(net.Conn) Meter
 	// Logger takes what goes wrong on connections, at debug level, and panics.
@@ -65,7 +65,9 @@ func NewServer(o ServerOptions) *Server {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.Unknown == nil {
-		o.Unknown = func(m string) error { return status.Errorf(codes.Unimplemented, "unknown method %s", m) }
+		o.Unknown = func(_ context.Context, m string) error {
+			return status.Errorf(codes.Unimplemented, "unknown method %s", m)
+		}
 	}
 	return &Server{opts: o, methods: map[string]method{}, conns: map[*serverConn]struct{}{}}
 }
@@ -354,7 +356,7 @@ func (c *serverConn) call(ctx context.Context, f frame, m method, message []byte
 	}
 	defer free()
 	if m.handler == nil {
-		return nil, c.s.opts.Unknown(m.name)
+		return nil, c.s.opts.Unknown(ctx, m.name)
 	}
 	defer func() {
 		if p := recover(); p != nil {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/budget"
 )
@@ -75,6 +76,7 @@ func (c *Conn) read(p []byte) (int, error) {
 		c.first = c.first[n:]
 		return n, nil
 	}
+	c.pause()
 	n, err := c.Conn.Read(p)
 	// A server that cannot write may be unable to get rid of what it reads: gRPC buffers the
 	// data of a refused call until the refusal has been sent.
@@ -82,20 +84,44 @@ func (c *Conn) read(p []byte) (int, error) {
 	return n, err
 }
 
+// pause holds back a client that causes too many refusals. What it sends meanwhile stays in the
+// kernel, and TCP stops it from sending more.
+func (c *Conn) pause() {
+	if d := c.account.Pause(); d > 0 {
+		select {
+		case <-time.After(d):
+		case <-c.life.Done():
+		case <-c.port.done:
+		}
+	}
+}
+
 // Write implements net.Conn. Until it returns, p counts against the connection's budget, so a
 // client that does not read is disconnected whatever protocol it speaks.
 func (c *Conn) Write(p []byte) (int, error) {
+	return c.WriteAll(p)
+}
+
+// WriteAll is Write for several buffers, which all count until the last one has been written.
+func (c *Conn) WriteAll(buffers ...[]byte) (written int, err error) {
 	c.mu.Lock()
 	c.writes++
-	c.account.Charge(&c.unsent, len(p))
+	for _, p := range buffers {
+		c.account.Charge(&c.unsent, len(p))
+	}
 	c.mu.Unlock()
-	n, err := c.Conn.Write(p)
+	for i := 0; i < len(buffers) && err == nil; i++ {
+		var n int
+		n, err = c.Conn.Write(buffers[i])
+		written += n
+	}
 	c.mu.Lock()
-	if c.writes--; c.writes == 0 {
+	// What could not be written stays in the account, so that closing it finds the waste.
+	if c.writes--; c.writes == 0 && err == nil {
 		c.unsent.Release()
 	}
 	c.mu.Unlock()
-	return n, err
+	return written, err
 }
 
 // Queued counts n more bytes against the connection's budget until the write in progress, if

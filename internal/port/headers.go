@@ -57,6 +57,7 @@ func (c *Conn) readHTTP(p []byte) (int, error) {
 	h, room := &c.headers, maxHeaderLines
 	if h.reading {
 		if room -= h.lines; room == 0 {
+			c.account.Waste(h.cost)
 			return 0, errTooManyHeaders
 		}
 	}

@@ -194,7 +194,7 @@ func (p *Port) admit(nc net.Conn) *Conn {
 	p.perAddress[c.address]++
 	c.counted = true
 	// Closing a TLS connection would wait for a client that does not read.
-	c.account = p.opts.Budget.Open(c.address.String(), func() { nc.Close() })
+	c.account = p.opts.Budget.Open(c.address.String(), func() { nc.Close(); c.end() })
 	c.silent = p.silent.PushBack(c)
 	p.wg.Add(1)
 	p.mu.Unlock()
@@ -239,6 +239,7 @@ func (p *Port) forget(c *Conn) {
 // connection on.
 func (p *Port) greet(c *Conn) {
 	defer p.wg.Done()
+	c.pause()
 	to, err := p.protocolOf(c)
 	if err != nil {
 		p.opts.Logger.Debug("a connection ended before its first request", "address", c.address, "err", err)

@@ -6,12 +6,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 )
 
-// jsonCopies counts the body, and the copies that are made of it to convert payloads and to locate errors.
-const jsonCopies = 8
+// JSONCopies counts the body, and the copies that are made of it to convert payloads and to locate errors.
+const JSONCopies = 8
 
 // JSON weighs a request of the HTTP API.
 func JSON(data []byte, l *api.Limits) Weight {
-	w := Weight{limits: l, copies: jsonCopies * len(data)}
+	w := Weight{limits: l, copies: JSONCopies * len(data)}
 	var (
 		text, key []byte // the last string, and the last one before a colon
 		depth     int

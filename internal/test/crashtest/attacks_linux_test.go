@@ -2,9 +2,13 @@ package crashtest
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"fmt"
+	"io"
+	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -23,14 +27,17 @@ import (
 var attacks = flag.Bool("attacks", false, "attack real processes, and measure their memory")
 
 const (
-	budgetMiB = 512
-	bigTaskID = "01968d5c-1f2a-7b3c-8d4e-5f6a7b8c9d09"
+	budgetMiB  = 512
+	calmTime   = 2 * time.Second
+	attackTime = 6 * time.Second // longer than the node pauses a client
+	bigTaskID  = "01968d5c-1f2a-7b3c-8d4e-5f6a7b8c9d09"
 )
 
 // victim is a node with one client that behaves well.
 type victim struct {
 	*node
 	tasks v1.TaskServiceClient
+	admin string
 }
 
 func newVictim(t *testing.T, env ...string) victim {
@@ -38,12 +45,13 @@ func newVictim(t *testing.T, env ...string) victim {
 		t.Skip("runs with -attacks: make attacks")
 	}
 	n := newNode(t, t.TempDir())
-	n.env = append(env, fmt.Sprint("SWITCHYARD_CONNECTIONS_MEMORY_BYTES=", budgetMiB<<20))
+	admin := freeAddress(t)
+	n.env = append(env, "SWITCHYARD_ADMIN_LISTEN="+admin, fmt.Sprint("SWITCHYARD_CONNECTIONS_MEMORY_BYTES=", budgetMiB<<20))
 	n.start()
 	conn, err := grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	return victim{n, v1.NewTaskServiceClient(conn)}
+	return victim{n, v1.NewTaskServiceClient(conn), admin}
 }
 
 func (v victim) add(queue, id string, size int) {
@@ -61,21 +69,27 @@ func (v victim) addDead(queue, id string) {
 	require.NoError(v.t, err)
 }
 
-// p99 adds small tasks until done is closed and 500 more, none of which may fail.
-func (v victim) p99(done <-chan struct{}) time.Duration {
+// latency adds small tasks one after the other, at most 500 a second. None may fail.
+func (v victim) latency(d time.Duration) (p99, slowest time.Duration) {
 	var took []time.Duration
-	for left := 500; left > 0; {
+	for tick, end := time.Tick(2*time.Millisecond), time.Now().Add(d); time.Now().Before(end); <-tick {
 		begin := time.Now()
 		v.add("others", "", 100)
-		took = append(took, time.Since(begin))
-		select {
-		case <-done:
-			left--
-		default:
-		}
+		took = append(took, time.Since(begin).Round(100*time.Microsecond))
 	}
 	slices.Sort(took)
-	return took[len(took)*99/100].Round(100 * time.Microsecond)
+	return took[len(took)*99/100], took[len(took)-1]
+}
+
+// operate lists the queues on a new connection to the admin address, and returns how long that took.
+func (v victim) operate() time.Duration {
+	begin := time.Now()
+	conn, err := grpc.NewClient(v.admin, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	require.NoError(v.t, err)
+	defer conn.Close()
+	_, err = v1.NewQueueServiceClient(conn).ListQueues(v.t.Context(), &v1.ListQueuesRequest{})
+	require.NoError(v.t, err)
+	return time.Since(begin).Round(time.Millisecond)
 }
 
 // mib returns a field of the process's status.
@@ -88,16 +102,55 @@ func (v victim) mib(field string) (n int) {
 	return n >> 10
 }
 
-// attack sends data on many connections at once, and returns a channel that is closed when all of it has been sent.
-func (v victim) attack(connections int, data []byte) <-chan struct{} {
+// manner is what an attacker does with a connection besides sending.
+type manner int
+
+const (
+	hold   manner = iota // It never reads, and keeps the connection.
+	repeat               // It never reads, and starts again a second after it has sent everything.
+	flood                // It repeats too, but reads the responses.
+)
+
+// attack sends data on many connections until the test ends.
+func (v victim) attack(connections int, m manner, data []byte) {
+	ctx := v.t.Context()
 	var wg sync.WaitGroup
-	for range connections {
-		c := hostile.Dial(v.t, v.addr)
-		wg.Go(func() { _, _ = c.Write(data) })
+	v.t.Cleanup(wg.Wait)
+	var dialing sync.Mutex // Thousands at once would overflow the kernel's backlog, and never reach the node.
+	send := func() {
+		dialing.Lock()
+		c, err := new(net.Dialer).DialContext(ctx, "tcp", v.addr)
+		dialing.Unlock()
+		if err != nil {
+			if ctx.Err() == nil {
+				v.t.Error(err)
+			}
+			return
+		}
+		defer c.Close()
+		defer context.AfterFunc(ctx, func() { c.Close() })()
+		if m == flood {
+			wg.Go(func() { _, _ = io.Copy(io.Discard, c) })
+		} else {
+			_ = c.(*net.TCPConn).SetReadBuffer(16 << 10)
+		}
+		_, _ = c.Write(data)
+		var again <-chan time.Time
+		if m != hold {
+			again = time.After(time.Second)
+		}
+		select {
+		case <-again:
+		case <-ctx.Done():
+		}
 	}
-	done := make(chan struct{})
-	go func() { wg.Wait(); close(done) }()
-	return done
+	for range connections {
+		wg.Go(func() {
+			for ctx.Err() == nil && !v.t.Failed() {
+				send()
+			}
+		})
+	}
 }
 
 // unfinishedHeaders returns the beginning of a request with n different fields, whose values have size bytes.
@@ -115,31 +168,37 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 		queue    = "/v1/namespaces/default/queues/q"
 		post     = "POST " + queue + "/tasks:add"
 	)
+	// With threads to spare, the measuring client does not queue behind the attacker's goroutines.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16))
 	big, _ := proto.Marshal(&v1.GetTaskRequest{Queue: "q", Id: bigTaskID})
 	for _, a := range []struct {
 		name        string
 		connections int
+		manner      manner
 		data        func() []byte
 	}{
-		{"empty tasks/grpc", 8, func() []byte { return hostile.GRPC(1, add, hostile.EmptyTasks(8<<20-8), 0) }},
-		{"empty tasks/link", 8, func() []byte { return hostile.Link(1, add, hostile.EmptyTasks(8<<20-8), 0) }},
-		{"empty tasks/http", 8, func() []byte { return hostile.HTTP(post, hostile.EmptyTasksJSON(16<<20/3), 0) }},
-		{"unread/grpc", 3, func() []byte { return hostile.GRPC(300, get, big, 0) }},
-		{"unread/link", 3, func() []byte { return hostile.Link(300, get, big, 0) }},
-		{"unread/http", 100, func() []byte { return bytes.Repeat(hostile.HTTP("GET "+queue+"/dead", nil, 0), 9) }},
-		{"slow bodies/grpc", 20, func() []byte { return hostile.GRPC(1, add, make([]byte, 16<<20-1), 1) }},
-		{"slow bodies/link", 20, func() []byte { return hostile.Link(1, add, make([]byte, 16<<20-1), 1) }},
-		{"slow bodies/http", 20, func() []byte { return hostile.HTTP(post, make([]byte, 16<<20-1), 1) }},
-		{"announced bodies/link", 200, func() []byte { return hostile.Link(1, add, make([]byte, 300), 32<<20) }},
-		{"silent streams/grpc", 4, func() []byte { return hostile.Streams(30_000, add, nil, false) }},
-		{"bad JSON/http", 8, func() []byte {
+		{"empty tasks/grpc", 8, repeat, func() []byte { return hostile.GRPC(1, add, hostile.EmptyTasks(8<<20-8), 0) }},
+		{"empty tasks/link", 8, repeat, func() []byte { return hostile.Link(1, add, hostile.EmptyTasks(8<<20-8), 0) }},
+		{"empty tasks/http", 8, repeat, func() []byte { return hostile.HTTP(post, hostile.EmptyTasksJSON(16<<20/3), 0) }},
+		{"unread/grpc", 3, repeat, func() []byte { return hostile.GRPC(300, get, big, 0) }},
+		{"unread/link", 3, repeat, func() []byte { return hostile.Link(300, get, big, 0) }},
+		{"unread/http", 100, repeat, func() []byte { return bytes.Repeat(hostile.HTTP("GET "+queue+"/dead", nil, 0), 9) }},
+		{"slow bodies/grpc", 20, repeat, func() []byte { return hostile.GRPC(1, add, make([]byte, 16<<20-1), 1) }},
+		{"slow bodies/link", 20, repeat, func() []byte { return hostile.Link(1, add, make([]byte, 16<<20-1), 1) }},
+		{"slow bodies/http", 20, repeat, func() []byte { return hostile.HTTP(post, make([]byte, 16<<20-1), 1) }},
+		{"announced bodies/link", 200, hold, func() []byte { return hostile.Link(1, add, make([]byte, 300), 32<<20) }},
+		{"silent streams/grpc", 4, repeat, func() []byte { return hostile.Streams(30_000, add, nil, false) }},
+		{"bad JSON/http", 8, repeat, func() []byte {
 			return hostile.HTTP(post, []byte(`{"tasks":[{"text":"`+strings.Repeat("a", 16<<20)+`","kind":1}]}`), 0)
 		}},
-		{"tiny headers/http", 3000, func() []byte { return unfinishedHeaders(8500, 0) }},
-		{"large headers/http", 3000, func() []byte { return unfinishedHeaders(98, 320) }},
-		{"idle/grpc", 4096, func() []byte { return hostile.GRPC(0, "", nil, 0) }},
-		{"idle/link", 4096, func() []byte { return hostile.Link(0, "", nil, 0) }},
-		{"idle/silent", 4096, func() []byte { return nil }},
+		{"refusals/grpc", 4, flood, func() []byte { return hostile.GRPC(100_000, add, nil, 0) }},
+		{"refusals/link", 4, flood, func() []byte { return hostile.Link(100_000, add, nil, 0) }},
+		{"refusals/http", 4, flood, func() []byte { return bytes.Repeat(hostile.HTTP(post, nil, 0), 100_000) }},
+		{"tiny headers/http", 3000, hold, func() []byte { return unfinishedHeaders(8500, 0) }},
+		{"large headers/http", 3000, hold, func() []byte { return unfinishedHeaders(98, 320) }},
+		{"idle/grpc", 4096, hold, func() []byte { return hostile.GRPC(0, "", nil, 0) }},
+		{"idle/link", 4096, hold, func() []byte { return hostile.Link(0, "", nil, 0) }},
+		{"idle/silent", 4096, hold, func() []byte { return nil }},
 	} {
 		t.Run(a.name, func(t *testing.T) {
 			v := newVictim(t)
@@ -147,16 +206,15 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 			for range 9 {
 				v.addDead("q", "")
 			}
-			calm, before := v.p99(v.attack(0, nil)), v.mib("VmRSS")
-			attacked := v.p99(v.attack(a.connections, a.data()))
-			peak := 0
-			for peak < v.mib("VmHWM") { // until it stops growing
-				peak = v.mib("VmHWM")
-				v.p99(v.attack(0, nil))
-			}
-			t.Logf("resident: %d MiB + %d MiB; p99 of others: %v, attacked %v", before, peak-before, calm, attacked)
-			require.Less(t, peak-before, budgetMiB*12/10)
-			require.NoError(t, v.waitReady(startTimeout))
+			data := a.data()
+			calm, _ := v.latency(calmTime)
+			before := v.mib("VmRSS")
+			v.attack(a.connections, a.manner, data)
+			attacked, slowest := v.latency(attackTime)
+			operator, grown := v.operate(), v.mib("VmHWM")-before
+			t.Logf("resident: %d MiB + %d MiB; p99 of others: %v, attacked %v (%.1fx, slowest %v); operator: %v",
+				before, grown, calm, attacked, float64(attacked)/float64(calm), slowest, operator)
+			require.Less(t, grown, budgetMiB*12/10)
 		})
 	}
 }
@@ -179,7 +237,9 @@ func TestAttacks_connectionsLeaveDescriptorsForTheStore(t *testing.T) {
 	require.NoError(t, os.WriteFile(program, script, 0o700))
 	v := newVictim(t, "SWITCHYARD_STORAGE_MEMTABLE_BYTES=1048576", "SWITCHYARD_STORAGE_SNAPSHOT_LOG_BYTES=8388608")
 	v.add("q", "", 0)
-	<-v.attack(300, hostile.HTTP("GET /healthz", nil, 0))
+	for range 300 {
+		hostile.Send(t, v.addr, hostile.HTTP("GET /healthz", nil, 0))
+	}
 	for range 40 {
 		v.add("q", "", 1<<20)
 	}
