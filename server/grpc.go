@@ -218,13 +218,14 @@ func panicked(logger *slog.Logger, name string, p any) error {
 	return reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the log of the server", name)
 }
 
-// recoverStream turns a panic in a streaming method into an INTERNAL error.
+// recoverStream turns a panic in a streaming method into an INTERNAL error, and counts refusals.
 func recoverStream(logger *slog.Logger) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 		defer func() {
 			if p := recover(); p != nil {
 				err = panicked(logger, info.FullMethod, p)
 			}
+			countWaste(stream.Context(), err, 0)
 		}()
 		return handler(srv, stream)
 	}
@@ -241,6 +242,7 @@ func unknownMethod(_ any, stream grpc.ServerStream) error {
 
 func unknownMethodError(ctx context.Context, name string) error {
 	originOf(ctx).account.Waste(0)
+	name = strings.ToValidUTF8(name, "?") // Otherwise the error could not be encoded.
 	return reason.New(codes.Unimplemented, reason.UnknownMethod, map[string]string{"method": name},
 		"the server has no method %s; it may be older than the client", name)
 }

@@ -259,7 +259,7 @@ func TestPort_clientsThatKeepBeingRefusedArePaused(t *testing.T) {
 		"unknown/http": bytes.Repeat(hostile.HTTP("GET /nothing", nil, 0), 10),
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t, newTinyCore(), func(c *Config) { c.Connections.RefusalsPerSecond = 1 })
+			s := start(t, newTinyCore(), func(c *Config) { c.Admin.Shared, c.Connections.RefusalsPerSecond = false, 1 })
 			await.True(t, "a connection is paused", func() bool {
 				hostile.Send(t, s.Addr(), data)
 				return memoryMetric(t, s, "paused_seconds_total", "") > 0

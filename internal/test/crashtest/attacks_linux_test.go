@@ -194,6 +194,14 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 		{"refusals/grpc", 4, flood, func() []byte { return hostile.GRPC(100_000, add, nil, 0) }},
 		{"refusals/link", 4, flood, func() []byte { return hostile.Link(100_000, add, nil, 0) }},
 		{"refusals/http", 4, flood, func() []byte { return bytes.Repeat(hostile.HTTP(post, nil, 0), 100_000) }},
+		{"operators' calls/grpc", 4, flood, func() []byte { return hostile.GRPC(100_000, v1.ClusterService_CallFunction_FullMethodName, nil, 0) }},
+		{"malformed/link", 4, flood, func() []byte { return hostile.Link(1000, add, bytes.Repeat([]byte{0x0b}, 20_000), 0) }},
+		{"many queues/http", 4, flood, func() (data []byte) {
+			for i := range 2000 {
+				data = append(data, hostile.HTTP(fmt.Sprintf("POST %s%0200d/tasks:add", queue, i), []byte(`{"tasks":[{"kind":"k"}]}`), 0)...)
+			}
+			return data
+		}},
 		{"tiny headers/http", 3000, hold, func() []byte { return unfinishedHeaders(8500, 0) }},
 		{"large headers/http", 3000, hold, func() []byte { return unfinishedHeaders(98, 320) }},
 		{"idle/grpc", 4096, hold, func() []byte { return hostile.GRPC(0, "", nil, 0) }},
@@ -217,17 +225,6 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 			require.Less(t, grown, budgetMiB*12/10)
 		})
 	}
-}
-
-func TestAttacks_manyQueuesTakeLittleMemory(t *testing.T) {
-	v := newVictim(t)
-	before := v.mib("VmRSS")
-	for i := range 2000 {
-		v.add(fmt.Sprintf("q%0200d", i), "", 0)
-	}
-	grown := v.mib("VmHWM") - before
-	t.Logf("resident: %d MiB + %d MiB", before, grown)
-	require.Less(t, grown, budgetMiB)
 }
 
 func TestAttacks_connectionsLeaveDescriptorsForTheStore(t *testing.T) {
