@@ -52,9 +52,13 @@ func (s *Shape) add(w *Weight, data []byte, top bool) {
 		}
 		data = data[n:]
 		var value []byte
-		if wireType == protowire.BytesType {
+		switch wireType {
+		case protowire.BytesType:
 			value, n = protowire.ConsumeBytes(data)
-		} else {
+		case protowire.StartGroupType:
+			w.group = true
+			return
+		default:
 			n = protowire.ConsumeFieldValue(number, wireType, data)
 		}
 		if n < 0 {

@@ -51,3 +51,11 @@ func FuzzPortWeight_countsAllThatIsDecoded(f *testing.F) {
 		check(JSON(data, &limits), protojson.Unmarshal)
 	})
 }
+
+func TestProto_groupsAreRefusedBeforeDecoding(t *testing.T) {
+	limits, shape := api.DefaultLimits(), ShapeOf(new(v1.AddTasksRequest).ProtoReflect().Descriptor())
+	for _, data := range []string{"\x0b\x0b", "\x1a\x02\x0b\x0c"} { // in the request, and in a task
+		w := shape.Proto([]byte(data), &limits)
+		require.ErrorContains(t, w.Check(), "group")
+	}
+}

@@ -25,6 +25,8 @@ type Weight struct {
 	items  int    // elements of the request's own lists
 	parts  int    // everything else that is allocated separately, such as headers
 	copies int    // bytes of the copies that are made of the content
+	// group is set by a protobuf group. The API has none, and skipping nested ones takes a stack frame for each byte.
+	group bool
 }
 
 // Bytes returns the memory that the request needs until it is answered.
@@ -33,10 +35,15 @@ func (w *Weight) Bytes() int { return w.copies + w.items*itemBytes + w.parts*par
 func (w *Weight) maxParts() int { return spareParts + (w.items+1)*(w.limits.HeaderCount+partsPerItem) }
 
 // tooHeavy returns whether Check fails. Weighing stops there, so that a bomb costs little time too.
-func (w *Weight) tooHeavy() bool { return w.items > w.limits.BatchItems || w.parts > w.maxParts() }
+func (w *Weight) tooHeavy() bool {
+	return w.group || w.items > w.limits.BatchItems || w.parts > w.maxParts()
+}
 
 // Check returns an error if the request has more in it than any valid request can have.
 func (w *Weight) Check() error {
+	if w.group {
+		return reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot decode the request: it has a group, which proto3 does not allow")
+	}
 	if l := w.limits; w.items > l.BatchItems {
 		field := string([]rune(string(w.batch[:min(len(w.batch), 100)]))) // in JSON, the client chooses the name
 		return reason.New(codes.InvalidArgument, reason.BatchTooLarge, map[string]string{"field": field, "limit": strconv.Itoa(l.BatchItems)},
