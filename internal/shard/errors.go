@@ -116,6 +116,8 @@ const (
 	NoMajority Code = 110
 	// WritesBlocked: an operator has made the bucket READONLY. Nothing was done.
 	WritesBlocked Code = 111
+	// DiskFull: a disk is nearly full. Only alerts have this code.
+	DiskFull Code = 112
 )
 
 // codeInfo is the name of a code, the reason it carries to users, and what it means in words.
@@ -170,6 +172,7 @@ var codeTable = map[Code]codeInfo{
 	SplitIsInProgress: {"SPLIT_IS_IN_PROGRESS", reason.NotReady, "bucket_count is being doubled"},
 	NoMajority:        {"NO_MAJORITY", reason.NoMajority, "the replica set has lost its majority"},
 	WritesBlocked:     {"WRITES_BLOCKED", reason.WritesBlocked, "an operator has blocked writes; allow them again with: switchyard shard readonly off BUCKETS"},
+	DiskFull:          {"DISK_FULL", reason.DiskFull, "the disk is nearly full"},
 }
 
 // Codes returns every code, in no particular order.

@@ -259,6 +259,9 @@ func (s State) String() string {
 	return "unknown"
 }
 
+// WarningLowSpace begins a Status.Warning about the free space of the disk.
+const WarningLowSpace = "low space: "
+
 // These values of Status.Warning are those of a healthy member that is waiting for its data.
 const (
 	WarningNoGroup    = "this member is not part of a group yet: it was neither bootstrapped nor added by a master"

@@ -130,6 +130,8 @@ func (i *inspector) members(f inspection) (answering int) {
 			code := shard.StoreFailed
 			if m.Warning == engine.WarningNoGroup || m.Warning == engine.WarningCatchingUp {
 				code = shard.LowRedundancy
+			} else if strings.HasPrefix(m.Warning, engine.WarningLowSpace) {
+				code = shard.DiskFull
 			}
 			i.alert(Yellow, code, f.Name, "member %s: %s", m.ID, m.Warning)
 		}

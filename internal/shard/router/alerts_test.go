@@ -89,3 +89,14 @@ func TestInfo_isNotGreenWhenAllBucketsAreReadOnly(t *testing.T) {
 		}
 	}
 }
+
+func TestInfo_reportsLowSpaceAsDiskFull(t *testing.T) {
+	i := &inspector{distance: func(Member) int { return 0 }}
+	i.members(inspection{ReplicaSetInfo: ReplicaSetInfo{
+		Name: "s", Master: "a", Group: []*v1.StorageMember{{Id: "a", Voter: true}},
+		Members: []MemberInfo{{Member: Member{ID: "a"}, State: engine.Master, Warning: engine.WarningLowSpace + "1 MiB left"}},
+	}})
+	if all := i.info.Alerts; len(all) != 1 || all[0].Code != shard.DiskFull {
+		t.Errorf("the alerts are %v", all)
+	}
+}

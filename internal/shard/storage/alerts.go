@@ -59,7 +59,7 @@ func (s *Storage) Alerts() (out []*v1.StorageAlert) {
 	if s.Status().State == engine.Master {
 		out = s.differenceAlerts()
 		if s.NoRoom() {
-			out = append(out, &v1.StorageAlert{Level: alertRed, Code: int32(shard.Overloaded),
+			out = append(out, &v1.StorageAlert{Level: alertRed, Code: int32(shard.DiskFull),
 				Text: "the replica set accepts no new tasks, because its disks are nearly full; process or purge tasks, or free space on the disks"})
 		}
 	}

@@ -545,9 +545,9 @@ func (e *Engine) roomWarning() string {
 	left := e.room.left.Load() >> 20
 	switch e.room.now() {
 	case roomNone:
-		return fmt.Sprintf("the disk of %s is nearly full, with %d MiB left: this member is rejecting new tasks; complete or purge tasks, or free disk space%s", e.dir, left, e.spareable())
+		return engine.WarningLowSpace + fmt.Sprintf("the disk of %s is nearly full, with %d MiB left: this member is rejecting new tasks; complete or purge tasks, or free disk space%s", e.dir, left, e.spareable())
 	case roomScarce:
-		return fmt.Sprintf("the disk of %s is filling up, with %d MiB left: this member will soon reject new tasks%s", e.dir, left, e.spareable())
+		return engine.WarningLowSpace + fmt.Sprintf("the disk of %s is filling up, with %d MiB left: this member will soon reject new tasks%s", e.dir, left, e.spareable())
 	}
 	return ""
 }
