@@ -27,7 +27,7 @@ import (
 //   - the ring assigns it to another node (OwnershipChanged, unloadNotOwned)
 //   - another node has taken it, so that the store rejects a write (functions.go) or a read (view.go)
 //   - a write or a read fails for another reason (runner.go)
-//   - it has been idle for Options.IdleTime (unloadIdle)
+//   - it has been idle for Options.IdleTime (unloadIdle), or another one needs its room (evict.go)
 //   - it is deleted, with its queue or because the queue has shrunk (DropPartition)
 //   - it panics (panics.go), or is mended (repair.go)
 //   - the node shuts down (Engine.Stop)
@@ -120,7 +120,7 @@ func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) 
 		e.mu.Unlock()
 		return nil, err
 	}
-	if len(e.runners) >= e.options.MaxPartitions {
+	if len(e.runners) >= e.options.MaxPartitions && !e.makeRoom(id) {
 		e.mu.Unlock()
 		return nil, reason.New(codes.ResourceExhausted, reason.Overloaded, nil,
 			"the node has %d partitions in memory, which is its limit; use fewer queues at a time, or raise matching.max_partitions", e.options.MaxPartitions)

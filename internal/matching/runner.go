@@ -50,6 +50,7 @@ type runner struct {
 	// store has shown that no other node has taken it.
 	strayed, confirmed atomic.Int64
 
+	evicted  bool // It is leaving to make room; under the engine's lock.
 	exited   chan struct{}
 	lastUsed int64 // unix nanoseconds of the last call that counts as use; under mu
 

@@ -5,10 +5,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func (f *fixture) addSticky(queue, worker string, tasks ...*v1.TaskSpec) error {
@@ -92,4 +94,25 @@ func TestSticky_queues_go_with_their_queue(t *testing.T) {
 	_, ok, err := f.StoredMeta(f.ctx, routing.Partition{Namespace: "default", Queue: "q", Sticky: "w"})
 	require.NoError(t, err)
 	require.False(t, ok)
+}
+
+func TestSticky_a_purge_removes_waiting_tasks_and_spares_leases(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", 1)
+	poll := func(worker string, wait time.Duration) []*v1.LeasedTask {
+		req := stickyPoll("q", worker, wait)
+		req.LeaseTime = durationpb.New(time.Hour)
+		resp, err := f.PollTasks(f.ctx, req)
+		require.NoError(t, err)
+		return resp.GetTasks()
+	}
+	for _, worker := range []string{"gone", "busy"} {
+		await.NoError(t, "the task is added", func() error { poll(worker, 0); return f.addSticky("q", worker, spec("x")) })
+	}
+	leased := poll("busy", await.Limit)
+	resp, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, resp.GetPurged())
+	require.Empty(t, poll("gone", 0))
+	require.Equal(t, []string{""}, f.complete("q", leased...))
 }

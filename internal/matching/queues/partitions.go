@@ -181,6 +181,9 @@ func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1
 			return err
 		})
 	})
+	if err == nil {
+		err = q.purgeSticky(ctx, req, &done)
+	}
 	if err != nil {
 		return nil, done.failed("purge", err)
 	}

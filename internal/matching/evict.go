@@ -1,0 +1,75 @@
+package matching
+
+import (
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+const (
+	// evictionSample is how many partitions are compared to evict one. It bounds the time under the lock.
+	evictionSample = 128
+	// maxLeaving is how far Options.MaxPartitions may be exceeded while evicted partitions finish their writes.
+	maxLeaving = 64
+	// evictAfter is how long a partition must be unused to give way to any other. By then, a sticky
+	// queue's worker counts as gone.
+	evictAfter = stickyAbsence
+)
+
+// resident is a partition in memory.
+type resident struct {
+	id     routing.Partition
+	unused time.Duration // 0 while polls or tasks depend on it
+}
+
+// chooseEviction returns the partition that gives way to wanted, if any does. It is the longest unused
+// of those that are idle, belong to a namespace with far more partitions, or are sticky queues that keep
+// out a queue of their own namespace. No rule applies both ways, so two do not keep evicting each other.
+func chooseEviction(all []resident, wanted routing.Partition) (id routing.Partition, ok bool) {
+	held, most := map[string]int{}, 0
+	for _, r := range all {
+		held[r.id.Namespace]++
+		most = max(most, held[r.id.Namespace])
+	}
+	var longest time.Duration
+	for _, r := range all {
+		greedy := held[r.id.Namespace] == most && most > 2*held[wanted.Namespace]+1
+		sticky := r.id.Sticky != "" && wanted.Sticky == "" && r.id.Namespace == wanted.Namespace
+		if (r.unused >= evictAfter || greedy || sticky) && (!ok || r.unused > longest) {
+			id, longest, ok = r.id, r.unused, true
+		}
+	}
+	return id, ok
+}
+
+// makeRoom begins to unload a partition in favour of wanted, and reports whether it found one. It does
+// not wait, because another call would take the room meanwhile. Its caller holds the lock.
+func (e *Engine) makeRoom(wanted routing.Partition) bool {
+	if len(e.runners)-e.options.MaxPartitions >= maxLeaving {
+		return false
+	}
+	now := e.monotonic()
+	sample := make([]resident, 0, evictionSample)
+	for id, o := range e.runners { // in random order
+		if len(sample) == evictionSample {
+			break
+		}
+		if o.evicted {
+			continue
+		}
+		r := resident{id: id}
+		// A partition below the root offers its tasks only while it is in memory.
+		if o.waiting.Load() == 0 && !o.leased.Load() && (id.Number == 0 || !o.working.Load()) {
+			o.mu.Lock()
+			r.unused = time.Duration(now - max(o.lastUsed, o.polledAt.Load()))
+			o.mu.Unlock()
+		}
+		sample = append(sample, r)
+	}
+	id, ok := chooseEviction(sample, wanted)
+	if ok {
+		e.runners[id].evicted = true
+		e.runners[id].unload()
+	}
+	return ok
+}
