@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 )
 
 // isTerminal reports whether f is a terminal.
@@ -142,4 +144,37 @@ func (b *besideWriter) Write(text []byte) (int, error) {
 		b.p.open = text[len(text)-1] != '\n'
 	}
 	return b.w.Write(text)
+}
+
+// relay is beside for the output of commands, which may repeat what producers have sent.
+func (p *progress) relay(w io.Writer) io.Writer {
+	if !isTerminal(w) {
+		return p.beside(w)
+	}
+	return &escapingWriter{to: p.beside(w)}
+}
+
+// escapingWriter makes text printable, but keeps its lines and tabs. It is not safe for concurrent use.
+type escapingWriter struct {
+	to      io.Writer
+	partial string // the beginning of a character that the next write completes
+}
+
+func (w *escapingWriter) Write(p []byte) (int, error) {
+	var safe []byte
+	text := w.partial + string(p)
+	for utf8.FullRuneInString(text) {
+		r, size := utf8.DecodeRuneInString(text)
+		if r == '\n' || r == '\t' || strings.HasPrefix(text, "\r\n") {
+			safe = append(safe, text[0])
+		} else {
+			safe = append(safe, printable(text[:size], unlimited)...)
+		}
+		text = text[size:]
+	}
+	w.partial = text
+	if _, err := w.to.Write(safe); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }

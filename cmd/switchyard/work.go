@@ -139,10 +139,10 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 	// All output goes through the progress line, which would otherwise end up in the middle of it.
 	h := &commandHandler{namespace: a.namespace, start: time.Now(), json: a.json()}
 	p := a.newProgress(f.progress, time.Second, 200*time.Millisecond, func() string { return h.line(queue) })
-	h.stdout = p.beside(a.stdout)
+	h.stdout = p.relay(a.stdout)
 	h.runner = &taskcmd.Runner{
 		Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.address, "SWITCHYARD_PROFILE="+a.profile),
-		Stderr: p.beside(a.stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
+		Stderr: p.relay(a.stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
 	}
 	worker := switchyard.NewWorker(client, queue, h, switchyard.WorkerOptions{
 		Concurrency: f.concurrency, LeaseTime: f.leaseTime,
