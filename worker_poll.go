@@ -70,8 +70,10 @@ func (w *Worker) fail(err error) {
 // final says whether polling again can only fail again.
 func final(err error) bool {
 	switch status.Code(err) {
-	case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.Unauthenticated,
-		codes.Unimplemented, codes.FailedPrecondition:
+	case codes.Unauthenticated:
+		// A key that lapsed during the poll may have been replaced since.
+		return reason.From(err).Meta()["lapsed"] == ""
+	case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.Unimplemented, codes.FailedPrecondition:
 		return true
 	}
 	return false

@@ -103,13 +103,55 @@ func unauthenticated(why string) error {
 	return reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "%s", why)
 }
 
-// identify returns who makes a call. All protocols put a key or token into the metadata of gRPC. It
-// takes precedence over a certificate, which may be that of a proxy.
+// identify returns who makes a call.
 func (g gate) identify(ctx context.Context) (*access.Identity, error) {
+	from := originOf(ctx)
+	id, err := g.recognize(ctx, from)
+	if audit.Refusal(err) {
+		// The key may just have been created at another node. Workers give up when their key is
+		// refused, so a node that cannot be sure must not say so.
+		if keyID := claimedKey(ctx); keyID != "" {
+			if !g.keys.LookFor(ctx, keyID) {
+				return nil, errKeyUnconfirmed
+			}
+			id, err = g.recognize(ctx, from)
+		}
+	}
+	if err == nil {
+		from.trust()
+	}
+	return id, err
+}
+
+var errKeyUnconfirmed = reason.New(codes.Unavailable, reason.NotReady, nil,
+	"this node does not know the API key, and cannot look it up in the store now; retry")
+
+// bearer returns the key or token of a call, and whether it has an authorization header at all.
+// All protocols put that into the metadata of gRPC.
+func bearer(ctx context.Context) (secret string, present bool) {
+	values := metadata.ValueFromIncomingContext(ctx, "authorization")
+	if len(values) == 0 {
+		return "", false
+	}
+	if scheme, rest, _ := strings.Cut(values[0], " "); strings.EqualFold(scheme, "bearer") {
+		secret = strings.TrimSpace(rest)
+	}
+	return secret, true
+}
+
+// claimedKey returns the ID of the API key that a call carries, valid or not, or "".
+func claimedKey(ctx context.Context) string {
+	secret, _ := bearer(ctx)
+	id, _ := access.ParseKey(secret)
+	return id
+}
+
+// recognize identifies a caller by the keys that the node knows. A key or token takes precedence
+// over a certificate, which may be that of a proxy.
+func (g gate) recognize(ctx context.Context, from *origin) (*access.Identity, error) {
 	if g.keys == nil {
 		return access.Everybody, nil
 	}
-	from := originOf(ctx)
 	if g.rules == nil {
 		switch d, err := g.directory(ctx); {
 		case err != nil:
@@ -120,15 +162,13 @@ func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 			return nil, unauthenticated("this address needs an API key, but there is none yet; run on the node's machine: switchyard access bootstrap")
 		}
 	}
-	values := metadata.ValueFromIncomingContext(ctx, "authorization")
-	if len(values) == 0 {
+	secret, present := bearer(ctx)
+	switch {
+	case !present:
 		return g.byCertificate(from)
-	}
-	scheme, secret, _ := strings.Cut(values[0], " ")
-	if !strings.EqualFold(scheme, "bearer") {
+	case secret == "":
 		return nil, unauthenticated("the authorization header must be: Bearer KEY")
-	}
-	if secret = strings.TrimSpace(secret); g.tokens != nil && !strings.HasPrefix(secret, access.KeyPrefix) {
+	case g.tokens != nil && !strings.HasPrefix(secret, access.KeyPrefix):
 		return g.tokens.Identify(ctx, secret)
 	}
 	complete := g.keys.HasRead()
@@ -138,7 +178,6 @@ func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 	}
 	id := d.ByKey(secret)
 	if id == nil && !complete {
-		// Workers give up when their key is refused, so a node that cannot be sure must not say so.
 		return nil, errKeysUnknown
 	}
 	if id == nil {
@@ -192,6 +231,7 @@ func (g gate) authorize(ctx context.Context, method string, right access.Right) 
 	if from := originOf(ctx); !g.closed() && from.listener.anonymous && from.sameMachine() {
 		// Somebody has to create the store before there can be keys. Who is on this machine already
 		// could do more harm than that.
+		from.trust()
 		return access.Everybody, nil
 	}
 	id, err := g.identify(ctx)

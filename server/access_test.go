@@ -270,6 +270,13 @@ func TestAccess_listsShowOnlyWhatOneMaySee(t *testing.T) {
 	require.Equal(t, http.StatusOK, resp.StatusCode)
 	require.Equal(t, "secret", answer.Task["queue"])
 	require.NotContains(t, answer.Task, "json")
+	_, err = v1.NewNamespaceServiceClient(conn).CreateNamespace(withKey(shortly(t), admin), &v1.CreateNamespaceRequest{Namespace: "default"})
+	require.NoError(t, err)
+	for _, key := range []string{reader, admin} {
+		ns, err := v1.NewNamespaceServiceClient(conn).DescribeNamespace(withKey(shortly(t), key), &v1.DescribeNamespaceRequest{})
+		require.NoError(t, err)
+		require.Equal(t, key == admin, ns.GetUsage() != nil, "the usage includes hidden queues")
+	}
 	// Whether a queue exists makes no difference for who may not see it.
 	for _, q := range []string{"mail", "none"} {
 		_, err := queues.DescribeQueue(withKey(shortly(t), reader), &v1.DescribeQueueRequest{Queue: q})
@@ -292,7 +299,7 @@ func TestAccess_revokedKeyEndsItsPolls(t *testing.T) {
 	await.True(t, "the poll waits", func() bool { return s.frontend.InFlight() == 1 })
 	_, err := v1.NewAccessServiceClient(connect(t, s)).RevokeKey(withKey(shortly(t), admin), &v1.RevokeKeyRequest{Id: id})
 	require.NoError(t, err)
-	require.Error(t, <-done)
+	require.Equal(t, reason.Unauthenticated, reason.Of(<-done))
 	require.NoError(t, ctx.Err(), "it ended before its caller gave up")
 }
 

@@ -13,6 +13,11 @@ import (
 
 // auditCall returns a function that records the outcome of a call.
 func (g gate) auditCall(ctx context.Context, who *access.Identity, method string, req any) func(error) {
+	if who == nil {
+		if id := claimedKey(ctx); id != "" {
+			who = &access.Identity{Credential: access.APIKey, KeyID: id}
+		}
+	}
 	return func(err error) { g.audit.Record(who, originOf(ctx).remote.Addr(), method, req, err) }
 }
 

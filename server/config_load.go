@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/redact"
 	"github.com/switchyard-dev/switchyard/internal/safejson"
 )
 
@@ -284,6 +285,7 @@ func (c Config) NewLogger(w io.Writer) (*slog.Logger, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log.level: %w", err)
 	}
+	w = redact.Writer{To: w}
 	o := &slog.HandlerOptions{Level: level, ReplaceAttr: audit.NameLevel}
 	if c.Log.Format == "json" {
 		return slog.New(slog.NewJSONHandler(safejson.Writer{To: w}, o)), nil

@@ -1,17 +1,29 @@
 package server
 
+import "github.com/switchyard-dev/switchyard/internal/membership"
+
 // The table files that the store keeps open, at most and at least.
 const (
 	maxStoreFiles = 4096
 	minStoreFiles = 64
 )
 
+// maxClusterConns limits the connections to cluster.listen.
+const maxClusterConns = 16384
+
+// shares are the file descriptors of the store's tables, and of the connections to each listener.
+type shares struct{ store, public, admin, cluster, gossip int }
+
 // descriptors divides the file descriptors that the process may have. The store gets its share
-// first: however many clients connect, the log can be written.
-func descriptors(limit uint64, wantedConns int) (storeFiles, conns int) {
-	storeFiles = int(max(minStoreFiles, min(maxStoreFiles, limit/4)))
-	// As many again are for the log, snapshots, the other nodes and what the runtime needs.
-	others := min(1024, limit/4)
-	left := int(min(limit, 1<<30)) - storeFiles - int(others)
-	return storeFiles, max(8, min(wantedConns, left))
+// first: whoever connects to whichever port, the log can be written.
+func (c Config) descriptors() shares {
+	limit := int(min(descriptorLimit(), 1<<30))
+	s := shares{store: max(minStoreFiles, min(maxStoreFiles, limit/4)), admin: max(1, min(adminConns, limit/16))}
+	if c.clustered() {
+		s.cluster, s.gossip = max(8, min(maxClusterConns, limit/8)), max(4, min(membership.DefaultMaxConns, limit/32))
+	}
+	// These are for the log, snapshots, the admin address, connections to other nodes and the runtime.
+	reserve := min(1024, limit/4)
+	s.public = max(8, min(c.Connections.Max, limit-s.store-reserve-s.cluster-s.gossip))
+	return s
 }

@@ -25,6 +25,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/redact"
+	"github.com/switchyard-dev/switchyard/internal/safejson"
 )
 
 const (
@@ -107,7 +109,7 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 func guardHTTP(next http.Handler, o httpOptions) http.Handler {
 	limits, logger := o.frontend.Limits(), o.logger
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := o.gate.screen(withAuthorization(r), r.URL.Path); err != nil {
+		if err := o.gate.screen(withAuthorization(r), r.Method+" "+r.URL.Path); err != nil {
 			writeError(w, r, logger, err)
 			return
 		}
@@ -173,7 +175,7 @@ func (jsonMarshaler) Marshal(v any) ([]byte, error) {
 		return nil, err
 	}
 	out.WriteByte('\n')
-	return out.Bytes(), nil
+	return safejson.Escape(out.Bytes()), nil
 }
 
 func (jsonMarshaler) Unmarshal(data []byte, v any) error {
@@ -280,6 +282,7 @@ func writeError(w http.ResponseWriter, r *http.Request, logger *slog.Logger, err
 }
 
 func writeErrorBody(w http.ResponseWriter, logger *slog.Logger, body errorBody) {
+	body.Message = redact.String(body.Message) // Those of the gateway quote the URL.
 	data, err := json.Marshal(body)
 	if err != nil {
 		logger.Error("cannot write an error as JSON", "err", err)
@@ -288,7 +291,7 @@ func writeErrorBody(w http.ResponseWriter, logger *slog.Logger, body errorBody) 
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(body.Status)
-	if _, err := w.Write(append(data, '\n')); err != nil {
+	if _, err := w.Write(append(safejson.Escape(data), '\n')); err != nil {
 		logger.Debug("the client disconnected before it received its error", "err", err)
 	}
 }

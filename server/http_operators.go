@@ -29,7 +29,7 @@ func handleOperators(mux *http.ServeMux, o httpOptions) {
 				err = o.gate.adminOnly(ctx)
 			}
 			if err == nil && right != 0 {
-				_, err = o.gate.authorize(ctx, path, right)
+				_, err = o.gate.authorize(ctx, r.Method+" "+path, right)
 			}
 			if err != nil {
 				writeError(w, r, o.logger, err)

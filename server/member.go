@@ -12,10 +12,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/admin"
@@ -25,6 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
@@ -49,6 +48,7 @@ type member struct {
 	logger *slog.Logger
 
 	listener net.Listener // for other nodes
+	port     *port.Port   // has the listener once the node serves
 	grpc     *grpc.Server
 	served   sync.WaitGroup
 
@@ -72,6 +72,7 @@ type member struct {
 	keys    *followedKeys
 	quotas  *namespaces.Service
 	deaf    atomic.Pointer[error] // why other nodes cannot reach this one any more
+	unfit   atomic.Pointer[error] // why it cannot work with the other nodes, before it becomes active
 	opened  atomic.Bool           // it has once seen a bucket
 	// What the node waits for, if it does.
 	outlook     atomic.Pointer[outlook]
@@ -79,6 +80,8 @@ type member struct {
 	stopLooking context.CancelFunc
 	// For Ready: the master of its own replica set, and of any.
 	ownMaster, anyMaster absence
+	// For checkFit: when it last logged.
+	warnedUnfit time.Time
 }
 
 // openMember opens the parts of a node of a cluster. It does not wait for the cluster.
@@ -121,7 +124,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 			return nil, err
 		}
 	}
-	if err := n.join(ctx, reg); err != nil {
+	if err := n.join(ctx, security, reg); err != nil {
 		return nil, err
 	}
 	t := newTopology(n.members)
@@ -168,12 +171,9 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 		n.looking.Go(func() { n.watchRivals(look) })
 		n.looking.Go(func() { n.dropStaleBuckets(look) })
 	}
-	n.served.Go(func() {
-		// Without the port the others count on a node that they cannot reach.
-		if err := n.grpc.Serve(n.listener); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-			n.deaf.Store(new(reason.New(codes.Internal, reason.Internal, nil, "the port for other nodes was closed: %v", err)))
-		}
-	})
+	if err := n.serve(security); err != nil {
+		return nil, err
+	}
 	logger.Info("accepting connections from other nodes", "node", c.Node.Name, "cluster", c.Cluster.ID,
 		"addr", n.listener.Addr().String(), "gossip", n.members.Address(), "roles", c.roles().String())
 	return n, nil
@@ -244,7 +244,7 @@ func (n *member) openStorage(ctx context.Context, functions *storage.Registry, l
 }
 
 // join begins to gossip.
-func (n *member) join(ctx context.Context, reg prometheus.Registerer) (err error) {
+func (n *member) join(ctx context.Context, security transport, reg prometheus.Registerer) (err error) {
 	c := n.config
 	self := membership.Node{
 		Name: c.Node.Name, ClusterID: c.Cluster.ID, BucketCount: uint32(c.BucketCount), SplitFrom: n.splitFrom(), Roles: c.roles(),
@@ -262,6 +262,8 @@ func (n *member) join(ctx context.Context, reg prometheus.Registerer) (err error
 	o := membership.Options{
 		Self: self, Listen: c.Cluster.Gossip, Advertise: c.Cluster.GossipAdvertise, Seeds: c.Cluster.Seeds,
 		Secret: c.Cluster.Secret, Detection: c.Cluster.Detection, Align: c.Cluster.AlignChanges, Logger: n.logger,
+		MaxConns: c.descriptors().gossip,
+		Check:    func(ctx context.Context, nodes []membership.Node) error { return n.checkFit(ctx, security, nodes) },
 	}
 	if c.has(RoleStorage) && !c.Memory { // the others need no data directory
 		o.Known = loadKnownNodes(c.DataDir)
@@ -401,8 +403,10 @@ func (n *member) close(ctx context.Context) error {
 		n.grpc.Stop()
 		n.served.Wait()
 	}
-	if n.listener != nil {
-		_ = n.listener.Close() // the gRPC server may have done it
+	if n.port != nil {
+		_ = n.port.Close() // Status has reported a listener that was closed already.
+	} else if n.listener != nil {
+		add(n.listener.Close())
 	}
 	if n.server != nil {
 		n.server.Close()

@@ -53,6 +53,9 @@ func (n *member) Status() error {
 			return reason.New(codes.Unavailable, reason.NotReady, nil, "the node does not know where the buckets are yet: %v", err)
 		}
 	}
+	if err := n.unfit.Load(); err != nil {
+		return reason.New(codes.Unavailable, reason.NotReady, nil, "%v", *err)
+	}
 	return reason.New(codes.Unavailable, reason.NotReady, nil, "the node does not know where the buckets are yet: %s", n.outlook.Load().waits)
 }
 

@@ -154,9 +154,8 @@ func openEngine(ctx context.Context, c Config, m engine.Machine, tr *raftrpc.Tra
 	if c.Durability == DurabilityInterval {
 		durability = raftengine.Interval
 	}
-	storeFiles, _ := descriptors(descriptorLimit(), 0)
 	e, err := raftengine.Open(ctx, raftengine.Options{
-		MaxOpenFiles:     storeFiles,
+		MaxOpenFiles:     c.descriptors().store,
 		Dir:              c.DataDir,
 		Memory:           c.Memory,
 		Machine:          m,

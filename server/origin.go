@@ -64,6 +64,13 @@ func originOf(ctx context.Context) *origin {
 	return unknownOrigin
 }
 
+// trust keeps the connection from giving way to those of strangers.
+func (o *origin) trust() {
+	if c, ok := o.conn.(*port.Conn); ok {
+		c.Trust()
+	}
+}
+
 // sameMachine reports whether the caller runs on this machine.
 func (o *origin) sameMachine() bool {
 	return o.remote.IsValid() && (o.remote.Addr().IsLoopback() || o.remote.Addr() == o.local.Addr())

@@ -274,17 +274,15 @@ func (s *Server) Run(ctx context.Context) error {
 
 // openPorts starts to accept connections on all listeners.
 func (s *Server) openPorts(memory []*budget.Pool) (ports []*port.Port, err error) {
-	_, conns := descriptors(descriptorLimit(), s.config.Connections.Max)
+	conns := s.config.descriptors()
 	for i, l := range s.listeners {
 		o := port.Options{
 			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: helloTimeout, Budget: memory[i],
-			MaxConns: conns, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns),
+			MaxConns: conns.public, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns.public), Distrust: true,
 			Logger: s.logger, Registerer: s.registry,
 		}
 		if l.reserved {
-			// These descriptors come out of the reserve that clients cannot use.
-			few := int(max(1, min(adminConns, descriptorLimit()/16)))
-			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = few, few, nil
+			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = conns.admin, conns.admin, nil
 		}
 		p, err := port.New(o)
 		if err != nil {

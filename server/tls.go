@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/tap"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -72,6 +71,8 @@ func (s portCreds) Clone() credentials.TransportCredentials {
 
 // transport is how nodes speak to each other: mutual TLS, or in the clear.
 type transport struct {
+	source *certs.Source // nil in the clear, as is server
+	server *tls.Config
 	serve  []grpc.ServerOption
 	dial   []grpc.DialOption
 	secure bool
@@ -102,7 +103,9 @@ func newTransport(c TLSConfig, roles []string, logger *slog.Logger) (transport, 
 		Verify:     verifyNode,
 	})
 	return transport{
-		serve:  []grpc.ServerOption{grpc.Creds(credentials.NewTLS(server)), grpc.InTapHandle(checkRole)},
+		source: source,
+		server: server,
+		serve:  []grpc.ServerOption{grpc.Creds(newPortCreds()), grpc.InTapHandle(checkRole)},
 		dial:   []grpc.DialOption{grpc.WithTransportCredentials(freshCreds{source})},
 		secure: true,
 	}, nil
@@ -122,10 +125,8 @@ func checkRole(ctx context.Context, call *tap.Info) (context.Context, error) {
 	if service != v1.RaftService_ServiceDesc.ServiceName && service != v1.TransferService_ServiceDesc.ServiceName {
 		return ctx, nil
 	}
-	if p, ok := peer.FromContext(ctx); ok {
-		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && slices.Contains(certs.Roles(info.State.PeerCertificates[0]), RoleStorage) {
-			return ctx, nil
-		}
+	if c := originOf(ctx).certificate; c != nil && slices.Contains(certs.Roles(c), RoleStorage) {
+		return ctx, nil
 	}
 	return ctx, reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "the certificate does not name the role storage")
 }

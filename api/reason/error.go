@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/redact"
 )
 
 // Error is an error with a gRPC code, a reason and metadata. It never changes,
@@ -28,7 +29,7 @@ type Error struct {
 // The text is formatted like that of fmt.Sprintf. It should say what is wrong,
 // with which value and, if possible, what to do.
 func New(code codes.Code, r string, meta map[string]string, format string, args ...any) error {
-	return &Error{code: code, reason: r, message: sprintf(format, args...), meta: meta}
+	return &Error{code: code, reason: r, message: redact.String(sprintf(format, args...)), meta: redact.Values(meta)}
 }
 
 // sprintf spares the copy of a text that has nothing to format.
@@ -89,7 +90,7 @@ func From(err error) *Error {
 	}
 	s, ok := status.FromError(err)
 	if !ok {
-		return &Error{code: codes.Internal, reason: Internal, message: err.Error()}
+		return &Error{code: codes.Internal, reason: Internal, message: redact.String(err.Error())}
 	}
 	if info := infoOf(s); info != nil {
 		return &Error{code: s.Code(), reason: info.GetReason(), message: s.Message(), meta: info.GetMetadata()}

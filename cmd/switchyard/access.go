@@ -205,7 +205,7 @@ func keyViews(keys []*v1.AccessKey) []keyView {
 func newKeyRevokeCommand(a *app) *cobra.Command {
 	var all bool
 	c := &cobra.Command{
-		Use:   "revoke [ID]",
+		Use:   "revoke [ID | KEY]",
 		Short: "Revoke an API key",
 		Long: `Revoke an API key. Within a second, all servers reject it. With --all, all keys are
 revoked; afterwards, a node without other credentials is open on loopback again.`,
@@ -213,11 +213,11 @@ revoked; afterwards, a node without other credentials is open on loopback again.
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if (len(args) == 1) == all {
-				return usageOf(c, errors.New("give either the ID of a key, or --all"))
+				return usageOf(c, errors.New("give either a key or its ID, or --all"))
 			}
 			req := &v1.RevokeKeyRequest{All: all}
 			if !all {
-				req.Id = args[0]
+				req.Id = access.KeyID(args[0])
 			}
 			return a.callAccess(c.Context(), func(ctx context.Context, service v1.AccessServiceClient) error {
 				_, err := service.RevokeKey(ctx, req)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/redact"
 )
 
 // Exit codes. docs/cli.md and the help text of the root command list them.
@@ -58,7 +59,7 @@ func (a *app) finish(err error) int {
 	code, text := a.explain(err)
 	if text != "" {
 		text = strings.TrimPrefix(strings.TrimSpace(text), "switchyard: ")
-		fmt.Fprintln(a.stderr, "switchyard: "+printable(strings.ReplaceAll(text, "\n", " "), unlimited))
+		fmt.Fprintln(a.stderr, "switchyard: "+printable(strings.ReplaceAll(redact.String(text), "\n", " "), unlimited))
 	}
 	return code
 }

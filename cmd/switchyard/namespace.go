@@ -164,7 +164,11 @@ func newNamespaceDescribeCommand(a *app) *cobra.Command {
 				}
 				t := a.newTable("QUOTA", "USED", "LIMIT")
 				for r := range quota.Resources {
-					t.row(quotaName(r), v.Usage.text(r), v.Quotas.text(r))
+					used := "hidden"
+					if resp.GetUsage() != nil {
+						used = v.Usage.text(r)
+					}
+					t.row(quotaName(r), used, v.Quotas.text(r))
 				}
 				return t.flush()
 			})

@@ -32,7 +32,7 @@ func encodeJSON(v any, prefix, indent string) (string, error) {
 	if err := enc.Encode(v); err != nil {
 		return "", err
 	}
-	return string(safejson.Escape(strings.TrimSuffix(plain.String(), "\n"))), nil
+	return string(safejson.Escape([]byte(strings.TrimSuffix(plain.String(), "\n")))), nil
 }
 
 // printPayload writes a payload: unchanged to a file or a pipe, with escapes to a terminal.

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"encoding/base32"
 	"encoding/binary"
 	"errors"
@@ -58,4 +59,12 @@ func ParseKey(text string) (id string, err error) {
 		return "", fmt.Errorf("%w: it contains a wrong character", errNoKey)
 	}
 	return id, nil
+}
+
+// KeyID returns the ID in a text that contains a key, even a truncated one. It takes any other text
+// for an ID.
+func KeyID(text string) string {
+	_, rest, _ := strings.Cut(text, KeyPrefix)
+	id, _, _ := strings.Cut(rest, "_")
+	return cmp.Or(id, text)
 }

@@ -64,7 +64,27 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 		"the %s %q does not have the right %q here", id.Credential, id.Name, need.Right)
 }
 
-// hide removes from an answer what its caller may not see: queues, and what tasks carry.
+// errLapsed has metadata that tells a worker to poll again, since it may have a newer key by now.
+var errLapsed = reason.New(codes.Unauthenticated, reason.Unauthenticated, map[string]string{"lapsed": "true"},
+	"the caller lost its access while it waited: its API key was revoked or has expired, or the server now needs one")
+
+// abandoned returns an error if the caller of a call that has waited is gone or has lost its access.
+func (c *call) abandoned(ctx context.Context, req any) error {
+	switch {
+	case c.identity.Valid != nil && c.identity.Valid.Err() != nil:
+		return errLapsed
+	case ctx.Err() != nil:
+		return ended(ctx.Err())
+	case c.identity == access.Everybody:
+		// The first key may have been created meanwhile. Asking again is cheaper than watching for it.
+		if _, err := c.f.authorize(ctx, c.method, req); err != nil {
+			return errLapsed
+		}
+	}
+	return nil
+}
+
+// hide removes from an answer what its caller may not see: queues, their usage, and what tasks carry.
 func hide(id *access.Identity, req, resp any) {
 	switch resp := resp.(type) {
 	case *v1.ListQueuesResponse:
@@ -72,6 +92,11 @@ func hide(id *access.Identity, req, resp any) {
 		resp.Queues = slices.DeleteFunc(resp.Queues, func(e *v1.ListQueuesResponse_Entry) bool {
 			return !id.May(access.Read, namespace, e.GetQueue().GetName())
 		})
+	case *v1.DescribeNamespaceResponse:
+		// Only a grant for all queues includes the empty name.
+		if !id.May(access.Read, req.(*v1.DescribeNamespaceRequest).GetNamespace(), "") {
+			resp.Usage = nil
+		}
 	case *v1.GetTaskResponse:
 		r := req.(*v1.GetTaskRequest)
 		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTask())

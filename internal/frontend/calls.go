@@ -38,17 +38,17 @@ func (f *Frontend) Call(ctx context.Context, req *v1.CallRequest) (resp *v1.Call
 	defer context.AfterFunc(f.draining, cancel)()
 	resp, err = f.backend.Call(callCtx, req)
 	if err != nil {
-		return nil, f.whyEnded(ctx, err)
+		return nil, c.whyEnded(ctx, req, err)
 	}
 	return resp, nil
 }
 
 // whyEnded is the error of a call that waited: its caller's, or the node's, or its own.
-func (f *Frontend) whyEnded(ctx context.Context, err error) error {
+func (c *call) whyEnded(ctx context.Context, req any, err error) error {
 	switch {
 	case ctx.Err() != nil:
-		return ended(ctx.Err())
-	case f.draining.Err() != nil:
+		return c.abandoned(ctx, req)
+	case c.f.draining.Err() != nil:
 		return shuttingDown()
 	}
 	return err
@@ -114,11 +114,11 @@ func (f *Frontend) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (res
 	defer context.AfterFunc(f.draining, cancel)()
 	resp, err = f.backend.PollCalls(pollCtx, req)
 	if err != nil {
-		return nil, f.whyEnded(ctx, err)
+		return nil, c.whyEnded(ctx, req, err)
 	}
-	if ctx.Err() != nil {
+	if err := c.abandoned(ctx, req); err != nil {
 		f.decline(req, resp.Calls)
-		return nil, ended(ctx.Err())
+		return nil, err
 	}
 	c.items(len(resp.Calls))
 	return resp, nil

@@ -87,17 +87,11 @@ func (f *Frontend) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (res
 	stop()
 	cancel()
 	if err != nil {
-		switch {
-		case ctx.Err() != nil:
-			return nil, ended(ctx.Err())
-		case f.draining.Err() != nil:
-			return nil, shuttingDown()
-		}
-		return nil, err
+		return nil, c.whyEnded(ctx, req, err)
 	}
-	if ctx.Err() != nil {
+	if err := c.abandoned(ctx, req); err != nil {
 		f.handBack(req, resp.Tasks)
-		return nil, ended(ctx.Err())
+		return nil, err
 	}
 	c.items(len(resp.Tasks))
 	return resp, nil

@@ -94,7 +94,8 @@ type clockStatus struct {
 }
 
 // Waits returns why this node does not act in its roles yet, nil once it has begun: it does not know
-// the clocks of others, or its own differs from theirs by more than MaxClockError. It tries on.
+// the clocks of others, its own differs from theirs by more than MaxClockError, or Options.Check fails.
+// It keeps trying.
 func (m *Membership) Waits() error {
 	if m.gossip == nil {
 		return nil
@@ -156,7 +157,7 @@ func (g *gossip) differences() (list []difference, alone bool) {
 
 // keepTime lets this node begin to act as soon as it may, beside others at a second that is at least
 // align ahead, and looks after its clock until ctx is over.
-func (g *gossip) keepTime(ctx context.Context, align time.Duration) {
+func (g *gossip) keepTime(ctx context.Context, align time.Duration, check func(context.Context, []Node) error) {
 	select {
 	case <-g.m.Joined():
 	case <-ctx.Done():
@@ -166,6 +167,10 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration) {
 	defer tick.Stop()
 	joined, begun, wrong := time.Now(), time.Time{}, false
 	for {
+		var unfit error
+		if begun.IsZero() && check != nil {
+			unfit = check(ctx, g.m.View().Nodes())
+		}
 		others, alone := g.differences()
 		waited := time.Since(joined)
 		from, right := difference{}, alone || waited >= clockSilence
@@ -174,6 +179,8 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration) {
 		}
 		s := clockStatus{ahead: from.ahead}
 		switch {
+		case unfit != nil:
+			s.waits = unfit
 		case begun.IsZero() && right:
 			start := int64(0)
 			if align > 0 && slices.ContainsFunc(others, func(d difference) bool { return d.acts }) {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -49,11 +50,16 @@ type Options struct {
 	// Align is how far ahead this node announces the second from which on it acts, so that all
 	// nodes change their minds together. It acts at once with 0, or when nobody else does.
 	Align time.Duration
+	// MaxConns limits the incoming TCP connections. The default is DefaultMaxConns.
+	MaxConns int
+	// Check, if set, returns why this node cannot work with the nodes in view, which include itself.
+	// The node begins to act only once it has returned nil.
+	Check func(context.Context, []Node) error
 	// Logger; default slog.Default().
 	Logger *slog.Logger
 
 	// wrap changes how packets travel, in tests.
-	wrap func(*memberlist.NetTransport) memberlist.Transport
+	wrap func(*memberlist.NetTransport) memberlist.NodeAwareTransport
 	// wall is this node's wall clock, in tests.
 	wall func() time.Time
 }
@@ -155,7 +161,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	loop, g.stop = context.WithCancel(context.Background())
 	first := make(chan error, 1)
 	g.work.Go(func() { g.keepJoining(loop, first) })
-	g.work.Go(func() { g.keepTime(loop, o.Align) })
+	g.work.Go(func() { g.keepTime(loop, o.Align, o.Check) })
 	if o.Remember != nil {
 		g.work.Go(func() { g.remember(loop, o.Remember) })
 	}
@@ -234,11 +240,12 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 			c.AdvertisePort = c.BindPort
 		}
 	}
-	c.Transport = t
+	var inner memberlist.NodeAwareTransport = t
 	if o.wrap != nil {
-		c.Transport = o.wrap(t)
+		inner = o.wrap(t)
 	}
-	return c, nil
+	c.Transport, err = bound(inner, cmp.Or(o.MaxConns, DefaultMaxConns), c.TCPTimeout, o.Logger)
+	return c, err
 }
 
 // resolveTime is how long Start waits for a name to get an address. The name of a container may get one only after the

@@ -133,7 +133,7 @@ func (w *wires) cut(side map[string]int) {
 	w.side = side
 }
 
-func (w *wires) wrap(t *memberlist.NetTransport) memberlist.Transport {
+func (w *wires) wrap(t *memberlist.NetTransport) memberlist.NodeAwareTransport {
 	return &wire{t, w, fmt.Sprintf("127.0.0.1:%d", t.GetAutoBindPort())}
 }
 

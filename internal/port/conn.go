@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/budget"
@@ -24,6 +25,8 @@ type Conn struct {
 	end     context.CancelFunc
 	account *budget.Account
 	headers headers
+
+	stranger atomic.Bool // It gives way even while it is at work.
 
 	mu     sync.Mutex
 	writes int         // in progress
@@ -52,6 +55,7 @@ func (c *Conn) Life() context.Context { return c.life }
 func (c *Conn) SetIdle(idle bool) {
 	c.port.mu.Lock()
 	defer c.port.mu.Unlock()
+	idle = idle || c.stranger.Load()
 	switch {
 	case !c.counted || idle == (c.silent != nil):
 	case idle:
@@ -59,6 +63,13 @@ func (c *Conn) SetIdle(idle bool) {
 	default:
 		c.port.silent.Remove(c.silent)
 		c.silent = nil
+	}
+}
+
+// Trust says that a call in progress on the connection was let in; see Options.Distrust.
+func (c *Conn) Trust() {
+	if c.stranger.Load() && c.stranger.Swap(false) {
+		c.SetIdle(false)
 	}
 }
 

@@ -38,6 +38,8 @@ type Options struct {
 	// MaxConns is the maximum number of open connections, and MaxConnsPerAddress that of a
 	// single IP address. Required.
 	MaxConns, MaxConnsPerAddress int
+	// Distrust makes every connection give way like a silent one until Conn.Trust is called.
+	Distrust bool
 	// Budget limits the memory of the connections; nil for no limit.
 	Budget *budget.Pool
 	// Logger gets what goes wrong. Required.
@@ -59,7 +61,7 @@ type Port struct {
 	closed     bool
 	open       int
 	perAddress map[netip.Addr]int
-	silent     *list.List // of *Conn: nothing was asked on them, or all was answered; longest first
+	silent     *list.List // of *Conn: those that are idle or not trusted; longest first
 	warned     time.Time  // when a refusal was last logged
 }
 
@@ -115,15 +117,15 @@ func (p *Port) Close() error {
 	}
 	close(p.done)
 	err := p.opts.Listener.Close()
-	p.http2.Close()
-	p.link.Close()
-	p.http1.Close()
 	p.wg.Wait()
 	return err
 }
 
 func (p *Port) accept() {
 	defer p.wg.Done()
+	defer p.http2.Close()
+	defer p.link.Close()
+	defer p.http1.Close()
 	pause := time.Duration(0)
 	for {
 		nc, err := p.opts.Listener.Accept()
@@ -155,6 +157,7 @@ func (p *Port) accept() {
 func (p *Port) admit(nc net.Conn) *Conn {
 	c := &Conn{Conn: nc, raw: nc, port: p, address: addressOf(nc)}
 	c.life, c.end = context.WithCancel(context.Background())
+	c.stranger.Store(p.opts.Distrust)
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
@@ -169,7 +172,7 @@ func (p *Port) admit(nc net.Conn) *Conn {
 			refused = "address"
 		}
 	} else if p.open >= p.opts.MaxConns {
-		if evicted = p.longestSilent(netip.Addr{}); evicted == nil {
+		if evicted = p.mostDispensable(); evicted == nil {
 			refused = "all"
 		}
 	}
@@ -200,20 +203,34 @@ func (p *Port) admit(nc net.Conn) *Conn {
 	p.mu.Unlock()
 	p.metrics.open.Inc()
 	if evicted != nil {
-		evicted.Close()
+		evicted.raw.Close()
 	}
 	return c
 }
 
-// longestSilent returns the connection that has been silent for longest, of one address or,
-// with the zero address, of all. Its caller holds the lock.
+// longestSilent returns the connection of an address that has been silent for longest. Its
+// caller holds the lock.
 func (p *Port) longestSilent(of netip.Addr) *Conn {
 	for e := p.silent.Front(); e != nil; e = e.Next() {
-		if c := e.Value.(*Conn); !of.IsValid() || c.address == of {
+		if c := e.Value.(*Conn); c.address == of {
 			return c
 		}
 	}
 	return nil
+}
+
+// evictionChoice is how many of the longest silent connections are compared to close one.
+const evictionChoice = 64
+
+// mostDispensable returns a long silent connection of an address that has many, so that a flood
+// displaces itself and not the handshakes of others. Its caller holds the lock.
+func (p *Port) mostDispensable() (found *Conn) {
+	for e, n := p.silent.Front(), 0; e != nil && n < evictionChoice; e, n = e.Next(), n+1 {
+		if c := e.Value.(*Conn); found == nil || p.perAddress[c.address] > p.perAddress[found.address] {
+			found = c
+		}
+	}
+	return found
 }
 
 // forget stops counting a connection. Its caller holds the lock.
@@ -248,11 +265,8 @@ func (p *Port) greet(c *Conn) {
 	}
 	p.mu.Lock()
 	c.known = true
-	if c.silent != nil {
-		p.silent.Remove(c.silent)
-		c.silent = nil
-	}
 	p.mu.Unlock()
+	c.SetIdle(false)
 	to.hand(c)
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/redact"
 	"github.com/switchyard-dev/switchyard/internal/safejson"
 )
 
@@ -170,7 +171,8 @@ func summary(request any, allowed bool) string {
 			shown.Set(field, value)
 		}
 	}
-	data, err := protojson.Marshal(shown.Interface())
+	// A request that only turns something off has nothing but default values.
+	data, err := protojson.MarshalOptions{EmitDefaultValues: allowed && proto.Size(m) == 0}.Marshal(shown.Interface())
 	var compact bytes.Buffer
 	if err != nil || json.Compact(&compact, data) != nil {
 		// A value that JSON cannot express must not hide the target.
@@ -179,5 +181,7 @@ func summary(request any, allowed bool) string {
 	return clip(compact.String())
 }
 
-// clip returns a short, valid copy of s, which does not keep the rest in memory.
-func clip(s string) string { return strings.Clone(strings.ToValidUTF8(s[:min(len(s), maxText)], "")) }
+// clip returns a short, valid copy of s without secrets, which does not keep the rest in memory.
+func clip(s string) string {
+	return strings.Clone(redact.String(strings.ToValidUTF8(s[:min(len(s), maxText)], "")))
+}

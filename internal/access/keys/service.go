@@ -26,8 +26,8 @@ import (
 const (
 	// readEvery is how often a node reads the keys. A revoked key is refused within a second.
 	readEvery = 500 * time.Millisecond
-	// firstReadEvery is the same for a node that knows no keys yet.
-	firstReadEvery = 20 * time.Millisecond
+	// readPause is the least time between two reads, however many unknown keys arrive.
+	readPause = 50 * time.Millisecond
 	// callTime bounds every call of the store.
 	callTime = 10 * time.Second
 	// maxNameBytes is the length of the longest name of a key.
@@ -54,6 +54,7 @@ type Service struct {
 	v1.UnimplementedAccessServiceServer
 
 	opts      Options
+	lookups   *lookups
 	root      []access.Entry
 	directory atomic.Pointer[access.Directory]
 	known     chan struct{} // closed when there is a directory
@@ -68,7 +69,7 @@ type Service struct {
 // New makes the service. It starts with the root key and those that the file remembers. Call Read
 // or Follow to learn those in the store.
 func New(o Options) (*Service, error) {
-	s := &Service{opts: o, known: make(chan struct{})}
+	s := &Service{opts: o, lookups: newLookups(), known: make(chan struct{})}
 	if o.Root != "" {
 		id, err := access.ParseKey(o.Root)
 		if err != nil {
@@ -121,26 +122,15 @@ func (s *Service) Follow(ctx context.Context) {
 	defer storing.Wait()
 	storing.Go(func() { s.keepStoringUses(ctx) })
 	failing := false
-	for {
+	s.lookups.serve(ctx, func() error {
 		err := s.Read(ctx)
-		if ctx.Err() != nil {
-			return
-		}
 		// A store that is not reached is reported elsewhere; here it matters only that old keys stay in use.
-		if err != nil && !failing && s.Directory() != nil {
+		if err != nil && ctx.Err() == nil && !failing && s.Directory() != nil {
 			s.opts.Logger.Warn("cannot read the API keys; using the cached ones", "err", err)
 		}
 		failing = err != nil
-		pause := readEvery
-		if s.Directory() == nil {
-			pause = firstReadEvery // calls wait for it
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
-	}
+		return err
+	})
 }
 
 // Read takes over the keys that are in the store.
@@ -148,7 +138,11 @@ func (s *Service) Read(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found, err := s.list(ctx)
+	expiring := slices.ContainsFunc(s.entries, func(e access.Entry) bool { return !e.Expires.IsZero() })
 	if err != nil {
+		if expiring {
+			s.publish() // Keys expire without the store, too.
+		}
 		return err
 	}
 	if now := pack(found); s.saved == nil || !bytes.Equal(now, s.saved) {
@@ -161,7 +155,7 @@ func (s *Service) Read(ctx context.Context) error {
 			s.entries[i] = k.entry()
 		}
 		s.publish()
-	} else if s.Directory() == nil || slices.ContainsFunc(s.entries, func(e access.Entry) bool { return !e.Expires.IsZero() }) {
+	} else if s.Directory() == nil || expiring {
 		s.publish() // a key may have expired
 	}
 	s.read.Store(true)
@@ -263,7 +257,11 @@ func (s *Service) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) (*v1.
 	if (req.GetId() == "") != req.GetAll() {
 		return nil, invalid("id", "set either the ID of a key or all")
 	}
-	if err := s.write(ctx, fnRevoke, append([]byte{version}, req.GetId()...)); err != nil {
+	id := access.KeyID(req.GetId())
+	if s.root != nil && id == s.root[0].ID {
+		return nil, invalid("id", "this is the root key; to revoke it, replace access.root_key_file and restart the nodes")
+	}
+	if err := s.write(ctx, fnRevoke, append([]byte{version}, id...)); err != nil {
 		return nil, err
 	}
 	return &v1.RevokeKeyResponse{}, nil

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,8 @@ const (
 	maxKeySetBytes = 1 << 20
 	maxTokenBytes  = 16 << 10
 	maxCached      = 10_000
+	// clockSkew is how far the issuer's clock may be ahead.
+	clockSkew = 30 * time.Second
 	// maxWaiting limits the calls that wait for a fetch. Anybody can make them, and their requests do not count against the
 	// memory budget yet.
 	maxWaiting = 64
@@ -124,6 +127,10 @@ func (v *Verifier) verify(ctx context.Context, set *keySet, token string) (*acce
 	}
 	if err != nil {
 		return nil, invalid(err.Error())
+	}
+	// The library allows five minutes. Like it, this takes a number in quotes too.
+	if nbf, err := strconv.ParseFloat(fmt.Sprint(claims["nbf"]), 64); err == nil && nbf > float64(time.Now().Add(clockSkew).Unix()) {
+		return nil, invalid("its nbf (not before) time is in the future")
 	}
 	return &access.Identity{Name: verified.Subject, Credential: access.Token, Expires: verified.Expiry, Grants: v.opts.Rules.ForClaims(claims)}, nil
 }

@@ -12,6 +12,8 @@ var Switchyard = Rules{
 		"internal/link": 0,
 		// Pauses between attempts.
 		"internal/backoff": 0,
+		// Texts without credentials.
+		"internal/redact": 0,
 		// JSON for terminals.
 		"internal/safejson": 0,
 		// Certificates from files, and an authority for a start.
@@ -119,7 +121,7 @@ var Switchyard = Rules{
 	// Neighbours on one layer that may see each other: from → to.
 	Sideways: map[string][]string{
 		"internal/link":                      {"internal/test/await"}, // in tests only
-		"api":                                {"api"},
+		"api":                                {"api", "internal/redact"},
 		"internal/shard":                     {"internal/shard"},
 		"internal/shard/engine":              {"internal/shard/engine"},
 		"internal/shard/router":              {"internal/shard/storage"},
@@ -128,7 +130,7 @@ var Switchyard = Rules{
 		// internal/test/localsets is for its tests.
 		"internal/shard/rebalancer": {"internal/shard/rebalancer", "internal/shard/router", "internal/shard/storage", "internal/test/localsets"},
 		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
-		"internal/membership":       {"internal/membership"},
+		"internal/membership":       {"internal/membership", "internal/port"},
 		"internal/matching": {
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
 			"internal/matching/depth", "internal/matching/repair",
@@ -155,5 +157,5 @@ var Switchyard = Rules{
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",
 	},
 	Client:        ".",
-	ClientImports: []string{"api", "internal/link", "balance", "retry", "clientmetrics"},
+	ClientImports: []string{"api", "internal/link", "internal/redact", "balance", "retry", "clientmetrics"},
 }

@@ -228,10 +228,7 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 }
 
 func TestAttacks_connectionsLeaveDescriptorsForTheStore(t *testing.T) {
-	defer func(real string) { program = real }(program)
-	script := fmt.Appendf(nil, "#!/bin/sh\nulimit -n 128\nexec %q \"$@\"\n", program)
-	program = t.TempDir() + "/limited"
-	require.NoError(t, os.WriteFile(program, script, 0o700))
+	limitDescriptors(t, 128)
 	v := newVictim(t, "SWITCHYARD_STORAGE_MEMTABLE_BYTES=1048576", "SWITCHYARD_STORAGE_SNAPSHOT_LOG_BYTES=8388608")
 	v.add("q", "", 0)
 	for range 300 {

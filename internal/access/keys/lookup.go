@@ -1,0 +1,98 @@
+package keys
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/backoff"
+)
+
+const (
+	// lookupTime bounds how long a call with an unknown key waits for the store.
+	lookupTime = 3 * time.Second
+	// maxLookups limits the calls that wait, because anybody can make them.
+	maxLookups = 256
+	// maxSettled limits the IDs that are remembered as looked up.
+	maxSettled = 1024
+)
+
+// lookups lets calls with unknown keys share the next read of the store.
+type lookups struct {
+	wanted chan struct{} // asks for an early read
+
+	mu      sync.Mutex
+	next    *reading // has not begun yet
+	waiting int
+	// A key is stored before anybody has it, so a second lookup of its ID would find nothing new.
+	settled map[string]bool
+}
+
+type reading struct {
+	done chan struct{}
+	err  error
+}
+
+func newLookups() *lookups {
+	return &lookups{wanted: make(chan struct{}, 1), next: &reading{done: make(chan struct{})}, settled: map[string]bool{}}
+}
+
+// LookFor waits until the directory has the key with this ID if the store has it, and reports
+// whether that is certain. It needs Follow to run.
+func (s *Service) LookFor(ctx context.Context, id string) bool { return s.lookups.wait(ctx, id) }
+
+func (l *lookups) wait(ctx context.Context, id string) (ok bool) {
+	l.mu.Lock()
+	if ok = l.settled[id]; ok || l.waiting >= maxLookups {
+		l.mu.Unlock()
+		return ok
+	}
+	l.waiting++
+	r := l.next
+	l.mu.Unlock()
+	select {
+	case l.wanted <- struct{}{}:
+	default:
+	}
+	select {
+	case <-r.done:
+		ok = r.err == nil
+	case <-ctx.Done():
+	case <-time.After(lookupTime):
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.waiting--
+	if ok {
+		if len(l.settled) >= maxSettled {
+			clear(l.settled)
+		}
+		l.settled[strings.Clone(id)] = true
+	}
+	return ok
+}
+
+// serve calls read until ctx ends: every readEvery, or after readPause if a call waits or the read has failed.
+func (l *lookups) serve(ctx context.Context, read func() error) {
+	for {
+		l.mu.Lock()
+		r := l.next
+		l.next = &reading{done: make(chan struct{})}
+		l.mu.Unlock()
+		r.err = read()
+		close(r.done)
+		if !backoff.Sleep(ctx, readPause) {
+			return
+		}
+		if r.err != nil {
+			continue
+		}
+		select {
+		case <-time.After(readEvery - readPause):
+		case <-l.wanted:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

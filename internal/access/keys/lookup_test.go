@@ -1,0 +1,43 @@
+package keys
+
+import (
+	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestLookups_unknownKeysShareOneFreshRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reads, answered atomic.Int32
+		l := newLookups()
+		go l.serve(t.Context(), func() error {
+			if reads.Add(1) > 2 {
+				return errors.New("the store is gone")
+			}
+			return nil
+		})
+		synctest.Wait()
+		begin := time.Now()
+		var calls sync.WaitGroup
+		for i := range 2 * maxLookups {
+			calls.Go(func() {
+				if l.wait(t.Context(), strconv.Itoa(i)) {
+					answered.Add(1)
+				}
+			})
+			synctest.Wait()
+		}
+		calls.Wait()
+		require.Equal(t, readPause, time.Since(begin))
+		require.EqualValues(t, 2, reads.Load())
+		require.EqualValues(t, maxLookups, answered.Load())
+		require.True(t, l.wait(t.Context(), "0"), "it needs no second read")
+		require.False(t, l.wait(t.Context(), "new"), "a failed read proves nothing")
+	})
+}
