@@ -206,7 +206,7 @@ func (c *Call) next(now time.Duration, why Why, schedule *Schedule, atLeast time
 		}
 		wait, rest = max(wait, w), r
 	}
-	// Whoever cannot wait so long gets the failure now, and nothing is paid.
+	// A caller that cannot wait that long gets the failure now, and nothing is paid.
 	if c.deadline != NoDeadline && (wait >= c.deadline-now) {
 		return Decision{Why: NoTime}
 	}

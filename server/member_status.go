@@ -59,7 +59,7 @@ func (n *member) Status() error {
 	return reason.New(codes.Unavailable, reason.NotReady, nil, "the node does not know where the buckets are yet: %s", n.outlook.Load().waits)
 }
 
-// damaged says what is wrong with the data of this node's member, and what to do when that does not mend
+// damaged says what is wrong with the data of this node's member, and what to do when that does not fix
 // itself, nil when nothing is.
 func (n *member) damaged() error {
 	if n.storage == nil {

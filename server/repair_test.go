@@ -16,12 +16,12 @@ func TestRepairQueue_reachesAnOwnerAndRowsOnOtherNodes(t *testing.T) {
 	c.bootstrap(a)
 	conn, tasks := connect(t, a.Server), tasksFor("default", 1)
 	await.NoError(t, "a task is added", func() error { _, err := v1.NewTaskServiceClient(conn).AddTasks(shortly(t), tasks); return err })
-	stream, err := v1.NewClusterServiceClient(conn).RepairQueue(shortly(t), &v1.RepairQueueRequest{Queue: "q", Mend: true})
+	stream, err := v1.NewClusterServiceClient(conn).RepairQueue(shortly(t), &v1.RepairQueueRequest{Queue: "q", Fix: true})
 	require.NoError(t, err)
 	for rows := int64(0); rows == 0; {
 		resp, err := stream.Recv()
 		require.NoError(t, err)
-		require.True(t, resp.Report.Mended)
+		require.True(t, resp.Report.Fixed)
 		require.Empty(t, resp.Report.Findings)
 		rows = resp.Report.Rows
 	}

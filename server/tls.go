@@ -42,7 +42,7 @@ func publicTLS(c TLSConfig, optional bool, logger *slog.Logger) (*tls.Config, er
 }
 
 // protocolsFor returns what a client may speak that offers some protocols in its TLS
-// handshake. Whoever offers HTTP/1.1 wants the HTTP API, which has no HTTP/2: a client of gRPC
+// handshake. A client that offers HTTP/1.1 wants the HTTP API, which has no HTTP/2: a client of gRPC
 // offers HTTP/2 alone.
 func protocolsFor(offered []string) []string {
 	if slices.Contains(offered, "http/1.1") {

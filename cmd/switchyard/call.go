@@ -39,7 +39,7 @@ The exit code is 5 if no worker takes the call or answers it within --wait, and
 			if wait <= 0 || wait > maxCallWait {
 				return usageOf(c, fmt.Errorf("--wait must be more than 0 and at most %v, not %v", maxCallWait, wait))
 			}
-			// Whoever gives only the limit of all calls to the server means this one.
+			// If only the global --timeout is given, it is meant for this call.
 			if c.Flags().Changed("timeout") && !c.Flags().Changed("wait") {
 				wait = min(wait, a.timeout)
 			}

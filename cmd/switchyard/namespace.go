@@ -131,7 +131,7 @@ func newNamespaceDeleteCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a namespace that has no queues",
-		Long: `Delete a namespace that has no queues. Whoever has a key for it can go on using it,
+		Long: `Delete a namespace that has no queues. Anyone with a key for it can still use it,
 without quotas, so revoke those keys first.`,
 		Example: "  switchyard namespace delete shop",
 		Args:    exactArgs("NAME"),

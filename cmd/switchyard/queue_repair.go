@@ -14,23 +14,23 @@ import (
 
 func newQueueRepairCommand(a *app) *cobra.Command {
 	var partition int32
-	var mend bool
+	var fix bool
 	c := &cobra.Command{
 		Use:   "repair QUEUE",
-		Short: "Find and mend damaged rows of a queue",
+		Short: "Find and fix damaged rows of a queue",
 		Long: `Show why partitions of a queue are out of service, and which of their rows cannot
-be read or contradict each other. Without --mend, nothing is changed.
+be read or contradict each other. Without --fix, nothing is changed.
 
---mend pauses one partition at a time, applies the remedies, and puts it back in
+--fix pauses one partition at a time, applies the remedies, and puts it back in
 service. It deletes no task: those in doubt are set aside as dead tasks. If it is
 interrupted, run it again.
 
 The command needs the right admin. The exit code is 1 if something is still wrong.`,
 		Example: `  switchyard queue repair thumbnails
-  switchyard queue repair thumbnails --partition 2 --mend`,
+  switchyard queue repair thumbnails --partition 2 --fix`,
 		Args: exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			req := &v1.RepairQueueRequest{Namespace: a.namespace, Queue: args[0], Mend: mend}
+			req := &v1.RepairQueueRequest{Namespace: a.namespace, Queue: args[0], Fix: fix}
 			if c.Flags().Changed("partition") {
 				req.Partition = &partition
 			}
@@ -38,7 +38,7 @@ The command needs the right admin. The exit code is 1 if something is still wron
 		},
 	}
 	c.Flags().Int32Var(&partition, "partition", 0, "only partition `N`, instead of all partitions and sticky queues")
-	c.Flags().BoolVar(&mend, "mend", false, "apply the remedies and put the partitions back in service")
+	c.Flags().BoolVar(&fix, "fix", false, "apply the remedies and put the partitions back in service")
 	return c
 }
 
@@ -54,7 +54,7 @@ func (a *app) repair(c *cobra.Command, req *v1.RepairQueueRequest) error {
 		}
 		return eachOf(stream, func(resp *v1.RepairQueueResponse) error {
 			v := viewRepair(resp.GetReport())
-			ok = ok && (v.Mended || v.FindingCount == 0 && !v.OutOfService)
+			ok = ok && (v.Fixed || v.FindingCount == 0 && !v.OutOfService)
 			if a.json() {
 				views = append(views, v)
 				return nil
@@ -63,17 +63,17 @@ func (a *app) repair(c *cobra.Command, req *v1.RepairQueueRequest) error {
 			return err
 		})
 	})
-	// What was mended is printed even if a later partition has failed.
+	// What was fixed is printed even if a later partition has failed.
 	if len(views) > 0 {
 		err = cmp.Or(err, a.printJSON(map[string]any{"ok": ok && err == nil, "partitions": views}))
 	}
 	switch {
 	case err != nil || ok:
 		return err
-	case req.GetMend():
-		return &exitError{code: exitFailed, err: errors.New("not everything could be mended")}
+	case req.GetFix():
+		return &exitError{code: exitFailed, err: errors.New("not everything could be fixed")}
 	}
-	return &exitError{code: exitFailed, err: errors.New("the queue needs a repair; run this command again with --mend")}
+	return &exitError{code: exitFailed, err: errors.New("the queue needs a repair; run this command again with --fix")}
 }
 
 type repairView struct {
@@ -83,7 +83,7 @@ type repairView struct {
 	OutOfService  bool         `json:"out_of_service"`
 	Rows          int64        `json:"rows"`
 	CountsChecked bool         `json:"counts_checked"`
-	Mended        bool         `json:"mended"`
+	Fixed         bool         `json:"fixed"`
 	FindingCount  int64        `json:"finding_count"`
 	Findings      []damageView `json:"findings"`
 }
@@ -98,7 +98,7 @@ type damageView struct {
 
 func viewRepair(r *v1.RepairReport) repairView {
 	v := repairView{r.GetPartition(), r.GetStickyWorker(), r.GetFailure(), r.GetOutOfService(), r.GetRows(), r.GetCountsChecked(),
-		r.GetMended(), r.GetFindingCount(), []damageView{}}
+		r.GetFixed(), r.GetFindingCount(), []damageView{}}
 	for _, f := range r.GetFindings() {
 		v.Findings = append(v.Findings, damageView{f.GetSpace(), hex.EncodeToString(f.GetKey()), hex.EncodeToString(f.GetValue()), f.GetProblem(), f.GetRemedy()})
 	}
@@ -111,9 +111,9 @@ func (v *repairView) text() string {
 		name = "sticky queue of " + printable(v.StickyWorker, 80)
 	}
 	switch {
-	case v.Mended && v.FindingCount > 0:
-		state = "; mended and in service"
-	case v.Mended:
+	case v.Fixed && v.FindingCount > 0:
+		state = "; fixed and in service"
+	case v.Fixed:
 		state = "; in service"
 	case v.OutOfService:
 		state = "; out of service"
@@ -122,7 +122,7 @@ func (v *repairView) text() string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s, %s%s\n", name, plural(v.Rows, "row"), plural(v.FindingCount, "finding"), state)
-	if v.Failure != "" && !v.Mended {
+	if v.Failure != "" && !v.Fixed {
 		fmt.Fprintf(&b, "  %s\n", printable(v.Failure, 400))
 	}
 	for _, f := range v.Findings {

@@ -41,7 +41,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// RepairFunc checks or mends a queue, and sends a report about each partition.
+// RepairFunc checks or fixes a queue, and sends a report about each partition.
 type RepairFunc func(ctx context.Context, req *v1.RepairQueueRequest, send func(*v1.RepairQueueResponse) error) error
 
 // Service implements v1.ClusterService. All methods may be called from any goroutine.

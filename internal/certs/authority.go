@@ -28,7 +28,7 @@ type PEM struct{ Cert, Key []byte }
 // early is how long before they are made certificates are valid, for clocks that are slow.
 const early = 5 * time.Minute
 
-// NewAuthority makes an authority whose certificate is valid for so long from now on.
+// NewAuthority makes an authority whose certificate is valid from now for the given duration.
 func NewAuthority(name string, now time.Time, valid time.Duration) (PEM, error) {
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: name},

@@ -99,7 +99,7 @@ type Engine struct {
 	mu       sync.Mutex
 	runners  map[routing.Partition]*runner
 	deleting map[routing.Partition]struct{} // being deleted: not to be loaded
-	mending  map[routing.Partition]bool     // being repaired: not to be loaded either
+	fixing   map[routing.Partition]bool     // being repaired: not to be loaded either
 	stopping bool
 	seed     *rand.Rand // for uids; under mu
 
@@ -138,7 +138,7 @@ func New(o Options) (*Engine, error) {
 	o.Forwarding = o.Forwarding.WithDefaults()
 	e := &Engine{
 		options: o, changed: make(chan struct{}, 1),
-		runners: map[routing.Partition]*runner{}, deleting: map[routing.Partition]struct{}{}, mending: map[routing.Partition]bool{},
+		runners: map[routing.Partition]*runner{}, deleting: map[routing.Partition]struct{}{}, fixing: map[routing.Partition]bool{},
 		seed:        rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		janitorStop: make(chan struct{}), janitorDone: make(chan struct{}),
 	}

@@ -88,7 +88,7 @@ var errMoved = reason.New(codes.Unavailable, reason.PartitionMoved, nil,
 var errGap = reason.New(codes.Unavailable, reason.PartitionMoved, nil,
 	"an earlier write to this partition of the queue is missing; retry")
 
-// checkRange refuses whoever doesn't hold the newest range id. It returns the number
+// checkRange refuses an owner that doesn't hold the newest range id. It returns the number
 // of the last write under it.
 func checkRange(tx *storage.Tx, w *rows.Write) (batch uint64, err error) {
 	row, ok, err := tx.Get(rows.SpaceMeta, w.Key)

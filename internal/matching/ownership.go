@@ -29,7 +29,7 @@ import (
 //   - a write or a read fails for another reason (runner.go)
 //   - it has been idle for Options.IdleTime (unloadIdle), or another one needs its room (evict.go)
 //   - it is deleted, with its queue or because the queue has shrunk (DropPartition)
-//   - it panics (panics.go), or is mended (repair.go)
+//   - it panics (panics.go), or is fixed (repair.go)
 //   - the node shuts down (Engine.Stop)
 //
 // partition/failure.go decides what happens to the requests in flight.
@@ -112,9 +112,9 @@ func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) 
 		e.mu.Unlock()
 		return nil, errNotOwned
 	}
-	if e.mending[id] {
+	if e.fixing[id] {
 		e.mu.Unlock()
-		return nil, errMending
+		return nil, errFixing
 	}
 	if err := e.away(id); err != nil && why != loadDrop {
 		e.mu.Unlock()
@@ -150,9 +150,9 @@ func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) 
 	return o, nil
 }
 
-// ownerToAdd returns the owner of the partition to add to. A sticky queue is not
+// runnerForAdd returns the runner of the partition to add to. A sticky queue is not
 // loaded by an add: when it is not in memory, its worker is not there.
-func (e *Engine) ownerToAdd(ctx context.Context, id routing.Partition) (*runner, error) {
+func (e *Engine) runnerForAdd(ctx context.Context, id routing.Partition) (*runner, error) {
 	if id.Sticky == "" {
 		return e.runner(ctx, id, loadCreate)
 	}

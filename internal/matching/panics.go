@@ -127,13 +127,13 @@ func (o *runner) abandon(c *partition.Partition, t *turn, p *queues.PanicError) 
 	o.stopped = true
 	o.mu.Unlock()
 	o.endForwards()
-	c.Abandon(o.fault, &t.work, append(t.inner, t.calls...))
+	c.Abandon(o.fault, &t.work, append(t.results, t.calls...))
 	for {
 		c.Ready(&t.work)
 		o.start(&t.work)
 		o.mu.Lock()
-		events := append(o.inner, o.calls...)
-		o.inner, o.calls = nil, nil
+		events := append(o.results, o.calls...)
+		o.results, o.calls = nil, nil
 		o.mu.Unlock()
 		for _, ev := range events {
 			c.Step(ev)

@@ -18,7 +18,7 @@ import (
 // repairRows is how many rows a repair checks in one view.
 const repairRows = 5000
 
-var errMending = reason.New(codes.Unavailable, reason.PartitionMoved, nil, "this partition of the queue is being repaired; retry")
+var errFixing = reason.New(codes.Unavailable, reason.PartitionMoved, nil, "this partition of the queue is being repaired; retry")
 
 // RepairPartition implements v1.MatchingServiceServer. It runs on the owner, because only that knows of panics and can
 // keep the partition from being loaded.
@@ -32,10 +32,10 @@ func (e *Engine) RepairPartition(ctx context.Context, req *v1.RepairPartitionReq
 	}
 	job := e.repairJob(ctx, id)
 	job.Report.Failure, job.Report.OutOfService = e.panics.of(id, e.monotonic())
-	if !req.GetMend() {
+	if !req.GetFix() {
 		err = job.Check()
-	} else if err = e.whileUnloaded(ctx, id, job.Mend); err == nil && job.Report.CountsChecked {
-		job.Report.Mended = true
+	} else if err = e.whileUnloaded(ctx, id, job.Fix); err == nil && job.Report.CountsChecked {
+		job.Report.Fixed = true
 		e.panics.forget(id)
 		// Polls that wait at other partitions find this one's tasks only while it is in memory. If it cannot be loaded
 		// now, the next call tries again.
@@ -80,16 +80,16 @@ func (e *Engine) repairJob(ctx context.Context, id routing.Partition) *repair.Jo
 // whileUnloaded lets a partition finish its writes, and keeps it out of memory while fn runs.
 func (e *Engine) whileUnloaded(ctx context.Context, id routing.Partition, fn func() error) error {
 	e.mu.Lock()
-	busy := e.mending[id]
-	e.mending[id] = true
+	busy := e.fixing[id]
+	e.fixing[id] = true
 	e.mu.Unlock()
 	if busy {
-		return errMending
+		return errFixing
 	}
 	defer func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		delete(e.mending, id)
+		delete(e.fixing, id)
 	}()
 	_, err := e.ForceUnloadPartition(ctx, &v1.ForceUnloadPartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number, StickyWorker: id.Sticky})
 	if err != nil {

@@ -27,9 +27,9 @@ var repairSeeds = flag.Uint64("repair-seeds", 10, "how many partitions to damage
 
 func withoutLog(o *Options) { o.Logger = slog.New(slog.DiscardHandler) }
 
-func (f *fixture) repair(queue string, mend bool) (last *v1.RepairReport) {
+func (f *fixture) repair(queue string, fix bool) (last *v1.RepairReport) {
 	f.Helper()
-	require.NoError(f, f.RepairQueue(f.ctx, &v1.RepairQueueRequest{Queue: queue, Mend: mend}, func(r *v1.RepairQueueResponse) error {
+	require.NoError(f, f.RepairQueue(f.ctx, &v1.RepairQueueRequest{Queue: queue, Fix: fix}, func(r *v1.RepairQueueResponse) error {
 		last = r.GetReport()
 		return nil
 	}))
@@ -120,7 +120,7 @@ func (p *patient) requireHealthy() (dead []*v1.Task, tasks int64) {
 	return list.Tasks, m.Counts.Tasks()
 }
 
-func TestRepair_findsAndMendsEachKindOfDamage(t *testing.T) {
+func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 	junk := []byte("junk")
 	set := func(space storage.Space, i int, value []byte) func(*patient) {
 		return func(p *patient) { p.put(space, p.rows[space][i].Key, value) }
@@ -181,14 +181,14 @@ func TestRepair_findsAndMendsEachKindOfDamage(t *testing.T) {
 			p.hold(func() {
 				test.damage(p)
 				p.damage()
-				check, mend := p.repairJob(p.ctx, p.id), p.repairJob(p.ctx, p.id)
+				check, fix := p.repairJob(p.ctx, p.id), p.repairJob(p.ctx, p.id)
 				check.Write = nil // a check must not write
 				require.NoError(t, check.Check())
 				require.NotEmpty(t, check.Report.Findings)
 				require.Contains(t, check.Report.Findings[0].Problem, test.problem)
-				mend.PageRows = 2
-				require.NoError(t, mend.Mend())
-				require.Equal(t, check.Report.Findings[0].Remedy, mend.Report.Findings[0].Remedy)
+				fix.PageRows = 2
+				require.NoError(t, fix.Fix())
+				require.Equal(t, check.Report.Findings[0].Remedy, fix.Report.Findings[0].Remedy)
 			})
 			dead, tasks := p.requireHealthy()
 			require.Equal(t, test.tasks, tasks)
@@ -229,9 +229,9 @@ func TestRepair_canBeRepeatedAfterAnotherOwnerInterruptedIt(t *testing.T) {
 				}
 				return write(args)
 			}
-			err := job.Mend()
+			err := job.Fix()
 			require.Equal(t, left < 0, reason.Of(err) == reason.PartitionMoved, "seed %d: %v", seed, err)
-			require.NoError(t, p.repairJob(p.ctx, p.id).Mend())
+			require.NoError(t, p.repairJob(p.ctx, p.id).Fix())
 		})
 		_, tasks := p.requireHealthy()
 		require.GreaterOrEqual(t, tasks, int64(5), "seed %d", seed)
@@ -253,7 +253,7 @@ func TestRepair_putsAPartitionBackInServiceOnItsOwner(t *testing.T) {
 	report := other.repair("q", false)
 	require.True(t, report.OutOfService)
 	require.Contains(t, report.Failure, "panicked")
-	require.True(t, other.repair("q", true).Mended)
+	require.True(t, other.repair("q", true).Fixed)
 	p.requireHealthy()
 }
 
@@ -266,7 +266,7 @@ func TestRepair_saysWhenAPartitionIsBeyondRepair(t *testing.T) {
 	_, err := p.PollTasks(p.ctx, pollRequest("q", 1, 0))
 	require.ErrorContains(t, err, "switchyard queue repair")
 	report := p.repair("q", true)
-	require.False(t, report.Mended)
+	require.False(t, report.Fixed)
 	require.Contains(t, report.Findings[0].Remedy, "none")
 }
 
@@ -277,8 +277,8 @@ func TestRepair_doesNotHarmAHealthyPartitionUnderTraffic(t *testing.T) {
 	for range 10 {
 		var repairs errgroup.Group
 		repairs.Go(func() error {
-			for _, mend := range []bool{false, true} {
-				resp, err := f.RepairPartition(f.ctx, &v1.RepairPartitionRequest{Namespace: "default", Queue: "q", Mend: mend})
+			for _, fix := range []bool{false, true} {
+				resp, err := f.RepairPartition(f.ctx, &v1.RepairPartitionRequest{Namespace: "default", Queue: "q", Fix: fix})
 				if err != nil || resp.Report.FindingCount > 0 {
 					return fmt.Errorf("report %v: %w", resp, err)
 				}

@@ -42,7 +42,7 @@ type runner struct {
 
 	mu      sync.Mutex
 	calls   []any // from outside
-	inner   []any // from what the goroutine itself has started
+	results []any // from what the goroutine itself has started
 	stopped bool  // no more calls
 	signal  chan struct{}
 
@@ -115,8 +115,8 @@ func (o *runner) submit(ev any, use bool) error {
 // internal hands over what the goroutine itself has started; never refused.
 func (o *runner) internal(ev any) {
 	o.mu.Lock()
-	o.inner = append(o.inner, ev)
-	first := len(o.inner) == 1
+	o.results = append(o.results, ev)
+	first := len(o.results) == 1
 	o.mu.Unlock()
 	if first {
 		o.ring()
@@ -132,8 +132,8 @@ func (o *runner) ring() {
 
 // turn is what the goroutine is at.
 type turn struct {
-	inner, calls []any          // events; those that were taken are nil
-	work         partition.Work // of the last turn; what was begun is out of its lists
+	results, calls []any          // events; those that were taken are nil
+	work           partition.Work // of the last turn; what was begun is out of its lists
 }
 
 // run is the goroutine.
@@ -158,11 +158,11 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 	for {
 		// When several came at once more are about to, and a turn for all of them costs
 		// little more than one for each.
-		if len(t.inner)+len(t.calls) > 1 {
+		if len(t.results)+len(t.calls) > 1 {
 			runtime.Gosched()
 		}
 		o.mu.Lock()
-		t.inner, o.inner = o.inner, t.inner[:0]
+		t.results, o.results = o.results, t.results[:0]
 		// With too much waiting to be written, calls are left waiting too.
 		if t.calls = t.calls[:0]; !t.work.Full {
 			t.calls, o.calls = o.calls, t.calls
@@ -171,9 +171,9 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 		o.mu.Unlock()
 
 		c.Advance(o.engine.monotonic(), o.engine.now())
-		for i, ev := range t.inner {
+		for i, ev := range t.results {
 			o.handle(c, ev)
-			t.inner[i] = nil
+			t.results[i] = nil
 		}
 		for i, ev := range t.calls {
 			o.handle(c, ev)
@@ -196,7 +196,7 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 			timer.Reset(time.Duration(max(wake-o.engine.monotonic(), 0)))
 		}
 		o.mu.Lock()
-		idle := len(o.inner) == 0 && (len(o.calls) == 0 || t.work.Full)
+		idle := len(o.results) == 0 && (len(o.calls) == 0 || t.work.Full)
 		o.mu.Unlock()
 		if !idle {
 			continue
@@ -239,7 +239,7 @@ func (o *runner) startRead(request any) {
 func (o *runner) exit() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.calls)+len(o.inner) > 0 {
+	if len(o.calls)+len(o.results) > 0 {
 		return false
 	}
 	o.stopped = true
@@ -276,7 +276,7 @@ func (o *runner) stop() {
 	first := !o.stopped
 	o.stopped = true
 	if first {
-		o.inner = append(o.inner, partition.Close{})
+		o.results = append(o.results, partition.Close{})
 	}
 	o.mu.Unlock()
 	if first {

@@ -35,7 +35,7 @@ func errStickyUnavailable(id routing.Partition) error {
 
 // addSticky runs fn with a sticky queue's owner if its worker is there.
 func (e *Engine) addSticky(ctx context.Context, id routing.Partition, fn func(*runner) error) error {
-	o, err := e.ownerToAdd(ctx, id)
+	o, err := e.runnerForAdd(ctx, id)
 	if err != nil {
 		return err
 	}

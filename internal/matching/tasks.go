@@ -43,7 +43,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	// until the caller gives up. A sticky queue is never loaded by an add, and if its worker is gone, the
 	// caller can do better than to try again.
 	if !full || id.Sticky != "" {
-		if o, err = e.ownerToAdd(ctx, id); err != nil {
+		if o, err = e.runnerForAdd(ctx, id); err != nil {
 			return nil, err
 		}
 	}

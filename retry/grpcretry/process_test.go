@@ -18,6 +18,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/switchyard-dev/switchyard/balance/grpcbalance"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -122,8 +123,13 @@ func underFire(t *testing.T, policy string) string {
 	servers := []*process{startProcess(t), startProcess(t), startProcess(t)}
 	added := startProcess(t)
 	policyOf := retry.DefaultPolicy()
-	policyOf.MaxRetries, policyOf.PerAttempt = 4, 300*time.Millisecond
-	budget, err := retry.NewBudget(retry.DefaultBudget())
+	// On a busy machine healthy servers miss this deadline too, so neither the number of retries nor
+	// the budget may run out before await.Limit.
+	policyOf.PerAttempt = 300 * time.Millisecond
+	policyOf.MaxRetries = int(await.Limit / policyOf.PerAttempt)
+	generous := retry.DefaultBudget()
+	generous.MinPerSecond = 4 * inFlight
+	budget, err := retry.NewBudget(generous)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +164,10 @@ func underFire(t *testing.T, policy string) string {
 		func() { servers[0].signal(t, syscall.SIGSTOP) },
 		func() { servers[1].signal(t, syscall.SIGKILL) },
 		func() { r.UpdateState(grpctest.State(servers[0].addr, servers[2].addr, added.addr)) },
-		func() { servers[0].signal(t, syscall.SIGCONT) },
+		func() {
+			wg.Wait() // No request may depend on the stopped server's return.
+			servers[0].signal(t, syscall.SIGCONT)
+		},
 		nil,
 	}
 	began := time.Now()

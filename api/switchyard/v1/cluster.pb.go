@@ -3672,7 +3672,7 @@ type RepairQueueRequest struct {
 	// Only this partition. Unset: all of them, and the sticky queues.
 	Partition *int32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Without it, nothing is changed. With it, each partition pauses during its turn.
-	Mend          bool `protobuf:"varint,4,opt,name=mend,proto3" json:"mend,omitempty"`
+	Fix           bool `protobuf:"varint,4,opt,name=fix,proto3" json:"fix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3728,9 +3728,9 @@ func (x *RepairQueueRequest) GetPartition() int32 {
 	return 0
 }
 
-func (x *RepairQueueRequest) GetMend() bool {
+func (x *RepairQueueRequest) GetFix() bool {
 	if x != nil {
-		return x.Mend
+		return x.Fix
 	}
 	return false
 }
@@ -4321,12 +4321,12 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x18FinishBucketSplitRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\">\n" +
 	"\x19FinishBucketSplitResponse\x12!\n" +
-	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\"\x8d\x01\n" +
+	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\"\x8b\x01\n" +
 	"\x12RepairQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
-	"\tpartition\x18\x03 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x12\n" +
-	"\x04mend\x18\x04 \x01(\bR\x04mendB\f\n" +
+	"\tpartition\x18\x03 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x10\n" +
+	"\x03fix\x18\x04 \x01(\bR\x03fixB\f\n" +
 	"\n" +
 	"_partition\"J\n" +
 	"\x13RepairQueueResponse\x123\n" +

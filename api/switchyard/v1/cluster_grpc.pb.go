@@ -108,7 +108,7 @@ type ClusterServiceClient interface {
 	// set have the same rows.
 	CheckStore(ctx context.Context, in *CheckStoreRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckStoreResponse], error)
 	// RepairQueue checks the rows of a queue's partitions and sticky queues, one after another, and
-	// mends them on request. If mending was interrupted, call it again.
+	// fixes them on request. If fixing was interrupted, call it again.
 	RepairQueue(ctx context.Context, in *RepairQueueRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RepairQueueResponse], error)
 }
 
@@ -450,7 +450,7 @@ type ClusterServiceServer interface {
 	// set have the same rows.
 	CheckStore(*CheckStoreRequest, grpc.ServerStreamingServer[CheckStoreResponse]) error
 	// RepairQueue checks the rows of a queue's partitions and sticky queues, one after another, and
-	// mends them on request. If mending was interrupted, call it again.
+	// fixes them on request. If fixing was interrupted, call it again.
 	RepairQueue(*RepairQueueRequest, grpc.ServerStreamingServer[RepairQueueResponse]) error
 	mustEmbedUnimplementedClusterServiceServer()
 }

@@ -3618,7 +3618,7 @@ type RepairPartitionRequest struct {
 	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	StickyWorker  string                 `protobuf:"bytes,4,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
-	Mend          bool                   `protobuf:"varint,5,opt,name=mend,proto3" json:"mend,omitempty"`
+	Fix           bool                   `protobuf:"varint,5,opt,name=fix,proto3" json:"fix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3681,9 +3681,9 @@ func (x *RepairPartitionRequest) GetStickyWorker() string {
 	return ""
 }
 
-func (x *RepairPartitionRequest) GetMend() bool {
+func (x *RepairPartitionRequest) GetFix() bool {
 	if x != nil {
-		return x.Mend
+		return x.Fix
 	}
 	return false
 }
@@ -3976,13 +3976,13 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0ePastPartitions\x12)\n" +
 	"\x10write_partitions\x18\x01 \x01(\x05R\x0fwritePartitions\x120\n" +
 	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x14\n" +
-	"\x05reach\x18\x03 \x01(\x05R\x05reach\"\xa3\x01\n" +
+	"\x05reach\x18\x03 \x01(\x05R\x05reach\"\xa1\x01\n" +
 	"\x16RepairPartitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12#\n" +
-	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\x12\x12\n" +
-	"\x04mend\x18\x05 \x01(\bR\x04mend\"N\n" +
+	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\x12\x10\n" +
+	"\x03fix\x18\x05 \x01(\bR\x03fix\"N\n" +
 	"\x17RepairPartitionResponse\x123\n" +
 	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report*O\n" +
 	"\aForward\x12\x17\n" +

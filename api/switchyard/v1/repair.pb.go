@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// RepairReport is the result of checking or mending one partition.
+// RepairReport is the result of checking or fixing one partition.
 type RepairReport struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Partition int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -39,7 +39,7 @@ type RepairReport struct {
 	// during the check.
 	CountsChecked bool `protobuf:"varint,8,opt,name=counts_checked,json=countsChecked,proto3" json:"counts_checked,omitempty"`
 	// All remedies were applied, and the partition is in service.
-	Mended        bool `protobuf:"varint,9,opt,name=mended,proto3" json:"mended,omitempty"`
+	Fixed         bool `protobuf:"varint,9,opt,name=fixed,proto3" json:"fixed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,9 +130,9 @@ func (x *RepairReport) GetCountsChecked() bool {
 	return false
 }
 
-func (x *RepairReport) GetMended() bool {
+func (x *RepairReport) GetFixed() bool {
 	if x != nil {
-		return x.Mended
+		return x.Fixed
 	}
 	return false
 }
@@ -146,7 +146,7 @@ type RepairFinding struct {
 	// The first 1024 bytes of the row.
 	Value   []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
-	// What mending does about it.
+	// What fixing does about it.
 	Remedy        string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -221,7 +221,7 @@ var File_switchyard_v1_repair_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_repair_proto_rawDesc = "" +
 	"\n" +
-	"\x1aswitchyard/v1/repair.proto\x12\rswitchyard.v1\"\xc3\x02\n" +
+	"\x1aswitchyard/v1/repair.proto\x12\rswitchyard.v1\"\xc1\x02\n" +
 	"\fRepairReport\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12#\n" +
 	"\rsticky_worker\x18\x02 \x01(\tR\fstickyWorker\x12\x18\n" +
@@ -230,8 +230,8 @@ const file_switchyard_v1_repair_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x03R\x04rows\x12#\n" +
 	"\rfinding_count\x18\x06 \x01(\x03R\ffindingCount\x128\n" +
 	"\bfindings\x18\a \x03(\v2\x1c.switchyard.v1.RepairFindingR\bfindings\x12%\n" +
-	"\x0ecounts_checked\x18\b \x01(\bR\rcountsChecked\x12\x16\n" +
-	"\x06mended\x18\t \x01(\bR\x06mended\"\x7f\n" +
+	"\x0ecounts_checked\x18\b \x01(\bR\rcountsChecked\x12\x14\n" +
+	"\x05fixed\x18\t \x01(\bR\x05fixed\"\x7f\n" +
 	"\rRepairFinding\x12\x14\n" +
 	"\x05space\x18\x01 \x01(\tR\x05space\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +

@@ -69,6 +69,7 @@
 //	                      due ──Poll──▶ leased
 //
 // match.go grants leases, and settle.go extends, ends and expires them; leases.go is only their index in memory.
+// lease_takeover.go decides how long they last after a change of owner.
 // retry_delay.go computes the delay before a failed task is retried.
 //
 // Fresh tasks are the backlog: they have had no attempt yet, and no row beside their body. A scheduled task keeps its

@@ -111,8 +111,8 @@ func (c *Partition) endLease(b *Batch, l *heldLease) {
 	}
 }
 
-// park moves the body of a task that outlives its first lease out of the backlog; see rows.Location.
-func (c *Partition) park(b *Batch, l *heldLease) {
+// moveBody moves the body of a task that outlives its first lease out of the backlog; see rows.Location.
+func (c *Partition) moveBody(b *Batch, l *heldLease) {
 	if !l.Loc.Deferred {
 		b.ParkBody(l.Loc, c.m.UID, l.seq)
 		l.Loc = rows.Location{Deferred: true}
@@ -151,7 +151,7 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 
 // markDead keeps a task whose lease has just ended as dead. It is not handed out again unless it is redriven.
 func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
-	c.park(b, l)
+	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
 	c.putDead(b, l.seq, &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text})
 }
@@ -159,7 +159,7 @@ func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
 // reschedule lets a task whose lease has just ended wait until at, on the partition's clock. attempts is how many
 // count.
 func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64, text string) *upcomingTask {
-	c.park(b, l)
+	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
 	// This goes through the schedule even if the time has come already. So there is one way back to the ready tasks,
 	// and it starts from what is stored.

@@ -38,11 +38,6 @@ const (
 	// noteLeasedEvery is the longest time between two notes while there are leases. What is left of ownerless covers
 	// the time that it takes to notice that an owner is gone and to load the partition elsewhere.
 	noteLeasedEvery = 2 * noteTimeEvery
-	// leaseGrace is how much longer than its deadline a lease lasts, at most, if the partition is loaded during it. The
-	// worker may have had no owner to reach, and the clocks of the nodes differ.
-	leaseGrace = rows.ClockError
-	// ownerless is how much of the time without an owner counts towards leases. The grace gives as much back.
-	ownerless = leaseGrace
 )
 
 // time returns the partition's own time.

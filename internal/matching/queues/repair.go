@@ -16,7 +16,7 @@ import (
 // repairTime bounds the repair of one partition, which reads all of its rows.
 const repairTime = time.Hour
 
-// RepairQueue has the owners check or mend their partitions; see ClusterService. They take turns, so that the rest of
+// RepairQueue has the owners check or fix their partitions; see ClusterService. They take turns, so that the rest of
 // the queue stays in service.
 func (q *Queues) RepairQueue(ctx context.Context, req *v1.RepairQueueRequest, send func(*v1.RepairQueueResponse) error) error {
 	ids, err := q.partitionsToRepair(ctx, req)
@@ -29,7 +29,7 @@ func (q *Queues) RepairQueue(ctx context.Context, req *v1.RepairQueueRequest, se
 			ctx, cancel := context.WithTimeout(ctx, repairTime)
 			defer cancel()
 			resp, err = peer.RepairPartition(ctx, &v1.RepairPartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number,
-				StickyWorker: id.Sticky, Mend: req.GetMend()})
+				StickyWorker: id.Sticky, Fix: req.GetFix()})
 			return err
 		})
 		if err == nil {

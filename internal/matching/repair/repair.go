@@ -14,7 +14,7 @@ import (
 const (
 	// maxFindings bounds the findings that a report lists.
 	maxFindings = 1000
-	// maxPasses bounds the passes that mend. A remedy can uncover another finding, but such chains are short.
+	// maxPasses bounds the passes that fix. A remedy can uncover another finding, but such chains are short.
 	maxPasses = 5
 )
 
@@ -31,7 +31,7 @@ type Job struct {
 	PageRows int
 	// Now is the wall clock in unix nanoseconds.
 	Now int64
-	// Log gets each finding before it is mended, since a report can be lost or cut short.
+	// Log gets each finding before it is fixed, since a report can be lost or cut short.
 	Log *slog.Logger
 	// Report is filled in.
 	Report *v1.RepairReport
@@ -71,9 +71,9 @@ func (j *Job) Check() error {
 	return err
 }
 
-// Mend reports what is wrong and corrects it. If it gets as far as checking the counts, nothing is wrong any more. The
+// Fix reports what is wrong and corrects it. If it gets as far as checking the counts, nothing is wrong any more. The
 // caller must keep its node from loading the partition meanwhile.
-func (j *Job) Mend() error {
+func (j *Job) Fix() error {
 	stored, err := j.begin()
 	if stored == nil {
 		return err
@@ -85,7 +85,7 @@ func (j *Job) Mend() error {
 	j.meta.RangeID, j.meta.Batch = j.meta.RangeID+1, 0
 
 	// The first pass only counts, because tasks that are set aside may need unused sequence numbers. Its counts also
-	// serve the partition if mending is interrupted.
+	// serve the partition if fixing is interrupted.
 	census, clean, err := j.pass(0, func(*rows.Page) error { return nil })
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func (j *Job) Mend() error {
 		j.log(findings)
 	}
 	for n := 0; !clean && n < maxPasses; n++ {
-		if census, clean, err = j.pass(j.meta.NextSeq, j.mendPage); err != nil {
+		if census, clean, err = j.pass(j.meta.NextSeq, j.fixPage); err != nil {
 			return err
 		}
 		findings = j.correct(&census, stored)
@@ -147,7 +147,7 @@ func (j *Job) read(c rows.Check) (page rows.Page, err error) {
 	return page, err
 }
 
-func (j *Job) mendPage(p *rows.Page) error {
+func (j *Job) fixPage(p *rows.Page) error {
 	j.log(p.Findings)
 	j.report(p.Findings)
 	j.meta.NextSeq = p.Next.FreeSeq
@@ -183,6 +183,6 @@ func (j *Job) report(findings []rows.Finding) {
 
 func (j *Job) log(findings []rows.Finding) {
 	for _, f := range findings {
-		j.Log.Warn("mending a row", "partition", j.Partition.String(), "space", f.Space, "key", hex.EncodeToString(f.Key), "problem", f.Problem, "remedy", f.Remedy)
+		j.Log.Warn("fixing a row", "partition", j.Partition.String(), "space", f.Space, "key", hex.EncodeToString(f.Key), "problem", f.Problem, "remedy", f.Remedy)
 	}
 }

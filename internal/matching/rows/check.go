@@ -29,7 +29,7 @@ type Check struct {
 // Page is the result of a Check.
 type Page struct {
 	Findings []Finding
-	// Changes mend the findings. They must be written together, and before the next page is read.
+	// Changes fix the findings. They must be written together, and before the next page is read.
 	Changes []Change
 	Next    Check
 	Last    bool
@@ -134,7 +134,7 @@ func (from Check) Read(v View) (Page, error) {
 			}
 			c.Census.Rows++
 			read += len(value)
-			if _, mended := c.changed[rowKey{step.space, string(key)}]; !mended {
+			if _, fixed := c.changed[rowKey{step.space, string(key)}]; !fixed {
 				c.space, c.row = step.space, Finding{Space: step.name, Key: key, Value: value}
 				step.check(&c, key, value)
 			}

@@ -227,7 +227,7 @@ func (c *checker) setAside(t Body, seq uint64, problem string) {
 	c.deleteStates(seq, SpaceDead)
 	c.set(c.space, c.row.Key, nil)
 	if t.ID == (routing.TaskID{}) || c.idTaken(t.ID, seq) {
-		// A check announces the same id that mending will use. The leading zeros keep it below ids that are ordered by
+		// A check announces the same id that fixing will use. The leading zeros keep it below ids that are ordered by
 		// time, or every later add would need a lookup; see Loaded.LastID.
 		sum := sha256.Sum256(append([]byte{byte(c.space)}, c.row.Key...))
 		t.ID = routing.TaskID(sum[:16])

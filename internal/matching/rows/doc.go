@@ -24,7 +24,7 @@
 // fresh in the backlog, then one in leases, schedule (with when) or dead. So a change of state never
 // sends the payload through the log again.
 //
-// Check finds rows that break these rules, and says how to mend them. A new space needs a step there.
+// Check finds rows that break these rules, and says how to fix them. A new space needs a step there.
 //
 // The formats are on disk, and the members of a replica set may run different versions of the program. Therefore a
 // changed format needs a new version, and a program refuses a row whose version it does not know.

@@ -170,7 +170,7 @@ type outcome struct {
 	err   error
 }
 
-// send sends a batch, and rests when others need the source too. hurry ends a rest.
+// send sends a batch, and rests when others need the source too. unthrottled ends a rest.
 func (r *Rebalancer) send(ctx context.Context, b batch, unthrottled <-chan struct{}) outcome {
 	began := time.Now()
 	sent, err := r.o.Store.Send(ctx, b.route.Source, b.route.Destination, b.buckets)

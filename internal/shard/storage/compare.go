@@ -151,16 +151,16 @@ func (s *Storage) CompareRows(ctx context.Context, from []byte, rate uint64) (*v
 	if err := s.noteSame(ctx, from, found, resp); err != nil {
 		return nil, err
 	}
-	if err := s.mend(ctx, found, wrong); err != nil {
+	if err := s.rebuildOne(ctx, found, wrong); err != nil {
 		s.opts.Logger.Warn("a member with wrong rows stays in service for now", "replica_set", s.opts.ReplicaSet, "err", err)
 	}
 	return resp, nil
 }
 
-// mend makes the others fill one of the members that are wrong. The rows come from the master. So
+// rebuildOne makes the others fill one of the members that are wrong. The rows come from the master. So
 // if the master itself is wrong, in any part of the rows, it hands over first and leaves the rest
 // to its successor.
-func (s *Storage) mend(ctx context.Context, found *evidence, wrong []*v1.RowDifference) error {
+func (s *Storage) rebuildOne(ctx context.Context, found *evidence, wrong []*v1.RowDifference) error {
 	wrong = slices.DeleteFunc(wrong, func(d *v1.RowDifference) bool { return d.GetMember() == "" })
 	if len(wrong) == 0 {
 		return nil

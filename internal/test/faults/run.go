@@ -40,7 +40,7 @@ type run struct {
 	log      io.Writer
 
 	mu    sync.Mutex
-	mends []func()       // see atEnd
+	heals []func()       // see atEnd
 	exits []func() error // see atExit
 	wrong []string
 }
@@ -101,10 +101,10 @@ func (r *run) masterOr(luck float64) *node {
 }
 
 // atEnd heals something when the faults are over.
-func (r *run) atEnd(mend func()) {
+func (r *run) atEnd(heal func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mends = append(r.mends, mend)
+	r.heals = append(r.mends, heal)
 }
 
 // atExit cleans something up when all nodes have ended.
@@ -218,8 +218,8 @@ func (r *run) supervise(ctx context.Context) {
 
 // heal ends all faults and measures how long the cluster needs until it works as before.
 func (r *run) heal() *result {
-	for _, mend := range r.mends {
-		mend()
+	for _, heal := range r.heals {
+		heal()
 	}
 	for _, n := range r.nodes {
 		n.thaw()

@@ -227,26 +227,26 @@ func (r *run) disturb(rnd *rand.Rand) {
 		n.thaw()
 	case 3:
 		r.say("%s does not reach %s", n.name, other.name)
-		mend := r.wires.cut(way{n.name, other.name})
+		heal := r.wires.cut(way{n.name, other.name})
 		wait(1, 4)
-		mend()
+		heal()
 	case 4:
 		r.say("%s and %s do not reach each other", n.name, other.name)
-		mend := r.wires.cut(both(n, []*node{other}, true, false)...)
+		heal := r.wires.cut(both(n, []*node{other}, true, false)...)
 		wait(1, 4)
-		mend()
+		heal()
 	case 5:
 		gossip := rnd.IntN(2) == 0
 		r.say("%s reaches nobody and is reached by nobody, gossip too: %v", n.name, gossip)
-		mend := r.wires.cut(both(n, others, true, gossip)...)
+		heal := r.wires.cut(both(n, others, true, gossip)...)
 		wait(1, 4)
-		mend()
+		heal()
 	case 6:
 		by := time.Duration(5+rnd.IntN(100)) * time.Millisecond
 		r.say("the wires of %s are slow by %v", n.name, by)
-		mend := r.wires.slow(by, both(n, others, true, false)...)
+		heal := r.wires.slow(by, both(n, others, true, false)...)
 		wait(1, 4)
-		mend()
+		heal()
 	}
 }
 

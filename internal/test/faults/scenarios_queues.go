@@ -328,12 +328,12 @@ func aparts(r *run) {
 			ways = append(ways, both(n, others, true, false)...)
 		}
 		r.say("%s loses its gossip: %s", n.name, r.variant)
-		mend := r.wires.cut(ways...)
+		heal := r.wires.cut(ways...)
 		r.pause(3, 6)
 		if r.variant == "dies" {
 			n.kill()
 		}
-		mend()
+		heal()
 		r.start(n)
 		r.pause(0.2, 2)
 	}

@@ -23,10 +23,10 @@ import (
 // slowed down, in one direction too.
 //
 // A cut wire is silent, as one that loses all packets is: connections stay open, carry nothing,
-// and go on when it is mended. Gossip has wires of its own, see gossipOf.
+// and go on when it is healed. Gossip has wires of its own, see gossipOf.
 type wires struct {
 	mu      sync.Mutex
-	changed *sync.Cond // a wire was mended, or all are closed
+	changed *sync.Cond // a wire was healed, or all are closed
 	closed  bool
 	pids    map[int]string    // the nodes that run
 	senders map[string]string // the nodes by the address from which they gossip
@@ -107,14 +107,14 @@ func (w *wires) change(ways []way, do func(*state)) {
 	w.changed.Broadcast()
 }
 
-// cut silences ways until mend is called.
-func (w *wires) cut(ways ...way) (mend func()) {
+// cut silences ways until heal is called.
+func (w *wires) cut(ways ...way) (heal func()) {
 	w.change(ways, func(s *state) { s.cuts++ })
 	return sync.OnceFunc(func() { w.change(ways, func(s *state) { s.cuts-- }) })
 }
 
-// slow delays what goes these ways until mend is called.
-func (w *wires) slow(by time.Duration, ways ...way) (mend func()) {
+// slow delays what goes these ways until heal is called.
+func (w *wires) slow(by time.Duration, ways ...way) (heal func()) {
 	w.change(ways, func(s *state) { s.delay += by })
 	return sync.OnceFunc(func() { w.change(ways, func(s *state) { s.delay -= by }) })
 }

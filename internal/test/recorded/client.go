@@ -234,7 +234,7 @@ func (c *Client) Fail(ctx context.Context, tasks []*switchyardv1.LeasedTask, ret
 	})
 }
 
-// Extend makes leases last so long from now on, and returns the tasks for which that is not known.
+// Extend renews leases for the given duration, and returns the tasks for which that is not known.
 func (c *Client) Extend(ctx context.Context, tasks []*switchyardv1.LeasedTask, lease time.Duration) ([]*switchyardv1.LeasedTask, error) {
 	return c.under(ctx, history.Extend, tasks, func(ctx context.Context, tokens [][]byte, records []history.Record) ([]*switchyardv1.ItemError, error) {
 		request := &switchyardv1.ExtendLeasesRequest{Queue: c.Queue}

@@ -31,7 +31,7 @@ import (
 
 const (
 	noteName = "committed"
-	// noteTick is how often the note is looked after. It is written at most once in noteEvery, and once more
+	// noteTick is how often the note is checked. It is written at most once in noteEvery, and once more
 	// when nothing is applied any more.
 	noteTick  = 100 * time.Millisecond
 	noteEvery = time.Second

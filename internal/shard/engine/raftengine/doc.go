@@ -48,6 +48,7 @@
 // docs/when-a-disk-lies.md has the whole list. The files:
 //
 //	disk_errors.go, disk_full.go, disk_stall.go   errors, no space, and writes that do not return
+//	disk_space.go                                 measures free space, and keeps a reserve
 //	damaged.go, quarantine.go, rebuild.go         damaged files, and how the other members replace them
 //	committed.go, do_not_start.go                 a master that lacks committed entries
 //	recover.go                                    a store that is left with one copy

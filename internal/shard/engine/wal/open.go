@@ -96,7 +96,7 @@ func (c *chain) recovery() *Recovery {
 
 // adopt brings the directory into order and takes over its segments.
 func (l *Log) adopt(c *chain, files *segmentFiles) error {
-	// Nothing is removed before the last segment is mended: a failure until then leaves all that was found.
+	// Nothing is removed before the last segment is fixed: a failure until then leaves all that was found.
 	var doomed []string
 	doomed = append(doomed, files.temps...)
 	doomed = append(doomed, c.stale...)
@@ -127,7 +127,7 @@ func (l *Log) adopt(c *chain, files *segmentFiles) error {
 		if last {
 			// New files go on growing from here, as they would have without a restart.
 			size = min(max(size, s.size*4), l.opt.SegmentBytes)
-			if err := l.mend(c, s, f); err != nil {
+			if err := l.repairTail(c, s, f); err != nil {
 				return err
 			}
 			if !s.sealed {
@@ -160,9 +160,9 @@ func (l *Log) adopt(c *chain, files *segmentFiles) error {
 	return nil
 }
 
-// mend overwrites an unfinished write with zeros, so that nothing of it can ever be taken for a frame, and writes again
+// repairTail overwrites an unfinished write with zeros, so that nothing of it can ever be taken for a frame, and writes again
 // what is not proven to be durable: bytes that were read may be in the system's memory only, left there by a failed sync.
-func (l *Log) mend(c *chain, s *scanned, f File) error {
+func (l *Log) repairTail(c *chain, s *scanned, f File) error {
 	torn := s.dirtyEnd > s.end
 	proven := len(c.unproven) == 0 || c.clean && len(c.unproven) == 1
 	if !torn && proven {

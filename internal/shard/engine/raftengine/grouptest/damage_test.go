@@ -22,9 +22,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-// TestDamage_isMendedByTheOthers: a member of several whose files are damaged needs nobody who
+// TestDamage_isFixedByTheOthers: a member of several whose files are damaged needs nobody who
 // looks after it.
-func TestDamage_isMendedByTheOthers(t *testing.T) {
+func TestDamage_isFixedByTheOthers(t *testing.T) {
 	t.Parallel()
 	for name, parts := range map[string][]string{
 		"the log": {"log/"}, "the rows": {"MANIFEST"}, "what the directory says of itself": {"meta.json", "meta.copy.json"},
@@ -275,8 +275,8 @@ func TestDamage_endsWithASnapshot(t *testing.T) {
 	}
 }
 
-// TestDamage_foundByAStartIsMendedByIt: the process does not have to end for it.
-func TestDamage_foundByAStartIsMendedByIt(t *testing.T) {
+// TestDamage_foundByAStartIsFixedByIt: the process does not have to end for it.
+func TestDamage_foundByAStartIsFixedByIt(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3)
 	var want []string
@@ -306,9 +306,9 @@ func TestDamage_foundByAStartIsMendedByIt(t *testing.T) {
 	}
 }
 
-// TestUnreadableDisk_isMendedByTheOthers: a part of the disk that can never be read again ends
+// TestUnreadableDisk_isFixedByTheOthers: a part of the disk that can never be read again ends
 // each run of the member, until the others rebuild it elsewhere.
-func TestUnreadableDisk_isMendedByTheOthers(t *testing.T) {
+func TestUnreadableDisk_isFixedByTheOthers(t *testing.T) {
 	t.Parallel()
 	var victim atomic.Pointer[member]
 	g := newGroupOf(t, 3, func(m *member) {

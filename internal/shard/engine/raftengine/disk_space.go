@@ -1,0 +1,309 @@
+package raftengine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/switchyard-dev/switchyard/internal/shard"
+)
+
+// roomLimits are limits in bytes. Except for start, the reserve counts as free.
+type roomLimits struct {
+	reserve uint64 // what the reserve holds
+	start   uint64 // a start would fail half-way with less than this
+	compact uint64 // compactions leave this much for the log and for tables of new rows
+	refuse  uint64 // below this, whatever fills the disk is refused
+	scarce  uint64 // below this, the operator is warned
+}
+
+// limitsOf returns the limits for a disk of a size. watermark is Options.MinFreeBytes.
+func limitsOf(total, watermark uint64) roomLimits {
+	// Each limit is a fraction, so that small disks stay usable, and has a cap, so that large ones waste little.
+	l := roomLimits{
+		reserve: min(64<<20, total/20),
+		start:   min(8<<20, total/50),
+		compact: min(128<<20, total/40),
+	}
+	if watermark == 0 {
+		watermark = min(1<<30, total/20)
+	}
+	// With a lower watermark, there would be no space left for the completions and purges that free some.
+	l.refuse = max(watermark, l.reserve+max(l.reserve, l.compact))
+	// The warning must come before the first add is rejected.
+	l.scarce = l.refuse + max(l.refuse/2, min(1<<30, total/10))
+	return l
+}
+
+// roomLevel is how much space there is.
+type roomLevel int32
+
+const (
+	roomAmple roomLevel = iota
+	roomScarce
+	roomNone
+)
+
+// level returns the level for a number of free bytes. A level ends only with a quarter more than
+// the limit at which it began, so that it does not flap.
+func (l roomLimits) level(was roomLevel, left uint64) roomLevel {
+	limit := func(n uint64, reached bool) uint64 {
+		if reached {
+			return n + n/4
+		}
+		return n
+	}
+	switch {
+	case left < limit(l.refuse, was == roomNone):
+		return roomNone
+	case left < limit(l.scarce, was != roomAmple):
+		return roomScarce
+	}
+	return roomAmple
+}
+
+// room watches the free space and holds the reserve.
+type room struct {
+	fs   vfs.FS // below the one that calls full, or a failure here would call it again
+	dir  string
+	stop <-chan struct{}
+	// watermark is Options.MinFreeBytes.
+	watermark uint64
+
+	level atomic.Int32
+	left  atomic.Uint64 // at the last look
+	// lack runs since something was last refused for lack of space.
+	lack timer
+
+	mu   sync.Mutex
+	held uint64 // by the reserve
+	// unable means that the file system cannot reserve space.
+	unable bool
+	given  time.Time // when the reserve was last given up
+
+	// The following fields belong to watchRoom.
+
+	handedOver time.Time // the last attempt to hand mastership over
+	told       roomLevel // the level that was last logged
+	toldAt     time.Time
+	snapshot   time.Time // the last request for a snapshot
+	size       uint64    // the size of the tables at that time
+}
+
+func newRoom(fsys vfs.FS, dir string, stop <-chan struct{}) *room {
+	r := &room{fs: fsys, dir: dir, stop: stop}
+	if info, err := fsys.Stat(fsys.PathJoin(dir, reserveName)); err == nil {
+		r.held = uint64(info.Size())
+	}
+	return r
+}
+
+func (r *room) now() roomLevel { return roomLevel(r.level.Load()) }
+
+// FullDiskError says that data cannot be opened because its disk is full. It is a syscall.ENOSPC.
+type FullDiskError struct {
+	Dir string // the data directory
+	// Missing is how many bytes have to be freed at least, 0 if that is not known.
+	Missing uint64
+	// Kept is the directory of quarantined data, "" if there is none.
+	Kept string
+}
+
+// Error returns a sentence for the operator.
+func (e *FullDiskError) Error() string {
+	amount := "some space"
+	if e.Missing > 0 {
+		// Rounded up, so that freeing the stated amount is enough.
+		amount = fmt.Sprintf("at least %d MiB", (e.Missing+1<<20-1)>>20)
+	}
+	text := fmt.Sprintf("the disk of %s is full; free %s there, then try again", e.Dir, amount)
+	if e.Kept != "" {
+		text += "; " + mayDelete(e.Kept)
+	}
+	return text
+}
+
+// Is implements errors.Is.
+func (e *FullDiskError) Is(target error) bool { return target == syscall.ENOSPC }
+
+// fullDisk returns the error for data that cannot be opened for lack of space.
+func (r *room) fullDisk(missing uint64) error {
+	full := &FullDiskError{Dir: r.dir, Missing: missing}
+	// The directory disappears as soon as the others have filled this member again.
+	if kept := r.fs.PathJoin(r.dir, quarantineDir); exists(r.fs, kept) {
+		full.Kept = kept
+	}
+	return &shard.Error{Code: shard.StoreFailed, Err: full}
+}
+
+// checkStart refuses to start on a full disk. It gives up the reserve first, if that helps. An
+// engine that started anyway would fail at its next file. While its process is restarted again and
+// again, it might become the master every time.
+func (r *room) checkStart() error {
+	disk, err := r.fs.GetDiskUsage(r.dir)
+	if err != nil {
+		return nil // not every file system knows; the next write will show
+	}
+	need := limitsOf(disk.TotalBytes, r.watermark).start
+	if disk.AvailBytes < need && r.giveUp() {
+		if disk, err = r.fs.GetDiskUsage(r.dir); err != nil {
+			return nil
+		}
+	}
+	if disk.AvailBytes >= need {
+		return nil
+	}
+	return r.fullDisk(need - disk.AvailBytes)
+}
+
+// look checks the free space and returns the level. atMost and owed are the space that rows in
+// memory will take once they are flushed. owed is exact, but not free, so it is called only if the
+// result may depend on it.
+func (r *room) look(atMost uint64, owed func() uint64) roomLevel {
+	disk, err := r.fs.GetDiskUsage(r.dir)
+	if err != nil {
+		return r.now()
+	}
+	limits := limitsOf(disk.TotalBytes, r.watermark)
+	r.mu.Lock()
+	left := disk.AvailBytes + r.held
+	r.mu.Unlock()
+	if left < 2*limits.scarce+atMost {
+		left -= min(left, atMost, owed())
+	}
+	r.left.Store(left)
+	now := limits.level(r.now(), left)
+	r.level.Store(int32(now))
+	// Only with space to spare: creating the reserve must not be what fills the disk.
+	if now != roomNone && disk.AvailBytes > limits.refuse {
+		r.reserve(limits.reserve)
+	}
+	return now
+}
+
+// reserve creates the reserve, unless it exists.
+func (r *room) reserve(size uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.held > 0 || r.unable || time.Since(r.given) < reserveAgain {
+		return
+	}
+	name := r.fs.PathJoin(r.dir, reserveName)
+	f, err := r.fs.Create(name, vfs.WriteCategoryUnspecified)
+	if err == nil {
+		if err = f.Preallocate(0, int64(size)); err == nil {
+			_, err = f.WriteAt([]byte{0}, int64(size)-1) // gives the file its length
+		}
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		// A partial file would take space that nothing ever gives back.
+		r.unable = true
+		_ = r.fs.Remove(name)
+		return
+	}
+	r.held = size
+}
+
+// giveUp removes the reserve and reports whether there was one.
+func (r *room) giveUp() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.held == 0 {
+		return false
+	}
+	r.given = time.Now()
+	if err := r.fs.Remove(r.fs.PathJoin(r.dir, reserveName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	r.held = 0
+	return true
+}
+
+// full is called when a write has failed for lack of space, before it is repeated.
+func (r *room) full() {
+	r.lack.begin()
+	if !r.giveUp() {
+		r.pause()
+	}
+}
+
+// pause delays the caller. Pebble would otherwise repeat a failed write without any pause.
+func (r *room) pause() {
+	select {
+	case <-time.After(fullPause):
+	case <-r.stop:
+	}
+}
+
+// compactionFS keeps compactions from taking the last space. They write new tables before they
+// remove old ones and can need as much as all rows together. On a full disk they would fail and
+// start over again and again, and leave nothing for the log and the deletions that could free
+// space.
+type compactionFS struct {
+	vfs.FS
+	room *room
+}
+
+// compactionCategory is how Pebble labels files that compactions write.
+const compactionCategory = "pebble-compaction"
+
+func (f compactionFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	// Flushes are never held back: the log can be truncated only after them.
+	if category != compactionCategory {
+		return f.FS.Create(name, category)
+	}
+	if !f.room.mayCompact() {
+		f.room.lack.begin() // rows may have to wait for it
+		// Pebble retries a failed compaction immediately, and would spin without this pause.
+		f.room.pause()
+		return nil, errNoCompaction
+	}
+	file, err := f.FS.Create(name, category)
+	if err != nil {
+		return nil, err
+	}
+	return &compactionFile{File: file, room: f.room}, nil
+}
+
+var errNoCompaction = fmt.Errorf("compaction postponed: %w", syscall.ENOSPC)
+
+type compactionFile struct {
+	vfs.File
+	room    *room
+	written int // since the last look at the room
+}
+
+func (f *compactionFile) Write(b []byte) (int, error) {
+	// Space can run out while a large compaction is under way. Giving it up frees what it has
+	// written so far.
+	if f.written += len(b); f.written > compactionStep {
+		if f.written = 0; !f.room.mayCompact() {
+			return 0, errNoCompaction
+		}
+	}
+	return f.File.Write(b)
+}
+
+// mayCompact reports whether there is more space than is kept for the log and for tables of new
+// rows.
+func (r *room) mayCompact() bool {
+	disk, err := r.fs.GetDiskUsage(r.dir)
+	return err != nil || disk.AvailBytes > limitsOf(disk.TotalBytes, r.watermark).compact
+}
+
+// segment returns the largest size for a new log segment.
+func (r *room) segment() int64 {
+	disk, err := r.fs.GetDiskUsage(r.dir)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return int64(disk.AvailBytes / 8)
+}
