@@ -134,6 +134,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 			return nil, err
 		}
 	}
+	lift := n.fenceStart(t) // before any router hears of this member's buckets
 	if n.router, err = router.New(router.Options{
 		Topology: t, Local: n.server, ClusterID: c.Cluster.ID, BucketCount: uint32(c.BucketCount),
 		Zone: c.Node.Zone, Dial: security.dial, Secure: security.secure, Logger: logger,
@@ -170,6 +171,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 		n.looking.Go(func() { n.watchNamesake(look) })
 		n.looking.Go(func() { n.watchRivals(look) })
 		n.looking.Go(func() { n.dropStaleBuckets(look) })
+		n.looking.Go(func() { n.watchRemoval(look, lift) })
 	}
 	if err := n.serve(security); err != nil {
 		return nil, err

@@ -100,6 +100,10 @@ func (n *member) Ready(now time.Time) error {
 		if err := n.storage.Fenced(); err != nil {
 			return reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
 		}
+		// Only a master is sure to know the count.
+		if err := n.storage.CheckCount(); err != nil && s.State == engine.Master {
+			return reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
+		}
 		if err := n.hasPlace(s); err != nil {
 			return err
 		}

@@ -15,7 +15,8 @@ const stalePause = 200 * time.Millisecond
 // dropStaleBuckets lifts the fence of a recovered replica set as soon as all others have said which buckets they have.
 func (n *member) dropStaleBuckets(ctx context.Context) {
 	var logged time.Time
-	for n.storage.Fenced() != nil {
+	var last string
+	for n.storage.Recovering() {
 		info := n.router.Info(ctx)
 		others := otherSets(info, n.config.Cluster.ReplicaSet, n.storage.KnownReplicaSets())
 		if len(info.ReplicaSets) == 1 && n.isolated(n.storage.Status()) {
@@ -25,8 +26,8 @@ func (n *member) dropStaleBuckets(ctx context.Context) {
 		if err == nil || !backoff.Sleep(ctx, stalePause) {
 			return
 		}
-		if time.Since(logged) > time.Minute {
-			logged = time.Now()
+		if time.Since(logged) > time.Minute || err.Error() != last {
+			logged, last = time.Now(), err.Error()
 			n.logger.Warn("the recovered replica set serves no buckets yet", "replicaset", n.config.Cluster.ReplicaSet, "err", err)
 		}
 	}

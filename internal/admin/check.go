@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -53,6 +54,7 @@ type check struct {
 	bad     bool     // there is an error among the findings
 	unseen  []string // replica sets of the store of which no node was seen
 	removed []string // replica sets that were removed, and whose nodes were seen
+	fenced  []string // replica sets that serve no buckets
 	sum     v1.CheckStoreSummary
 }
 
@@ -147,6 +149,13 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 				f.Text, f.Repair = "the nodes that answer have no data, so its buckets cannot be checked", router.WhatHelpsEmpty
 			}
 			found = append(found, f)
+		}
+		if set.Fenced() {
+			c.fenced = append(c.fenced, set.Name)
+			found = append(found, &v1.StoreFinding{
+				Severity: severityError, Kind: kindUnreachable, ReplicaSet: set.Name, Text: "it serves no buckets, because it was recovered or removed",
+				Repair: "to see what it is waiting for, run: switchyard shard info",
+			})
 		}
 		for _, id := range set.Forgotten {
 			found = append(found, &v1.StoreFinding{
@@ -246,9 +255,10 @@ func (c *check) owners(ctx context.Context) (*places, error) {
 	for n := 0; ; n++ {
 		p = c.s.look(ctx)
 		p.silent = slices.DeleteFunc(append(p.silent, c.unseen...), func(set string) bool { return slices.Contains(c.removed, set) })
+		p.fenced = c.fenced
 		var still []shard.BucketID
 		for _, b := range suspects {
-			if len(p.owners(b)) != 1 {
+			if len(p.claims(b)) != 1 {
 				still = append(still, b)
 			}
 		}
@@ -300,27 +310,36 @@ func judgeOwners(buckets []shard.BucketID, p *places) (found []*v1.StoreFinding)
 	return found
 }
 
+// chooseOwner advises which of several copies of a bucket to delete. It never names one that is in use in favour of
+// one that is not.
+func chooseOwner(owners []place, fenced []string) string {
+	serves := func(p place) int {
+		if slices.Contains(fenced, p.set) {
+			return 0
+		}
+		return 1
+	}
+	order := func(a, b place) int {
+		return cmp.Or(cmp.Compare(a.transfer, b.transfer), cmp.Compare(serves(a), serves(b)))
+	}
+	newest, oldest := slices.MaxFunc(owners, order), slices.MinFunc(owners, order)
+	const save = `(see "Two copies of a bucket" in docs/operations.md)`
+	if order(newest, oldest) == 0 || serves(oldest) > serves(newest) {
+		return "it is not known which copy is current; back up both " + save + ", then delete one with: switchyard shard force-drop BUCKETS SET"
+	}
+	return fmt.Sprintf("%[1]s is the newer owner, but %[2]s may have tasks that it lacks; back up %[2]s %[3]s, then delete its copy with: switchyard shard force-drop BUCKETS %[2]s", newest.set, oldest.set, save)
+}
+
 func judgeOwner(b shard.BucketID, p *places) *v1.StoreFinding {
 	f := &v1.StoreFinding{Severity: severityError}
-	owners := p.owners(b)
+	owners := p.claims(b)
 	if len(owners) > 1 {
 		f.Kind = kindTwoOwners
-		newest, oldest := owners[0], owners[0]
 		for _, o := range owners {
 			f.Text += fmt.Sprintf("%s on %s (transfer %d), ", o.state, o.set, o.transfer)
-			if o.transfer > newest.transfer {
-				newest = o
-			}
-			if o.transfer < oldest.transfer {
-				oldest = o
-			}
 		}
 		f.Text += "but a bucket must have only one owner"
-		if newest.transfer > oldest.transfer {
-			f.Repair = fmt.Sprintf("%s is the newer owner; compare the rows, then delete the other copy with: switchyard shard force-drop BUCKETS %s", newest.set, oldest.set)
-		} else {
-			f.Repair = "compare the rows, then delete the wrong copy with: switchyard shard force-drop BUCKETS SET"
-		}
+		f.Repair = chooseOwner(owners, p.fenced)
 		return f
 	}
 	if len(p.silent) > 0 {

@@ -208,6 +208,15 @@ func TestJudgeOwner_saysHowToRepair(t *testing.T) {
 	}
 }
 
+func TestChooseOwner_neverNamesTheCopyInUse(t *testing.T) {
+	for transfer, want := range []string{"BUCKETS fenced", "BUCKETS fenced", "BUCKETS SET"} {
+		owners := []place{{"serving", shard.Active, "", 1}, {"fenced", shard.Active, "", uint64(transfer)}}
+		if got := chooseOwner(owners, []string{"fenced"}); !strings.HasSuffix(got, want) {
+			t.Errorf("at transfer %d: %s", transfer, got)
+		}
+	}
+}
+
 func TestRestored_aReplicaSetThatForgotWhatMovedIsRedAndCanBeRepaired(t *testing.T) {
 	c := newCluster(t, clusterOptions{Options: localsets.Options{Sets: []string{"a", "b"}}})
 	ctx := testContext(t)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -33,6 +34,10 @@ func (s *Service) AddReplica(ctx context.Context, req *v1.AddReplicaRequest) (*v
 			return nil, misconfigured(req.GetReplicaSet(), "node %s does not publish an address for other nodes; set cluster.advertise", n.Name)
 		}
 		master, err := s.masterInfo(ctx, req.GetReplicaSet())
+		// Routers follow a recovered master only once the former one has been gone for longer than one attempt takes.
+		if errors.Is(err, shard.MissingMaster) || errors.Is(err, shard.UnreachableMaster) {
+			master, err = s.masterInfo(ctx, req.GetReplicaSet())
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -34,6 +34,7 @@ type places struct {
 	at     [][]place
 	silent []string // replica sets that did not answer
 	errs   map[string]error
+	fenced []string // replica sets that serve no buckets; only a check knows them
 }
 
 // owners returns the places at which a bucket can be read: its owners.
@@ -44,6 +45,17 @@ func (p *places) owners(b shard.BucketID) (out []place) {
 		}
 	}
 	return out
+}
+
+// claims returns the owners of a bucket, and the SENT copies that keep a fenced replica set waiting.
+func (p *places) claims(b shard.BucketID) []place {
+	owners := p.owners(b)
+	for _, at := range p.at[b] {
+		if at.state == shard.Sent && len(owners) > 0 && (slices.Contains(p.fenced, at.set) || slices.Contains(p.fenced, owners[0].set)) && !shard.SameEpoch(at.transfer, owners[0].transfer) {
+			owners = append(owners, at)
+		}
+	}
+	return owners
 }
 
 // owner returns the one owner of a bucket.

@@ -102,7 +102,7 @@ type EventKind uint8
 // proposed twice by a master that does not know the outcome of the first.
 const (
 	// EventSend, source: begins a transfer to Peer, which gets the id Row.Transfer+1, or
-	// Event.Transfer if that is higher: 0, or one above what the destination said with
+	// Event.Transfer if that is higher: 0, or an epoch above what the destination said with
 	// ReplyNewer to an attempt before (only repairs by force make that happen). From this
 	// position of the log on, the master notes which keys are written. Again: refused with
 	// TRANSFER_IS_IN_PROGRESS. BUCKET_IS_PINNED, WRONG_BUCKET. The caller has checked that
@@ -169,6 +169,9 @@ const (
 	// with TRANSFER_IS_IN_PROGRESS: abort that first. Of a RECEIVING bucket the caller has asked the
 	// source; if the source then logs SENT nevertheless, the rows are there until collected.
 	EventForceDrop EventKind = 49
+	// EventResume, after a recovery: a bucket whose rows are all here is owned in a new epoch above Transfer, and
+	// its move is over; see stale.go. In other states: nothing. Again: another epoch.
+	EventResume EventKind = 50
 )
 
 var eventNames = map[EventKind]string{
@@ -176,7 +179,7 @@ var eventNames = map[EventKind]string{
 	EventDeleted: "deleted", EventForget: "forget", EventTakeBack: "take-back",
 	EventReceive: "receive", EventChunk: "chunk", EventActivate: "activate", EventDrop: "drop",
 	EventPin: "pin", EventUnpin: "unpin", EventReadOnly: "readonly", EventReadWrite: "readwrite",
-	EventForceCreate: "force-create", EventForceDrop: "force-drop",
+	EventForceCreate: "force-create", EventForceDrop: "force-drop", EventResume: "resume",
 }
 
 // String returns the event's name.
@@ -223,7 +226,7 @@ const (
 	EffectTake Effect = 2
 )
 
-// forcedJump is added to the transfer id by a forced creation: more than all transfers that
+// forcedJump is added to the transfer id by a forced creation or a recovery: more than all transfers that
 // somebody could have started meanwhile without being known.
 const forcedJump = 1 << 32
 
@@ -403,6 +406,8 @@ func (r Row) stepForce(ev Event) (Row, Effect, error) {
 			effect = EffectWipe
 		}
 		return Row{State: owned(r.ReadOnly), Transfer: max(r.Transfer, ev.Transfer) + forcedJump}, effect, nil
+	case EventResume:
+		return r.resumed(ev.Transfer), EffectNone, nil
 	case EventForceDrop:
 		if r.Moving() {
 			return r, EffectNone, r.moving(ev)

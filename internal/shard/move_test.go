@@ -45,7 +45,7 @@ func TestRow_Step_everyRowAndEvent(t *testing.T) {
 		allEvents(func(ev Event) {
 			next, effect, err := r.Step(ev)
 			_, known := eventNames[ev.Kind]
-			forced := ev.Kind == EventForceCreate || ev.Kind == EventForceDrop
+			forced := ev.Kind == EventForceCreate || ev.Kind == EventForceDrop || ev.Kind == EventResume
 			switch {
 			case err != nil && (next != r || effect != EffectNone):
 				t.Errorf("%+v %+v: refused and changed to %+v, effect %v", r, ev, next, effect)
@@ -84,7 +84,7 @@ func TestRow_Step_ownershipChangesHandsOnlyBySentAndActivate(t *testing.T) {
 	allRows(func(r Row) {
 		allEvents(func(ev Event) {
 			next, _, _ := r.Step(ev)
-			forced := ev.Kind == EventForceCreate || ev.Kind == EventForceDrop
+			forced := ev.Kind == EventForceCreate || ev.Kind == EventForceDrop || ev.Kind == EventResume
 			if r.Owns() == next.Owns() || forced {
 				return
 			}

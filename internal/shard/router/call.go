@@ -89,10 +89,11 @@ func (r *Router) CallRWAsync(b shard.BucketID, fn string, args []byte, done func
 	var s *replicaSet
 	if err == nil {
 		if s = r.routes[b].Load(); s == nil {
-			// Asking the replica sets would take time, and this must not wait. A caller that wants
-			// the bucket to be found uses Call.
+			// Asking the replica sets would take time, and this must not wait. They are asked for the
+			// next call: an owner does not report again when a second one gives the bucket up.
 			if s = r.look(b); s == nil {
 				err = &shard.Error{Code: shard.NoRouteToBucket, Bucket: b, Reason: "its location is not known yet"}
+				r.startDiscovery()
 			}
 		}
 	}

@@ -225,6 +225,7 @@ func (r *Router) watch(ctx context.Context, s *replicaSet, m *member) {
 			// The member works, so the next interruption is probably short.
 			pause = firstRewatch
 			r.hear(s, m, resp)
+			r.lookPastFence(resp)
 			return nil
 		})
 		if ctx.Err() != nil {
@@ -275,6 +276,20 @@ func (r *Router) hear(s *replicaSet, m *member, resp *v1.DiscoverResponse) {
 	s.noRoom.Store(resp.GetNoRoom())
 	if resp.GetFull() || len(resp.GetRanges()) > 0 {
 		r.addWaiter(s, resp)
+	}
+}
+
+// lookPastFence asks all replica sets for their buckets if a discovery stream reports a fence. Routes may lead to
+// the fenced replica set, and the real owners have no news to report.
+func (r *Router) lookPastFence(resp *v1.DiscoverResponse) {
+	// Only fenced buckets are RECEIVING from nobody.
+	fenced := func(g *v1.BucketRange) bool { return shard.State(g.GetState()) == shard.Receiving && g.GetPeer() == "" }
+	if slices.ContainsFunc(resp.GetRanges(), fenced) {
+		r.wg.Go(func() {
+			// The first round may have begun before the fence.
+			r.discoverAll(r.ctx)
+			r.discoverAll(r.ctx)
+		})
 	}
 }
 
@@ -376,7 +391,19 @@ type discoveryRounds struct {
 // discoverAll asks all replica sets which buckets they have, and returns how many were asked and
 // how many answered. Callers that come during a round share it.
 func (r *Router) discoverAll(ctx context.Context) (asked, answered int) {
+	w := r.startDiscovery()
+	select {
+	case <-w.done:
+		return w.asked, w.answered
+	case <-ctx.Done():
+		return 0, 0
+	}
+}
+
+// startDiscovery returns the current round, and begins one if there is none. r.mu must not be held.
+func (r *Router) startDiscovery() *discoveryRounds {
 	r.discovering.mu.Lock()
+	defer r.discovering.mu.Unlock()
 	w := r.discovering.now
 	if w == nil {
 		w = &discoveryRounds{done: make(chan struct{})}
@@ -392,13 +419,7 @@ func (r *Router) discoverAll(ctx context.Context) (asked, answered int) {
 		}
 		r.mu.Unlock()
 	}
-	r.discovering.mu.Unlock()
-	select {
-	case <-w.done:
-		return w.asked, w.answered
-	case <-ctx.Done():
-		return 0, 0
-	}
+	return w
 }
 
 func (r *Router) runDiscovery(w *discoveryRounds) {

@@ -130,6 +130,13 @@ func (s *ReplicaSetInfo) Belongs(id string) bool {
 	return !has(s.Master) || has(id)
 }
 
+// Fenced reports whether the master serves no buckets, because the replica set was recovered or removed.
+func (s *ReplicaSetInfo) Fenced() bool {
+	return slices.ContainsFunc(s.Members, func(m MemberInfo) bool {
+		return m.ID == s.Master && slices.ContainsFunc(m.Alerts, func(a *v1.StorageAlert) bool { return shard.Code(a.GetCode()) == shard.MasterNotSynced })
+	})
+}
+
 // Answering returns the ids of the members that answer.
 func (s *ReplicaSetInfo) Answering() (ids []string) {
 	for _, m := range s.Members {

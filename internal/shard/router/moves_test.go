@@ -255,3 +255,14 @@ func TestMoves_refusalsHaveNames(t *testing.T) {
 	}{"locked": {3, "b", shard.ReplicaSetIsLocked}}
 	try()
 }
+
+func TestCallRWAsync_findsAnOwnerThatHasNoNews(t *testing.T) {
+	r := newRemoteRouter(t, Options{}, newCluster(t, 1, "a")...)
+	mustPut(t, r, 1, "k", "v")
+	r.routes[1].Store(nil) // as when a second owner has dropped the bucket
+	await.True(t, "a write succeeds", func() bool {
+		done := make(chan error, 1)
+		r.CallRWAsync(1, storage.KVPut, putArgs("k", "v"), func(_ []byte, err error) { done <- err })
+		return <-done == nil
+	})
+}

@@ -63,8 +63,8 @@ func (s *Storage) Alerts() (out []*v1.StorageAlert) {
 				Text: "the replica set accepts no new tasks, because its disks are nearly full; process or purge tasks, or free space on the disks"})
 		}
 	}
-	if why := s.fence.Load(); why != nil {
-		out = append(out, &v1.StorageAlert{Level: alertRed, Code: int32(shard.MasterNotSynced), Text: *why})
+	if why := s.fences.alert(); why != "" {
+		out = append(out, &v1.StorageAlert{Level: alertRed, Code: int32(shard.MasterNotSynced), Text: why})
 	}
 	a := &s.alerts
 	a.mu.Lock()

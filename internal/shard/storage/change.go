@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -46,7 +47,7 @@ func (s *Storage) ForceCreate(ctx context.Context, buckets []shard.BucketID) err
 		"replica_set", s.opts.ReplicaSet, "buckets", buckets)
 	// The new owner needs a higher transfer number than any replica set has seen. Otherwise
 	// messages of an old transfer could still take effect.
-	return s.change(ctx, shard.EventForceCreate, buckets, s.highestTransfer(ctx, buckets))
+	return s.change(ctx, shard.EventForceCreate, buckets, shard.EpochFloor(s.highestTransfer(ctx, buckets), time.Now()))
 }
 
 // highestTransfer asks all replica sets for the highest transfer number of the buckets. It skips
@@ -81,6 +82,12 @@ func (s *Storage) highestTransfer(ctx context.Context, buckets []shard.BucketID)
 // ForceDrop deletes buckets here, for repair. If no other replica set owns one, its rows are lost.
 func (s *Storage) ForceDrop(ctx context.Context, buckets []shard.BucketID) error {
 	s.opts.Logger.Warn("force-dropping buckets: rows that no other replica set has are lost", "replica_set", s.opts.ReplicaSet, "buckets", buckets)
+	// Nothing else ends the moves of a fenced replica set, and a moving bucket cannot be dropped.
+	if s.Fenced() != nil {
+		if err := s.CancelSends(ctx, buckets); err != nil {
+			return err
+		}
+	}
 	if err := s.change(ctx, shard.EventForceDrop, buckets, 0); err != nil {
 		return err
 	}

@@ -32,6 +32,7 @@
 //	send*.go, move_*.go, capture.go     moving buckets away while they are written
 //	receive.go                          the destination's side of a move
 //	recovery.go                         moves that lost the member that worked on them
+//	fence.go                            not serving buckets that may belong to others
 //	stale.go                            buckets that had left before the replica set was recovered
 //	split*.go                           doubling the number of buckets
 //	compare*.go, differences.go         comparing the rows of the members

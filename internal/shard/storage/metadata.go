@@ -29,6 +29,8 @@ const (
 	metaRebalance = "rebalance"
 	// the id of the last recovered group that has dropped its stale buckets
 	metaUnfenced = "unfenced"
+	// the bucket_count of recovered data that has missed a doubling, until the recovery is complete
+	metaSplitAlone = "split_alone"
 )
 
 // Texts of metaSet.

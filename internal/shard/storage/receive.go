@@ -79,16 +79,20 @@ func (s *Storage) checkMessage(req *v1.TransferRequest) error {
 		return bad(shard.InvalidArguments, "the message has no sender")
 	case req.GetFrom() == s.opts.ReplicaSet:
 		return bad(shard.MoveToSelf, "the message is from this replica set")
-	case req.GetBucketCount() != s.opts.BucketCount:
+	case req.GetBucketCount() != s.opts.BucketCount && req.GetKind() != v1.TransferKind_TRANSFER_KIND_ASK:
 		return bad(shard.InvalidConfig, "the message is from a cluster with bucket_count %d, but this one has %d", req.GetBucketCount(), s.opts.BucketCount)
 	case req.GetClusterId() != "" && s.ClusterID() != "" && req.GetClusterId() != s.ClusterID():
 		return bad(shard.InvalidConfig, "the message is from cluster %s, but this is %s", req.GetClusterId(), s.ClusterID())
 	case len(req.GetItems()) > maxList:
 		return bad(shard.InvalidArguments, "the message lists %d buckets; the limit is %d", len(req.GetItems()), maxList)
 	}
+	// The rows decide which keys a bucket number stands for, and they may have another count than the configuration.
+	if _, err := s.As(req.GetBucketCount()); err != nil {
+		return err
+	}
 	seen := make(map[uint32]bool, len(req.GetItems()))
 	for _, it := range req.GetItems() {
-		if err := s.checkBucket(shard.BucketID(it.GetBucket())); err != nil {
+		if _, _, err := s.aim(req.GetBucketCount(), shard.BucketID(it.GetBucket())); err != nil {
 			return err
 		}
 		if seen[it.GetBucket()] {

@@ -47,6 +47,8 @@ type send struct {
 	to     string
 	moves  []*move // those that have not failed
 	failed map[shard.BucketID]error
+	// outnumbered has a new transfer number for each bucket whose own the destination has already seen.
+	outnumbered map[shard.BucketID]uint64
 	// pace limits how fast rows are copied; it is nil once unthrottle was called.
 	pace       *pacer
 	unthrottle func()
@@ -100,10 +102,11 @@ func (s *Storage) SendBuckets(ctx context.Context, buckets []shard.BucketID, des
 	defer cancel()
 	// Close cancels the moves that it finds here.
 	defer s.moving.track(cancel)()
-	sd := &send{s: s, to: destination, failed: map[shard.BucketID]error{}}
+	sd := &send{s: s, to: destination, failed: map[shard.BucketID]error{}, outnumbered: map[shard.BucketID]uint64{}}
 	if err := sd.run(ctx, buckets); err != nil {
 		return nil, err
 	}
+	sd.sendOutnumbered(ctx)
 	return sd.failed, nil
 }
 
@@ -173,7 +176,7 @@ func (sd *send) run(ctx context.Context, buckets []shard.BucketID) error {
 			sd.failed[b] = &shard.Error{Code: shard.TransferIsInProgress, Bucket: b, ReplicaSet: s.opts.ReplicaSet}
 			continue
 		}
-		st.items = append(st.items, stepItem{bucket: b})
+		st.items = append(st.items, stepItem{bucket: b, transfer: sd.outnumbered[b]})
 	}
 	out, err := s.propose(ctx, st)
 	if err != nil {
@@ -236,7 +239,16 @@ func (sd *send) drop() {
 
 // prepare makes the buckets RECEIVING at the destination.
 func (sd *send) prepare(ctx context.Context) error {
-	return sd.exchange(ctx, sd.message(v1.TransferKind_TRANSFER_KIND_PREPARE, sd.moves), slices.Clone(sd.moves), messageTime)
+	moves := slices.Clone(sd.moves)
+	resp, err := sd.s.deliver(ctx, sd.message(v1.TransferKind_TRANSFER_KIND_PREPARE, moves), messageTime, sd.lastError(moves))
+	for i, r := range resp.GetReplies() {
+		// A move that was cancelled meanwhile gets the same replies, and must not be repeated.
+		m, st := moves[i], reply(r).ReceiverState
+		if (st == shard.ReplyNewer || st == shard.ReplyDropped) && sd.s.table.row(m.bucket) == m.row {
+			sd.outnumbered[m.bucket] = shard.NextEpoch(r.GetTransfer(), time.Now())
+		}
+	}
+	return sd.note(resp, err, moves)
 }
 
 // copy sends all rows as of one moment. What is written afterwards is captured, and sent by rounds.

@@ -66,12 +66,6 @@ func passing(err error) bool {
 	return false
 }
 
-// exchange sends a message and records the replies. Moves with a bad reply are aborted.
-func (sd *send) exchange(ctx context.Context, req *v1.TransferRequest, moves []*move, timeout time.Duration) error {
-	resp, err := sd.s.deliver(ctx, req, timeout, sd.lastError(moves))
-	return sd.note(resp, err, moves)
-}
-
 // lastError returns a function that records the errors of messages, so that operators see why a
 // move makes no progress.
 func (sd *send) lastError(moves []*move) func(error) {

@@ -463,8 +463,8 @@ func (s *Storage) held(kind shard.EventKind, b shard.BucketID, changes bool) err
 	// begin something new are refused.
 	case st.phase == splitHeld && kind != shard.EventSend && kind != shard.EventReceive && kind != shard.EventForceCreate:
 		return nil
-	// This does not change the state of a bucket.
-	case kind == shard.EventForget:
+	// These do not change the state of a bucket at rest.
+	case kind == shard.EventForget, kind == shard.EventResume:
 		return nil
 	}
 	return &shard.Error{Code: shard.SplitIsInProgress, Bucket: b, ReplicaSet: s.opts.ReplicaSet,

@@ -81,7 +81,8 @@ func (s *Storage) openCount() error {
 	}
 	// A master has applied everything, so its rows are right. This has to be read first, because
 	// the member may become the master at any moment.
-	behind := s.eng.Status().State != engine.Master
+	// A recovered one catches up by itself.
+	behind := s.eng.Status().State != engine.Master || s.needsFence()
 	err := s.CheckCount()
 	if err != nil && behind && s.splits.state.Load().count < s.opts.BucketCount {
 		return nil
@@ -103,7 +104,7 @@ func (s *Storage) CheckCount() error {
 	if st.count > s.opts.BucketCount {
 		e.Reason += ", because it was doubled; set the new value"
 	} else {
-		e.Reason += "; to double it, keep the old value and run: switchyard shard split start"
+		e.Reason += "; to double it, keep the old value and run: switchyard shard split start; if the data is a backup from before a doubling, see: switchyard recover --help"
 	}
 	return e
 }

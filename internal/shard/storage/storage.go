@@ -62,8 +62,9 @@ type Storage struct {
 	views  sync.Pool
 	tx     Tx // of the command being applied
 
-	// fence says why no buckets are served, and is nil if they are; see stale.go.
-	fence atomic.Pointer[string]
+	// fence says why no buckets are served, and is nil if they are; see fence.go.
+	fence  atomic.Pointer[string]
+	fences fences
 
 	served   atomic.Uint64 // number of function calls and views
 	captures captures
@@ -141,7 +142,7 @@ func Open(ctx context.Context, opts Options) (*Storage, error) {
 		return nil, errors.Join(err, s.eng.Close(ctx))
 	}
 	if s.needsFence() {
-		s.setFence("asking the other replica sets")
+		s.fenceRecovered("asking the other replica sets")
 	}
 	s.start()
 	return s, nil
