@@ -229,19 +229,18 @@ func TestAdd_waitsForTheServerUntilItsDeadline(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 150*time.Millisecond)
-	defer cancel()
-	start := time.Now()
-	_, err = client.Add(ctx, "q", Task{Kind: "k"})
-	if !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error %v, want the end of the deadline", err)
-	}
-	if !strings.Contains(err.Error(), "connection refused") {
-		t.Errorf("error %q does not say why", err)
-	}
-	if took := time.Since(start); took > await.Limit {
-		t.Errorf("took %v", took)
-	}
+	await.InTime(t, "the error says why", 150*time.Millisecond, func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		_, err := client.Add(ctx, "q", Task{Kind: "k"})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("error %v, want the end of the deadline", err)
+		}
+		if !strings.Contains(err.Error(), "connection refused") {
+			return err
+		}
+		return nil
+	})
 }
 
 func TestAdd_withoutADeadlineTakesTheClientsTimeout(t *testing.T) {

@@ -2,6 +2,7 @@ package switchyard
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -175,28 +176,29 @@ func TestAdd_callersOfASlowServerShareRequests(t *testing.T) {
 	if _, err := client.Add(t.Context(), "q", Task{Kind: "first"}); err != nil {
 		t.Fatal(err)
 	}
-	start := time.Now()
-	var wg sync.WaitGroup
-	var failed atomic.Int64
-	for range callers {
-		wg.Go(func() {
-			for range rounds {
-				if _, err := client.Add(context.Background(), "q", Task{Kind: "k"}); err != nil {
-					failed.Add(1)
+	// The client waits only microseconds for callers, so on a busy machine it can take several tries.
+	await.NoError(t, "the callers meet", func() error {
+		before := f.count("AddTasks")
+		var wg sync.WaitGroup
+		var failed atomic.Int64
+		for range callers {
+			wg.Go(func() {
+				for range rounds {
+					if _, err := client.Add(context.Background(), "q", Task{Kind: "k"}); err != nil {
+						failed.Add(1)
+					}
 				}
-			}
-		})
-	}
-	wg.Wait()
-	took := time.Since(start)
-	if failed.Load() > 0 {
-		t.Fatalf("%d adds failed", failed.Load())
-	}
-	// All callers in one request per round would make 25 requests. Two groups
-	// that take turns would make 50 and twice the time.
-	requests := f.count("AddTasks") - 1
-	t.Logf("%d tasks in %d requests, %v", callers*rounds, requests, took)
-	if requests > rounds*8/5 {
-		t.Errorf("%d requests for %d rounds of %d callers; sizes %v", requests, rounds, callers, f.batches["AddTasks"])
-	}
+			})
+		}
+		wg.Wait()
+		if failed.Load() > 0 {
+			t.Fatalf("%d adds failed", failed.Load())
+		}
+		// All callers in one request per round would make 25 requests. Two groups
+		// that take turns would make 50 and twice the time.
+		if requests := f.count("AddTasks") - before; requests > rounds*8/5 {
+			return fmt.Errorf("%d requests for %d rounds of %d callers", requests, rounds, callers)
+		}
+		return nil
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // serveCalls runs a call worker until the test ends.
@@ -62,9 +63,12 @@ func TestCall_bringsTheWorkersAnswerOrItsError(t *testing.T) {
 func TestCall_withoutAWorkerOrAnAnswerSaysWhich(t *testing.T) {
 	client := connect(t)
 	ctx := within(t)
-	if _, err := client.Call(ctx, "q", switchyard.Call{Kind: "k", Timeout: 50 * time.Millisecond}); !errors.Is(err, switchyard.ErrNoPoller) {
-		t.Errorf("without a worker: %v", err)
-	}
+	await.InTime(t, "without a worker", 50*time.Millisecond, func(timeout time.Duration) error {
+		if _, err := client.Call(ctx, "q", switchyard.Call{Kind: "k", Timeout: timeout}); !errors.Is(err, switchyard.ErrNoPoller) {
+			return fmt.Errorf("error %v", err)
+		}
+		return nil
+	})
 	ended := make(chan error, 1)
 	serveCalls(t, client, "slow", func(ctx context.Context, _ *switchyard.IncomingCall) ([]byte, error) {
 		<-ctx.Done()

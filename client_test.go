@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"fmt"
 	"math/big"
 	"net"
 	"strings"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -152,14 +154,17 @@ func TestDial_TLS(t *testing.T) {
 	if _, err := client.Add(t.Context(), "q", Task{Kind: "k"}); err != nil {
 		t.Error(err)
 	}
-	stranger, err := Dial(listener.Addr().String(), WithTLS(&tls.Config{RootCAs: x509.NewCertPool()}), WithTimeout(200*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stranger.Close()
-	if _, err := stranger.Add(t.Context(), "q", Task{Kind: "k"}); err == nil || !strings.Contains(err.Error(), "certificate") {
-		t.Errorf("a server with an unknown certificate: %v", err)
-	}
+	await.InTime(t, "an unknown certificate is refused", 200*time.Millisecond, func(timeout time.Duration) error {
+		stranger, err := Dial(listener.Addr().String(), WithTLS(&tls.Config{RootCAs: x509.NewCertPool()}), WithTimeout(timeout))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stranger.Close()
+		if _, err := stranger.Add(t.Context(), "q", Task{Kind: "k"}); err == nil || !strings.Contains(err.Error(), "certificate") {
+			return fmt.Errorf("error %v", err)
+		}
+		return nil
+	})
 }
 
 func TestQueues_repeatedCallsThatTheFirstTryDid(t *testing.T) {

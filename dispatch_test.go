@@ -105,7 +105,7 @@ func TestDispatch_prefetchFollowsThePace(t *testing.T) {
 						}
 					})
 				}
-				time.Sleep(20 * time.Second)
+				time.Sleep(min(20*time.Second, 500*max(c.handler, c.roundTrip)))
 				d.mu.Lock()
 				prefetch, waiting := d.prefetch, d.waiting
 				d.mu.Unlock()

@@ -169,7 +169,7 @@ func TestReal_endings(t *testing.T) {
 	})
 	ids := map[string]string{}
 	for kind := range map[string]bool{"completes": true, "fails": true, "is hopeless": true, "panics": true, "succeeds later": true, "is released": true, "nobody knows": true} {
-		result, err := client.Add(within(t), "q", switchyard.Task{Kind: kind, Retry: &switchyard.RetryPolicy{InitialBackoff: time.Minute}})
+		result, err := client.Add(within(t), "q", switchyard.Task{Kind: kind, Retry: &switchyard.RetryPolicy{InitialBackoff: time.Hour, MaxBackoff: time.Hour}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -189,7 +189,7 @@ func TestReal_endings(t *testing.T) {
 			}
 			return info.State == want
 		})
-		if wait := time.Until(info.RunAt); want == switchyard.TaskRetrying && (wait < 30*time.Second || wait > time.Minute) {
+		if wait := time.Until(info.RunAt); want == switchyard.TaskRetrying && (wait < 25*time.Minute || wait > time.Hour) {
 			t.Errorf("%s: next attempt in %v", kind, wait)
 		}
 	}
@@ -217,8 +217,9 @@ func TestReal_delayedTasksWait(t *testing.T) {
 }
 
 func TestReal_longJobsKeepTheirLeaseAndCancelledOnesEnd(t *testing.T) {
+	t.Parallel()
 	client := connect(t)
-	result, err := client.Add(within(t), "q", switchyard.Task{Kind: "k", LeaseTime: 900 * time.Millisecond})
+	result, err := client.Add(within(t), "q", switchyard.Task{Kind: "k", LeaseTime: 6 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +235,7 @@ func TestReal_longJobsKeepTheirLeaseAndCancelledOnesEnd(t *testing.T) {
 		}
 	}})
 	<-started
-	time.Sleep(2500 * time.Millisecond) // more than two leases
+	time.Sleep(7 * time.Second) // longer than the lease, which leaves a busy machine seconds to extend it
 	if n := len(started) + len(cause); n != 0 || w.Stats().Running != 1 {
 		t.Fatalf("the lease was lost: %+v", w.Stats())
 	}

@@ -156,9 +156,10 @@ func TestWorker_doesNotStormAServerThatDoesNotWait(t *testing.T) {
 	addTasks(t, client, 1)
 	w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }), WorkerOptions{})
 	await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
-	time.Sleep(300 * time.Millisecond)
-	if n := f.count("PollTasks"); n > 40 {
-		t.Errorf("%d polls in 0.3 s", n)
+	before, began := f.count("PollTasks"), time.Now()
+	time.Sleep(300 * time.Millisecond) // the time over which the rate is taken
+	if rate := float64(f.count("PollTasks")-before) / time.Since(began).Seconds(); rate > 130 {
+		t.Errorf("%.0f polls a second", rate)
 	}
 }
 

@@ -415,22 +415,23 @@ func TestWorker_keepsNothingFromOthersWhenItIsSlow(t *testing.T) {
 }
 
 func TestWorker_handsBackWhatWaitsTooLong(t *testing.T) {
-	f := startFake(t)
-	client := dialFake(t, f)
-	addTasks(t, client, 5, func(task *Task) { task.LeaseTime = 900 * time.Millisecond })
-	proceed := make(chan struct{})
-	var once sync.Once
-	w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
-		<-proceed
-		return nil
-	}), WorkerOptions{Concurrency: 1, Prefetch: 4})
-	t.Cleanup(func() { once.Do(func() { close(proceed) }) })
-	await.True(t, "four were handed back", func() bool { return w.Stats().Released >= 4 })
-	if s := w.Stats(); s.Running != 1 {
-		t.Errorf("%+v", s)
-	}
-	once.Do(func() { close(proceed) })
-	await.True(t, "all are completed in the end", func() bool { return w.Stats().Completed == 5 })
+	synctest.Test(t, func(t *testing.T) {
+		client := dialFakeInMemory(t)
+		addTasks(t, client, 5, func(task *Task) { task.LeaseTime = 900 * time.Millisecond })
+		proceed := make(chan struct{})
+		var once sync.Once
+		w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
+			<-proceed
+			return nil
+		}), WorkerOptions{Concurrency: 1, Prefetch: 4})
+		t.Cleanup(func() { once.Do(func() { close(proceed) }) })
+		await.True(t, "four were handed back", func() bool { return w.Stats().Released >= 4 })
+		if s := w.Stats(); s.Running != 1 {
+			t.Errorf("%+v", s)
+		}
+		once.Do(func() { close(proceed) })
+		await.True(t, "all are completed in the end", func() bool { return w.Stats().Completed == 5 })
+	})
 }
 
 func BenchmarkWorker(b *testing.B) {

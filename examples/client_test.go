@@ -43,14 +43,14 @@ func runCopied(t *testing.T, name string) string {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	build := exec.CommandContext(ctx, "go", "build", "-mod=mod", "-o", "program", ".")
+	build := exec.CommandContext(t.Context(), "go", "build", "-mod=mod", "-o", "program", ".")
 	build.Dir = dir
-	build.Env = append(os.Environ(), "GOFLAGS=", "GOWORK=off")
+	build.Env = append(os.Environ(), "GOWORK=off")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
 	run := exec.CommandContext(ctx, filepath.Join(dir, "program"))
 	var stderr strings.Builder
 	run.Stderr = &stderr

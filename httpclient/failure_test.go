@@ -3,6 +3,7 @@ package httpclient
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -64,36 +66,39 @@ func hang(_ http.ResponseWriter, r *http.Request) {
 }
 
 func TestTransport_timeouts(t *testing.T) {
-	s := start(t, hang)
-	p := quick()
-	p.MaxRetries, p.PerAttempt, p.Total = 9, 50*time.Millisecond, 120*time.Millisecond
-	client, tr, rec := newClient(t, Config{Endpoints: urls(s), Policy: p})
-	began := time.Now()
-	_, _, err := do(client, "GET", "")
-	if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took < 120*time.Millisecond {
-		t.Errorf("%v after %v", err, took)
-	}
-	if n := rec.counts[retry.CountRetries]; n < 1 || n > 2 || rec.logical[0] != retry.Failed {
-		t.Errorf("%d retries, want 2; %v", n, rec.logical)
-	}
-	if got := tr.Balancer().Stats(); got.Outstanding != 0 || got.Results[balance.Failure] == 0 {
-		t.Errorf("outstanding %d, results %v", got.Outstanding, got.Results)
-	}
-	s.calls.Store(0)
-	if _, _, err := do(client, "POST", "x"); !errors.Is(err, context.DeadlineExceeded) || s.calls.Load() != 1 {
-		t.Errorf("%v after %d attempts", err, s.calls.Load())
-	}
-	// The time of an attempt ends with the head of the answer.
-	slow := start(t, func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(200)
-		w.(http.Flusher).Flush()
-		time.Sleep(150 * time.Millisecond)
-		_, _ = io.WriteString(w, "late")
+	await.InTime(t, "attempts and requests time out", 50*time.Millisecond, func(timeout time.Duration) error {
+		s := start(t, hang)
+		p := quick()
+		p.MaxRetries, p.PerAttempt, p.Total = 9, timeout, timeout*12/5
+		client, tr, rec := newClient(t, Config{Endpoints: urls(s), Policy: p})
+		began := time.Now()
+		_, _, err := do(client, "GET", "")
+		if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took < timeout*12/5 {
+			return fmt.Errorf("%v after %v", err, took)
+		}
+		if n := rec.counts[retry.CountRetries]; n < 1 || n > 2 || rec.logical[0] != retry.Failed {
+			return fmt.Errorf("%d retries, want 2; %v", n, rec.logical)
+		}
+		if got := tr.Balancer().Stats(); got.Outstanding != 0 || got.Results[balance.Failure] == 0 {
+			return fmt.Errorf("outstanding %d, results %v", got.Outstanding, got.Results)
+		}
+		s.calls.Store(0)
+		if _, _, err := do(client, "POST", "x"); !errors.Is(err, context.DeadlineExceeded) || s.calls.Load() != 1 {
+			return fmt.Errorf("%v after %d attempts", err, s.calls.Load())
+		}
+		// The time of an attempt ends with the head of the answer.
+		slow := start(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(200)
+			w.(http.Flusher).Flush()
+			time.Sleep(3 * timeout)
+			_, _ = io.WriteString(w, "late")
+		})
+		client, _, _ = newClient(t, Config{Endpoints: urls(slow), Policy: p})
+		if _, text, err := do(client, "GET", ""); text != "late" || err != nil {
+			return fmt.Errorf("%q, %v", text, err)
+		}
+		return nil
 	})
-	client, _, _ = newClient(t, Config{Endpoints: urls(slow), Policy: p})
-	if _, text, err := do(client, "GET", ""); text != "late" || err != nil {
-		t.Errorf("%q, %v", text, err)
-	}
 }
 
 func TestTransport_aCallerWhoLeavesIsIgnored(t *testing.T) {

@@ -61,7 +61,5 @@ func TestHedge_bothFail(t *testing.T) {
 	if code, _, err := do(client, "GET", ""); code < 500 || err != nil {
 		t.Error(code, err)
 	}
-	if n := tr.Balancer().Stats().Outstanding; n != 0 {
-		t.Errorf("%d outstanding", n)
-	}
+	await.True(t, "no request is outstanding", func() bool { return tr.Balancer().Stats().Outstanding == 0 })
 }

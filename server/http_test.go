@@ -23,7 +23,7 @@ import (
 func client(t testing.TB) *http.Client {
 	transport := &http.Transport{}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: 20 * time.Second}
+	return &http.Client{Transport: transport, Timeout: await.Limit}
 }
 
 func do(t testing.TB, s *Server, method, path, body string) (int, string) {

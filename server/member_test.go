@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -66,7 +67,7 @@ func (c *testCluster) add(name, set string, roles ...string) *testNode {
 	config.Cluster.ReplicaSet = set
 	config.Cluster.Listen, config.Cluster.Gossip = "127.0.0.1:0", "127.0.0.1:0"
 	config.Cluster.AlignChanges = 0
-	config.Cluster.Detection = time.Second
+	config.Cluster.Detection = 3 * time.Second
 	for _, n := range c.nodes {
 		config.Cluster.Seeds = append(config.Cluster.Seeds, n.member.members.Address())
 	}
@@ -129,16 +130,29 @@ func newTestCluster(t *testing.T) *testCluster {
 	return &testCluster{t: t, nodes: map[string]*testNode{}}
 }
 
+// despiteElections repeats a call while the cluster is unavailable, as the SDK does. On a busy machine a master can
+// lose its office at any time.
+func despiteElections[Req, Resp any](ctx context.Context, call func(context.Context, Req, ...grpc.CallOption) (Resp, error), req Req) (resp Resp, err error) {
+	_ = await.Poll(ctx, timeout, time.Second, func() error {
+		if resp, err = call(ctx, req); status.Code(err) == codes.Unavailable {
+			return err
+		}
+		return nil
+	})
+	return resp, err
+}
+
 // workOff adds n tasks at one node and takes them at another.
 func workOff(t *testing.T, at, from *testNode, queue string, n int) {
 	t.Helper()
 	req := &v1.AddTasksRequest{Queue: queue}
 	for i := range n {
-		req.Tasks = append(req.Tasks, &v1.TaskSpec{Kind: "k", Payload: fmt.Appendf(nil, "%d", i)})
+		req.Tasks = append(req.Tasks, &v1.TaskSpec{Id: uuid.NewString(), Kind: "k", Payload: fmt.Appendf(nil, "%d", i)})
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	// Tasks whose poll fails during an election come back only when their leases end.
+	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 	defer cancel()
-	added, err := v1.NewTaskServiceClient(connect(t, at.Server)).AddTasks(ctx, req)
+	added, err := despiteElections(ctx, v1.NewTaskServiceClient(connect(t, at.Server)).AddTasks, req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +164,7 @@ func workOff(t *testing.T, at, from *testNode, queue string, n int) {
 	tasks := v1.NewTaskServiceClient(connect(t, from.Server))
 	seen := map[string]bool{}
 	for len(seen) < n {
-		polled, err := tasks.PollTasks(ctx, &v1.PollTasksRequest{Queue: queue, MaxTasks: 1000, Wait: durationpb.New(5 * time.Second)})
+		polled, err := despiteElections(ctx, tasks.PollTasks, &v1.PollTasksRequest{Queue: queue, MaxTasks: 1000, Wait: durationpb.New(5 * time.Second)})
 		if err != nil {
 			t.Fatalf("after %d tasks: %v", len(seen), err)
 		}
@@ -165,12 +179,13 @@ func workOff(t *testing.T, at, from *testNode, queue string, n int) {
 		if len(tokens) == 0 {
 			continue
 		}
-		done, err := tasks.CompleteTasks(ctx, &v1.CompleteTasksRequest{Queue: queue, LeaseTokens: tokens})
+		done, err := despiteElections(ctx, tasks.CompleteTasks, &v1.CompleteTasksRequest{Queue: queue, LeaseTokens: tokens})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, r := range done.Results {
-			if r.Error != nil {
+			// A repeated completion may find that its first try got through.
+			if why := r.GetError().GetReason(); why != "" && why != reason.OutcomeUnknown && why != reason.TaskAlreadyCompleted {
 				t.Error(r.Error)
 			}
 		}

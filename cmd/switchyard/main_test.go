@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -39,11 +40,7 @@ func TestScripts(t *testing.T) {
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
-		Setup: func(env *testscript.Env) error {
-			// With the race detector every program waits a second at its end.
-			env.Setenv("GORACE", "atexit_sleep_ms=0")
-			return nil
-		},
+		Setup:               setUpScript,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits":   cmdExits,
 			"await":   cmdAwait,
@@ -52,6 +49,14 @@ func TestScripts(t *testing.T) {
 			"flip":    cmdFlip,
 		},
 	})
+}
+
+// setUpScript makes the hundreds of short processes cheaper.
+func setUpScript(env *testscript.Env) error {
+	// By default the race detector waits a second before a program exits.
+	env.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE"))
+	env.Setenv("GOGC", os.Getenv("GOGC"))
+	return nil
 }
 
 // exits CODE PROGRAM ARGS... runs a program that must end with the exit code.
@@ -101,15 +106,14 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	pattern, err := regexp.Compile("(?m)" + args[0])
 	ts.Check(err)
-	for end := time.Now().Add(waitLimit); ; time.Sleep(20 * time.Millisecond) {
+	// Every try starts a process, so the pauses grow long.
+	ts.Check(await.Poll(context.Background(), waitLimit, time.Second, func() error {
 		err := ts.Exec(args[1], args[2:]...)
-		if err == nil && pattern.MatchString(ts.ReadFile("stdout")) {
-			return
+		if err == nil && !pattern.MatchString(ts.ReadFile("stdout")) {
+			return fmt.Errorf("no output matched %s", args[0])
 		}
-		if time.Now().After(end) {
-			ts.Fatalf("no output matched %s within %v", args[0], waitLimit)
-		}
-	}
+		return err
+	}))
 }
 
 // flip FILE OFFSET turns one bit of a file over.

@@ -26,14 +26,14 @@ import (
 
 // TestShardScripts runs the commands on a cluster's store against replica sets in this process.
 func TestShardScripts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts processes")
+	}
 	testscript.Run(t, testscript.Params{
 		Dir:                 filepath.Join("testdata", "shard"),
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
-		Setup: func(env *testscript.Env) error {
-			env.Setenv("GORACE", "atexit_sleep_ms=0")
-			return nil
-		},
+		Setup:               setUpScript,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits": cmdExits,
 			"until": cmdUntil,

@@ -83,8 +83,12 @@ func TestCall_finds_a_worker_in_any_partition_and_brings_its_answer(t *testing.T
 func TestCall_without_a_poller_fails_with_no_poller(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	f.makeQueue("q", 4)
-	_, err := f.Call(f.ctx, callRequest("q", "x", 50*time.Millisecond))
-	require.Equal(t, reason.NoPoller, reason.Of(err))
+	await.InTime(t, "the call finds no poller", 50*time.Millisecond, func(timeout time.Duration) error {
+		if _, err := f.Call(f.ctx, callRequest("q", "x", timeout)); reason.Of(err) != reason.NoPoller {
+			return fmt.Errorf("error %v", err)
+		}
+		return nil
+	})
 }
 
 func TestCall_whose_worker_does_not_answer_times_out(t *testing.T) {

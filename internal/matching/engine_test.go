@@ -102,7 +102,7 @@ func TestLease_that_runs_out_is_delivered_again_and_its_token_is_refused(t *test
 func TestLease_is_extended_and_released(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	f.add("q", spec("x"))
-	got := f.poll("q", 1, 0, time.Second)
+	got := f.poll("q", 1, 0, 10*time.Minute)
 	resp, err := f.ExtendLeases(f.ctx, &v1.ExtendLeasesRequest{Namespace: "default", Queue: "q",
 		Extensions: []*v1.ExtendLeasesRequest_Extension{{LeaseToken: got[0].GetLeaseToken(), LeaseTime: durationpb.New(time.Hour)}}})
 	require.NoError(t, err)
@@ -157,13 +157,16 @@ func TestFail_not_retryable_is_dead_at_once(t *testing.T) {
 
 func TestDelayed_task_waits_for_its_time(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
-	s := spec("later")
-	at := time.Now().Add(150 * time.Millisecond)
-	s.RunAt = timestamppb.New(at)
+	s := spec("much later")
+	s.RunAt = timestamppb.New(time.Now().Add(time.Hour))
 	f.add("q", s, spec("now"))
 	require.Equal(t, v1.TaskState_TASK_STATE_DELAYED, f.get("q", s.GetId()).GetState())
 	require.EqualValues(t, 1, f.describe("q").GetCounts().GetDelayed())
 	require.Equal(t, "now", string(f.poll("q", 10, 0, 0)[0].GetPayload()))
+	s = spec("later")
+	at := time.Now().Add(150 * time.Millisecond)
+	s.RunAt = timestamppb.New(at)
+	f.add("q", s)
 	got := f.poll("q", 10, 10*time.Second, 0)
 	require.Equal(t, "later", string(got[0].GetPayload()))
 	require.False(t, time.Now().Before(at))

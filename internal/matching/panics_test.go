@@ -97,10 +97,15 @@ func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
 		}
 		return read(ctx, o, request)
 	}
+	// Only the body of a task that was delayed has to be fetched.
+	var ahead atomic.Int64
+	f.now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
+	f.monotonic = f.now
 	f.makeQueue("q", 1)
 	s := spec("x")
-	s.RunAt = queues.Timestamp(time.Now().Add(50 * time.Millisecond).UnixNano())
+	s.RunAt = queues.Timestamp(time.Now().Add(time.Minute).UnixNano())
 	f.add("q", s)
+	ahead.Store(int64(time.Minute))
 	await.True(t, "it panics, and is delivered", func() bool {
 		resp, err := f.PollTasks(f.ctx, pollRequest("q", 1, time.Second))
 		return err == nil && len(resp.GetTasks()) == 1

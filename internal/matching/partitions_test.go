@@ -145,7 +145,8 @@ func TestLoading_a_partition_that_was_not_told_of_a_change_finds_out_by_itself(t
 			_, err := fs[1].ReleaseTasks(fs[1].ctx, &v1.ReleaseTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[0].GetLeaseToken()}})
 			require.NoError(t, err)
 		}
-		return len(tasks) == 0 && fs[1].present(routing.Partition{Namespace: "default", Queue: "q", Number: 1}).settings.Load().Paused
+		o := fs[1].present(routing.Partition{Namespace: "default", Queue: "q", Number: 1})
+		return len(tasks) == 0 && o != nil && o.settings.Load().Paused
 	})
 }
 

@@ -88,11 +88,10 @@ func TestSettings_a_lone_node_hears_of_a_change_that_nobody_told_it(t *testing.T
 	require.NoError(t, err)
 	_, err = other.PauseQueue(f.ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	o := f.present(routing.Root("default", "q"))
-	require.NotNil(t, o)
 	await.True(t, "the queue is paused", func() bool {
-		o.keep()
-		return o.settings.Load().Paused
+		f.add("q", spec("x")) // keeps the partition in memory
+		o := f.present(routing.Root("default", "q"))
+		return o != nil && o.settings.Load().Paused
 	})
 }
 

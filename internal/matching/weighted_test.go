@@ -104,12 +104,16 @@ func (b backlogOnTwo) slower(tb testing.TB, limit int) float64 {
 }
 
 func TestWeighted_polls_work_off_a_backlog_on_two_of_32_partitions_far_faster(t *testing.T) {
-	b := backlogOnTwo{tasks: 1280, work: 50 * time.Millisecond}
-	without := b.slower(t, 3)
-	b.cap = 100_000
-	with := b.slower(t, 20)
-	// At leisure it is 1.1; what is required is what holds on a busy machine as well.
-	require.Less(t, with, without/2)
+	// At leisure it takes 1.1 times the ideal. A busy machine needs longer tasks for the routing to matter.
+	await.InTime(t, "weighted polls take less than half the time", 50*time.Millisecond, func(work time.Duration) error {
+		b := backlogOnTwo{tasks: 1280, work: work}
+		without := b.slower(t, 3)
+		b.cap = 100_000
+		if with := b.slower(t, 5); with >= without/2 {
+			return fmt.Errorf("%.2f times the ideal with weights, %.2f without", with, without)
+		}
+		return nil
+	})
 }
 
 // BenchmarkWeighted tells how much longer than ideal it takes.

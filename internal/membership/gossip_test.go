@@ -273,7 +273,7 @@ func TestStart_refuses_what_can_not_be(t *testing.T) {
 		"no name":           func(o *Options) { o.Self.Name = "" },
 		"no cluster":        func(o *Options) { o.Self.ClusterID = "" },
 		"no port":           func(o *Options) { o.Listen = "127.0.0.1" },
-		"a name for a host": func(o *Options) { o.Listen = "here:0" },
+		"a name for a host": func(o *Options) { o.Listen = "not here:0" }, // no name server is asked for it
 		"a port too high":   func(o *Options) { o.Advertise = "127.0.0.1:70000" },
 		"too many seeds":    func(o *Options) { o.Seeds = make([]string, maxSeeds+1) },
 	} {

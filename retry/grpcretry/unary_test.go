@@ -3,6 +3,7 @@ package grpcretry
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -281,28 +282,31 @@ func hang(ctx context.Context, _ string) error {
 }
 
 func TestUnary_timeoutsPerAttemptAndInAll(t *testing.T) {
-	s := start(t, hang)
-	policy := quick()
-	policy.MaxRetries, policy.PerAttempt, policy.Total = 9, 50*time.Millisecond, 120*time.Millisecond
-	client, rec := newClient(t, Method{Idempotent: true, Policy: policy}, nil)
-	conn := dial(t, client, s)
-	began := time.Now()
-	err := grpctest.Check(t.Context(), conn, "")
-	if took := time.Since(began); status.Code(err) != codes.DeadlineExceeded || took < 120*time.Millisecond {
-		t.Errorf("%v after %v", err, took)
-	}
-	if got := rec.tries[0].Retries; got < 1 || got > 2 {
-		t.Errorf("%d retries, want 2", got)
-	}
-	if rec.logical[0] != retry.Failed {
-		t.Errorf("logical request: %v", rec.logical[0])
-	}
-	// What is not idempotent may have been done.
-	client, _ = newClient(t, Method{Policy: policy}, nil)
-	s.Calls.Store(0)
-	if err := grpctest.Check(t.Context(), dial(t, client, s), ""); status.Code(err) != codes.DeadlineExceeded || s.Calls.Load() != 1 {
-		t.Errorf("%d attempts, %v", s.Calls.Load(), err)
-	}
+	await.InTime(t, "attempts and calls time out", 50*time.Millisecond, func(timeout time.Duration) error {
+		s := start(t, hang)
+		policy := quick()
+		policy.MaxRetries, policy.PerAttempt, policy.Total = 9, timeout, timeout*12/5
+		client, rec := newClient(t, Method{Idempotent: true, Policy: policy}, nil)
+		conn := dial(t, client, s)
+		began := time.Now()
+		err := grpctest.Check(t.Context(), conn, "")
+		if took := time.Since(began); status.Code(err) != codes.DeadlineExceeded || took < timeout*12/5 {
+			return fmt.Errorf("%v after %v", err, took)
+		}
+		if got := rec.tries[0].Retries; got < 1 || got > 2 {
+			return fmt.Errorf("%d retries, want 2", got)
+		}
+		if rec.logical[0] != retry.Failed {
+			return fmt.Errorf("logical request: %v", rec.logical[0])
+		}
+		// What is not idempotent may have been done.
+		client, _ = newClient(t, Method{Policy: policy}, nil)
+		s.Calls.Store(0)
+		if err := grpctest.Check(t.Context(), dial(t, client, s), ""); status.Code(err) != codes.DeadlineExceeded || s.Calls.Load() != 1 {
+			return fmt.Errorf("%d attempts, %v", s.Calls.Load(), err)
+		}
+		return nil
+	})
 }
 
 func TestUnary_aCallerWhoLeavesIsIgnored(t *testing.T) {

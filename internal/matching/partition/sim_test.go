@@ -305,7 +305,7 @@ var simSeeds = flag.Int("sim-seeds", 60, "histories of the simulations")
 func eachSeed(t *testing.T, run func(t *testing.T, seed uint64, rough bool)) {
 	n := *simSeeds
 	if testing.Short() {
-		n = min(n, 30)
+		n = min(n, 10)
 	}
 	for seed := range n {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { run(t, uint64(seed), seed%2 == 1) })

@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -19,7 +20,7 @@ import (
 )
 
 // testTime is how long a test waits for what must come.
-const testTime = 30 * time.Second
+const testTime = await.Limit
 
 func testContext(t testing.TB) context.Context {
 	t.Helper()
@@ -443,4 +444,21 @@ func wantError(t testing.TB, err error, code shard.Code) *shard.Error {
 		t.Fatalf("got %v, want %v", err, code)
 	}
 	return e
+}
+
+// callUntilDeadline makes a call that cannot succeed, with enough time to find out why, and returns its error.
+func callUntilDeadline(t *testing.T, r *Router, b shard.BucketID, mode Mode, fn string, args []byte, want shard.Code) (err error) {
+	t.Helper()
+	await.InTime(t, "the call names its cause", time.Second, func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		if _, err = r.Call(ctx, b, mode, fn, args); err == nil {
+			t.Fatal("the call succeeded")
+		}
+		if e, ok := errors.AsType[*shard.Error](err); !ok || e.Code != want {
+			return fmt.Errorf("got %w, want %v", err, want)
+		}
+		return nil
+	})
+	return err
 }

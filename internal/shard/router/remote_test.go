@@ -82,13 +82,11 @@ func TestRemote_theMasterIsLost(t *testing.T) {
 	}
 	// Those of the master, and writes, wait.
 	for _, mode := range []Mode{CallRW, CallMR} {
-		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		fn, args := storage.KVPut, putArgs("k", "w")
 		if mode == CallMR {
 			fn, args = storage.KVGet, storage.KVGetArgs([]byte("k"))
 		}
-		_, err := r.Call(short, 3, mode, fn, args)
-		cancel()
+		err := callUntilDeadline(t, r, 3, mode, fn, args, shard.UnreachableMaster)
 		e := wantError(t, err, shard.UnreachableMaster)
 		if !errors.Is(err, context.DeadlineExceeded) || e.ReplicaSet != "a" || e.Master != "a1" {
 			t.Errorf("%v: %v", mode, err)
@@ -141,10 +139,7 @@ func TestRemote_noMasterHasANameAndACause(t *testing.T) {
 	g := newCluster(t, 3, "a")[0]
 	r := newRemoteRouter(t, Options{}, g)
 	g.lead(nil)
-	short, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err := r.Call(short, 3, CallRW, storage.KVPut, putArgs("k", "w"))
-	wantError(t, err, shard.MissingMaster)
+	err := callUntilDeadline(t, r, 3, CallRW, storage.KVPut, putArgs("k", "w"), shard.MissingMaster)
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the deadline is not in %v", err)
 	}
@@ -232,9 +227,7 @@ func TestRemote_aSilentMemberIsGivenUp(t *testing.T) {
 	g.nodes[0].proxy.set("hang")
 	// Nothing tells that the connection is dead, but nothing comes either.
 	mustGet(t, r, 3, CallRO, "k", "v")
-	short, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err := r.Call(short, 3, CallRW, storage.KVPut, putArgs("k", "w"))
+	err := callUntilDeadline(t, r, 3, CallRW, storage.KVPut, putArgs("k", "w"), shard.UnreachableMaster)
 	wantError(t, err, shard.UnreachableMaster)
 	g.lead(g.nodes[2])
 	mustPut(t, r, 3, "k", "x")
@@ -292,15 +285,8 @@ func TestRemote_theErrorOfAMoveThatDoesNotEnd(t *testing.T) {
 	a := newCluster(t, 1, "a")[0]
 	r := newRemoteRouter(t, Options{}, a)
 	states(t, a.store, 5, "b", shard.Sending)
-	short, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err := r.Call(short, 5, CallRW, storage.KVPut, putArgs("k", "w"))
-	// On a slow machine the time may end while the last try is under way.
-	var e *shard.Error
-	if !errors.As(err, &e) || !errors.Is(err, shard.TransferIsInProgress) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Fatalf("the error is %v", err)
-	}
-	if e.Code == shard.TransferIsInProgress && (e.Bucket != 5 || e.Destination != "b") {
+	err := callUntilDeadline(t, r, 5, CallRW, storage.KVPut, putArgs("k", "w"), shard.TransferIsInProgress)
+	if e := wantError(t, err, shard.TransferIsInProgress); e.Bucket != 5 || e.Destination != "b" || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -228,9 +228,9 @@ func TestOnMaster_followsTheMaster(t *testing.T) {
 		t.Errorf("no such member: %v", err)
 	}
 	g.lead(nil)
+	await.True(t, "there is none", func() bool { return r.set("a").master.Load() == nil })
 	short, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	await.True(t, "there is none", func() bool { return r.set("a").master.Load() == nil })
 	err = r.OnMaster(short, "a", func(context.Context, v1.StorageServiceClient) error { return nil })
 	wantError(t, err, shard.MissingMaster)
 }

@@ -43,7 +43,9 @@ func differing(t *testing.T, members, n int, real bool) (c *localsets.Cluster, r
 	told = new(atomic.Pointer[string])
 	var opened atomic.Int32
 	c, err := localsets.Start(testContext(t), localsets.Options{
-		Dir: t.TempDir(), Members: members, Sets: []string{"a"}, Engine: raftengine.Options{Memory: !real, SnapshotBytes: 1 << 20, TrailingBytes: 64 << 10},
+		Dir: t.TempDir(), Members: members, Sets: []string{"a"},
+		// The tests rely on who the master is, so a busy moment must not start an election.
+		Engine: raftengine.Options{Memory: !real, HeartbeatTimeout: 2 * time.Second, SnapshotBytes: 1 << 20, TrailingBytes: 64 << 10},
 		Functions: func() *storage.Registry {
 			reg := storage.NewRegistry()
 			odd := int(opened.Add(1)) == n
@@ -198,9 +200,10 @@ func TestCompare_aCopyIsNoWitness(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 1500 { // until the log no longer reaches back to it
-		if _, err := r.CallIdempotent(ctx, testBucket, storage.KVPut, storage.KVPutArgs(4, fmt.Appendf(nil, "%d", i%10), make([]byte, 5000))); err != nil {
-			t.Fatal(err)
-		}
+		await.NoError(t, "a row is written", func() error {
+			_, err := r.CallIdempotent(ctx, testBucket, storage.KVPut, storage.KVPutArgs(4, fmt.Appendf(nil, "%d", i%10), make([]byte, 5000)))
+			return err
+		})
 	}
 	wrong, right, filled := c.Members("a")[0], c.Members("a")[1], c.Members("a")[2]
 	if err := filled.LoseDisk(); err != nil {

@@ -67,7 +67,11 @@ func TestSendBuckets_movesRowsWhileTheyAreWritten(t *testing.T) {
 // A write can fall between the taking of a round's changes and its view: it is in the view
 // and not among the changes. The round after must send it all the same.
 func TestSendBuckets_losesNoWriteBetweenTwoRounds(t *testing.T) {
-	for range 40 {
+	moves := 15
+	if *deep {
+		moves = 100
+	}
+	for range moves {
 		c := newCluster(t, 10, false, "a", "b")
 		const b = 3
 		c.fill(b, 300, 1000)

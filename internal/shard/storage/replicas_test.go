@@ -76,8 +76,8 @@ func TestApply_readErrorOnOneMemberNeverMakesReplicasDiffer(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer r.Close()
-				for i := range 600 {
-					if _, err := r.CallIdempotent(ctx, testBucket, storage.KVPut, storage.KVPutArgs(4, fmt.Appendf(nil, "row %05d", i), make([]byte, 2000))); err != nil {
+				for i := range 100 {
+					if _, err := r.CallIdempotent(ctx, testBucket, storage.KVPut, storage.KVPutArgs(4, fmt.Appendf(nil, "row %05d", i), make([]byte, 12_000))); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -94,16 +94,20 @@ func TestApply_readErrorOnOneMemberNeverMakesReplicasDiffer(t *testing.T) {
 				}
 				// Deleting looks first whether the row is there.
 				victim.Store(&struck.ID)
-				for i := range 600 {
-					_, err := r.Call(ctx, testBucket, router.CallRW, storage.KVDelete, storage.KVDeleteArgs(fmt.Appendf(nil, "row %05d", i)))
-					if err != nil && !errors.Is(err, shard.OutcomeUnknown) && !errors.Is(err, shard.StoreFailed) {
-						t.Fatalf("what a caller hears: %v", err)
+				i := 0
+				await.True(t, "the member stops", func() bool {
+					key := fmt.Appendf(nil, "row %05d", i%100)
+					i++
+					_, deleted := r.Call(ctx, testBucket, router.CallRW, storage.KVDelete, storage.KVDeleteArgs(key))
+					// All tables may be open already, so new ones must keep coming.
+					_, put := r.Call(ctx, testBucket, router.CallRW, storage.KVPut, storage.KVPutArgs(4, append(key, '+'), make([]byte, 12_000)))
+					for _, err := range []error{deleted, put} {
+						if err != nil && !errors.Is(err, shard.OutcomeUnknown) && !errors.Is(err, shard.StoreFailed) {
+							t.Fatalf("what a caller hears: %v", err)
+						}
 					}
-					if struck.Storage.Status().State == engine.Failed {
-						break
-					}
-				}
-				await.True(t, "the member stops", func() bool { return struck.Storage.Status().State == engine.Failed })
+					return struck.Storage.Status().State == engine.Failed
+				})
 				if err := struck.Storage.Status().Err; !errors.Is(err, fault.err) {
 					t.Errorf("it says %v", err)
 				}

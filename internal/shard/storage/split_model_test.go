@@ -15,7 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
-var deepSplit = flag.Bool("deep", false, "explore the splitting of a bucket with a fourth key: 2268 states, minutes with the race detector")
+var deep = flag.Bool("deep", false, "move more buckets under writes, and explore the splitting of a bucket with a fourth key (2268 states)")
 
 // The model has one bucket of two that is split, 1 into 1 and 3, with keys of both halves.
 const modelCount = 2
@@ -152,12 +152,12 @@ func dump(rows map[string]string) string {
 // to while it is split, by every command of callers of both counts and every step, each of them
 // after a restart. In each state all callers see what they would if there were no split.
 func TestSplit_everyCommandInEveryState(t *testing.T) {
-	if *deepSplit {
+	if *deep {
 		modelKeys['d'] = 6
 		defer delete(modelKeys, 'd')
 	}
 	s, e := openScript(t, modelCount)
-	ctx := testContext(t)
+	ctx := t.Context() // it only computes, for as long as the machine needs
 	if err := errors.Join(s.Bootstrap(ctx), s.HoldMoves(ctx, modelCount), s.BeginSplit(ctx, modelCount)); err != nil {
 		t.Fatal(err)
 	}

@@ -38,6 +38,17 @@ func NoError(t testing.TB, what string, ok func() error) {
 	}
 }
 
+// InTime is for a check in which a real timeout has to expire, but only after something else has happened. No
+// timeout is both short and safe on a busy machine, so it is doubled each time that ok fails.
+func InTime(t testing.TB, what string, timeout time.Duration, ok func(timeout time.Duration) error) {
+	t.Helper()
+	NoError(t, what, func() error {
+		err := ok(timeout)
+		timeout = min(2*timeout, Limit)
+		return err
+	})
+}
+
 // Poll calls ok, with pauses that grow up to maxPause, until it returns nil. If limit passes or ctx ends first, it returns
 // the last error. It is for programs that have no testing.TB.
 func Poll(ctx context.Context, limit, maxPause time.Duration, ok func() error) error {

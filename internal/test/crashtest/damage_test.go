@@ -69,7 +69,7 @@ func TestTornTail_isCutOffAndNothingIsLost(t *testing.T) {
 	processTest(t)
 	n := newNode(t, t.TempDir())
 	torn, warned := 0, 0
-	recorder := underKills(t, n, 10*time.Second, 6, func(rnd *rand.Rand) {
+	recorder := underKills(t, n, 3*time.Second, 6, func(rnd *rand.Rand) {
 		if tear(t, rnd, n.data) == 0 {
 			return
 		}

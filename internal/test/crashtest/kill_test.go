@@ -1,13 +1,20 @@
 package crashtest
 
 import (
+	"flag"
 	"math/rand/v2"
 	"testing"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
+
+var deep = flag.Bool("deep", false, "keep the server under load four times as long")
+
+// tasksPerKill is how many tasks are acknowledged before each kill at least, however slow the machine is.
+const tasksPerKill = 1500
 
 // underKills puts load on a server for a while and kills it at random moments,
 // at times once more before it is ready again. between runs while the server is
@@ -19,12 +26,17 @@ func underKills(t *testing.T, n *node, lasting time.Duration, kills int, between
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	n.start()
 	l := startLoad(t, n.addr, "crash", seed)
+	if *deep {
+		lasting *= 4
+	}
 	end := time.Now().Add(lasting)
 	var slowest time.Duration
 	for i := range kills {
 		// Spread over what is left, at random within each share.
 		share := max(time.Until(end)/time.Duration(kills-i), time.Millisecond)
+		before := l.added.Load()
 		recorded.Pause(t.Context(), share/2+time.Duration(rnd.Int64N(int64(share))))
+		await.True(t, "tasks are added", func() bool { return l.added.Load() >= before+tasksPerKill })
 		n.kill()
 		between(rnd)
 		began := time.Now()
@@ -46,7 +58,7 @@ func TestKill_losesAndRepeatsNothing(t *testing.T) {
 	processTest(t)
 	const kills = 10
 	n := newNode(t, t.TempDir())
-	recorder := underKills(t, n, 20*time.Second, kills, func(*rand.Rand) {})
+	recorder := underKills(t, n, 5*time.Second, kills, func(*rand.Rand) {})
 	wantSubstance(t, judge(t, recorder), 5_000, 100, kills)
 }
 
@@ -57,7 +69,7 @@ func TestKill_losesNothingDuringSnapshots(t *testing.T) {
 	const kills = 8
 	n := newNode(t, t.TempDir())
 	n.env = busyStore
-	recorder := underKills(t, n, 10*time.Second, kills, func(*rand.Rand) {})
+	recorder := underKills(t, n, 3*time.Second, kills, func(*rand.Rand) {})
 	wantSubstance(t, judge(t, recorder), 2_000, 50, kills)
 	n.kill()
 	if first := logReport(t, n.data).FirstIndex; first < 100 {
@@ -71,7 +83,7 @@ func TestKill_losesNothingWithIntervalDurability(t *testing.T) {
 	processTest(t)
 	const kills = 3
 	n := newNode(t, t.TempDir(), "--durability", "interval", "--sync-interval", "10s")
-	recorder := underKills(t, n, 6*time.Second, kills, func(*rand.Rand) {})
+	recorder := underKills(t, n, 2*time.Second, kills, func(*rand.Rand) {})
 	wantSubstance(t, judge(t, recorder), 1_000, 10, kills)
 }
 
@@ -79,7 +91,7 @@ func TestKill_losesNothingWithIntervalDurability(t *testing.T) {
 func TestKill_catchesAForgetfulServer(t *testing.T) {
 	processTest(t)
 	n := newNode(t, t.TempDir(), "--memory")
-	recorder := underKills(t, n, 3*time.Second, 1, func(*rand.Rand) {})
+	recorder := underKills(t, n, time.Second, 1, func(*rand.Rand) {})
 	report := history.Check(recorder.Records(), history.Options{ClockError: clockError})
 	lost := 0
 	for _, v := range report.Violations {

@@ -20,6 +20,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
@@ -61,8 +62,8 @@ func processTest(t *testing.T) {
 }
 
 const (
-	startTimeout = 30 * time.Second
-	stopTimeout  = 10 * time.Second
+	startTimeout = await.Limit
+	stopTimeout  = 25 * time.Second // less than the polls wait that a stop must end
 )
 
 // node is a server that can be started again and again on the same data and

@@ -204,9 +204,13 @@ func (c *Cluster) Master(ctx context.Context, set string) (*Member, error) {
 // Topology returns where everybody is, and will be.
 func (c *Cluster) Topology() router.Topology { return &c.topology }
 
+// silence is how long routers wait for a member that says nothing. Members that die here close their connections, so a
+// silent one is only waiting for a processor.
+const silence = time.Minute
+
 // Router makes a router of a process that has no storage. Close it before the cluster.
 func (c *Cluster) Router() (*router.Router, error) {
-	return router.New(router.Options{Topology: c.Topology(), ClusterID: ClusterID, BucketCount: c.opts.Buckets, Logger: c.opts.Logger})
+	return router.New(router.Options{Topology: c.Topology(), ClusterID: ClusterID, BucketCount: c.opts.Buckets, Logger: c.opts.Logger, Silence: silence})
 }
 
 // Close ends all members.

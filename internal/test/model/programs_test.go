@@ -14,7 +14,7 @@ import (
 var (
 	seedFlag     = flag.Uint64("model.seed", 1, "seed of the first program; the next one has the next")
 	programsFlag = flag.Int("model.programs", 0, "number of programs; 0: as many as there is time for")
-	timeFlag     = flag.Duration("model.time", 10*time.Second, "time for each size of cluster")
+	timeFlag     = flag.Duration("model.time", 5*time.Second, "time for each size of cluster")
 )
 
 func TestPrograms_on_one_node_and_on_three(t *testing.T) {

@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"flag"
 	"reflect"
 	"testing"
 	"time"
@@ -19,9 +20,14 @@ func policyNamed(t *testing.T, name string) Policy {
 	return Policy{}
 }
 
-// mean of three seeds.
+var deep = flag.Bool("deep", false, "judge the mean of three seeds instead of one seed")
+
+// run simulates a world for its whole duration.
 func run(t *testing.T, w World, p Policy) *Result {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("a long simulation")
+	}
 	var runs []*Result
 	for seed := uint64(1); seed <= 3; seed++ {
 		r, err := Run(w, p, seed)
@@ -29,7 +35,7 @@ func run(t *testing.T, w World, p Policy) *Result {
 			t.Fatal(err)
 		}
 		runs = append(runs, r)
-		if testing.Short() {
+		if !*deep {
 			break
 		}
 	}
@@ -111,6 +117,9 @@ func TestQuarter_theApertureOfABusyClientWidens(t *testing.T) {
 }
 
 func TestStorm_theBudgetHoldsTheLoadDown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a long simulation")
+	}
 	// load is the attempts per request between two times.
 	load := func(r *Result, from, to time.Duration) float64 {
 		attempts, requests := 0, 0

@@ -25,6 +25,9 @@ func studyNamed(t *testing.T, name string) Study {
 
 func run(t *testing.T, s Study, seed uint64) *Result {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("a long simulation")
+	}
 	r, err := Run(context.Background(), s, seed, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -201,7 +201,7 @@ func TestRoom_whatIsTooFreshToBeToldIsToldLater(t *testing.T) {
 
 // TestRoom_theReserveLetsAFullDiskStart: a queue can be purged only while the store runs.
 func TestRoom_theReserveLetsAFullDiskStart(t *testing.T) {
-	d := newDisk(vfs.NewMem(), 900<<20, 1000<<20)
+	d := newDisk(vfs.NewMem(), 90<<20, 100<<20)
 	o := Options{Dir: t.TempDir(), fs: d}
 	exists := func() bool { _, err := d.Stat(d.PathJoin(o.Dir, reserveName)); return err == nil }
 	e := mustOpen(t, o)
@@ -211,7 +211,7 @@ func TestRoom_theReserveLetsAFullDiskStart(t *testing.T) {
 	}
 	mustClose(t, e)
 
-	d.free.Store(50 << 20) // what the reserve holds
+	d.free.Store(5 << 20) // what the reserve holds
 	e = mustOpen(t, o)
 	if exists() {
 		t.Error("the start did not take the reserve")
@@ -222,7 +222,7 @@ func TestRoom_theReserveLetsAFullDiskStart(t *testing.T) {
 	}
 	mustCall(t, e, "add", "a") // the engine itself refuses nothing
 
-	d.free.Store(900 << 20)
+	d.free.Store(90 << 20)
 	await.True(t, "there is room again", func() bool { return !e.NoRoom() })
 	mustClose(t, e)
 }

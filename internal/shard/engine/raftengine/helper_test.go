@@ -254,6 +254,9 @@ func copyTree(t testing.TB, from, to string) {
 		if d.IsDir() {
 			return os.MkdirAll(target, 0o755)
 		}
+		if rel == reserveName {
+			return nil // it is large, and holds no data
+		}
 		in, err := os.Open(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // a file of the log that is being prepared

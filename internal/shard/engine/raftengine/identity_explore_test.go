@@ -80,6 +80,9 @@ var deepModel = commandline.Bool("deep", false, "explore the members of a group 
 // TestMembers_everyOrderOfEvents: one master in each term, which has everything that was committed
 // before; and from everywhere a way back to a group in which everybody who runs has its vote.
 func TestMembers_everyOrderOfEvents(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a long exploration")
+	}
 	for _, e := range []struct {
 		name        string
 		quick, deep modelBounds

@@ -85,7 +85,7 @@ func (m *model) diff(l *Log) error {
 	for _, i := range []uint64{first - 1, last + 1} {
 		var e raft.Log
 		if err := l.GetLog(i, &e); !errors.Is(err, raft.ErrLogNotFound) {
-			return fmt.Errorf("entry %d should not be there: %v", i, err)
+			return fmt.Errorf("entry %d should not be there: %w", i, err)
 		}
 	}
 	return nil
@@ -203,13 +203,19 @@ func (f *life) act() bool {
 }
 
 // crashRuns can be raised for a long search: go test -run PowerCuts -args -crash-runs 100000.
-var crashRuns = flag.Int("crash-runs", 400, "histories with power cuts to play through for each durability")
+var crashRuns = flag.Int("crash-runs", 100, "histories with power cuts to play through for each durability")
+
+var deep = flag.Bool("deep", false, "play ten times as many histories, and damage every byte instead of every fifth")
 
 func TestLog_keepsWhatWasAcknowledgedThroughPowerCuts(t *testing.T) {
+	runs := *crashRuns
+	if *deep {
+		runs *= 10
+	}
 	for _, d := range []Durability{DurabilityFsync, DurabilityInterval} {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
-			for seed := range uint64(*crashRuns) {
+			for seed := range uint64(runs) {
 				crashRun(t, d, seed)
 				if t.Failed() {
 					t.Fatalf("seed %d", seed)

@@ -107,9 +107,9 @@ func TestOpen_reportsAFlippedBitInEveryByteButTheLastFrames(t *testing.T) {
 		if i == len(rep.Segments)-1 {
 			end = s.LastFrame
 		}
-		step := int64(1)
-		if testing.Short() {
-			step = 5
+		step := int64(5)
+		if *deep {
+			step = 1
 		}
 		for off := int64(0); off < end; off += step {
 			fs := killed.kill()

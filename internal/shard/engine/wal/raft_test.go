@@ -5,6 +5,7 @@ import (
 	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -105,6 +106,11 @@ func TestRaft_commandsSurvivePowerCuts(t *testing.T) {
 }
 
 func TestRaft_aFollowerDropsWhatWasNeverCommitted(t *testing.T) {
+	// In virtual time, a leader loses its office only when the test cuts it off.
+	synctest.Test(t, followerDropsWhatWasNeverCommitted)
+}
+
+func followerDropsWhatWasNeverCommitted(t *testing.T) {
 	servers := []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}, {ID: "c", Address: "c"}}
 	var ms []*member
 	connect := func(on bool, one *member) {

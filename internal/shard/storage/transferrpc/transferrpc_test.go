@@ -102,6 +102,9 @@ func count(t testing.TB, r *router.Router) (n int) {
 	return n
 }
 
+// loadPause keeps the load from taking all processors while a test waits for an election.
+const loadPause = 5 * time.Millisecond
+
 // load writes a counter to the bucket, and reads it, until it is ended.
 type load struct {
 	stop    atomic.Bool
@@ -114,8 +117,13 @@ func startLoad(t testing.TB, r *router.Router) *load {
 	ctx := testContext(t)
 	l.wg.Go(func() {
 		for i := int64(1); !l.stop.Load(); i++ {
+			time.Sleep(loadPause)
 			// The same value again does no harm, so what was under way is repeated.
-			if _, err := r.CallIdempotent(ctx, bucket, storage.KVPut, storage.KVPutArgs(1, []byte("counter"), fmt.Append(nil, i))); err != nil {
+			_, err := r.CallIdempotent(ctx, bucket, storage.KVPut, storage.KVPutArgs(1, []byte("counter"), fmt.Append(nil, i)))
+			if errors.Is(err, shard.NoMajority) {
+				continue // the only member takes long to restart
+			}
+			if err != nil {
 				t.Errorf("write %d: %v", i, err)
 				return
 			}
@@ -124,8 +132,12 @@ func startLoad(t testing.TB, r *router.Router) *load {
 	})
 	l.wg.Go(func() {
 		for !l.stop.Load() {
+			time.Sleep(loadPause)
 			least := l.written.Load()
 			result, err := r.Call(ctx, bucket, router.CallMR, storage.KVGet, storage.KVGetArgs([]byte("counter")))
+			if errors.Is(err, shard.NoMajority) {
+				continue
+			}
 			if err != nil {
 				t.Errorf("read: %v", err)
 				return

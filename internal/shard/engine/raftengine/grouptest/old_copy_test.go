@@ -3,6 +3,7 @@ package grouptest
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,10 @@ import (
 func copyOf(t *testing.T, m *member) string {
 	t.Helper()
 	dir := t.TempDir()
+	// The reserve is large and holds no data. The next start creates it again.
+	if err := os.RemoveAll(filepath.Join(m.dir, "reserve")); err != nil {
+		t.Fatal(err)
+	}
 	if err := os.CopyFS(dir, os.DirFS(m.dir)); err != nil {
 		t.Fatal(err)
 	}

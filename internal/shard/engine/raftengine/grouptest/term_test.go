@@ -9,8 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // termlessDisk cannot write the file with the term while broken is set.
@@ -37,9 +39,15 @@ func TestTerm_thatCannotBeStoredFailsTheMemberWithoutAPanic(t *testing.T) {
 	g.add("a")
 	victim := g.replica()
 	disks[victim].broken.Store(true)
+	// The victim may have been elected meanwhile. The term changes only if it loses that office.
 	for _, m := range g.members {
 		if m != victim {
 			m.kill()
+		}
+	}
+	await.True(t, "there is no master", func() bool { return victim.engine.Status().State != engine.Master })
+	for _, m := range g.members {
+		if m != victim {
 			m.start()
 		}
 	}
