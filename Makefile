@@ -8,12 +8,25 @@ BIN    := bin
 SHELL  := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 
-# Packages whose tests run after the unit tests and without the race detector:
-# those that start real processes, where the shipped binary is under test, and the
-# simulators, the pure rules of partitions, scaling and bucket moves, and the random programs of the model,
-# which run in virtual time and have much to compute.
-PROCESS_TESTS := ./internal/test/crashtest/... ./internal/test/faults/... ./internal/test/model/... \
-	./internal/measure/simulate/... ./internal/matching/partition/... ./internal/matching/scaling ./internal/shard
+# The compiler, the checkers and the tests spend much of their time collecting garbage. This trades memory for that time.
+test quick check unit sequential process deep: export GOGC ?= 400
+
+# These packages run without the race detector, because they test the shipped binary.
+PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/...
+
+# So do these, which have much to compute and take one step at a time: simulators, pure rules and models.
+SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./internal/measure/simulate/... \
+	./internal/matching/partition/... ./internal/matching/scaling ./internal/shard
+
+# So do the tests that match SEQUENTIAL_TESTS in MIXED_PACKAGES. All their other tests keep the race detector.
+MIXED_PACKAGES   := ./balance ./internal/shard/engine/raftengine
+SEQUENTIAL_TESTS := ^Test(Members|P2C|Panic|PeakEWMA|Ring|WeightClasses|Window)_
+
+# make quick does not even link these. Nearly all their tests need processes, whole replica sets or long simulations.
+SLOW_PACKAGES := ./examples/... ./internal/test/chaos ./internal/test/crashtest ./internal/measure/... \
+	./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/shard/rebalancer/routed
+
+all-but = $$($(GO) list ./... | grep -v -F -x -f <($(GO) list $(1)))
 
 # Longer fuzzing: make fuzz FUZZTIME=1m, or FUZZTIME=10000000x for a number of runs. FUZZ=Port selects tests by name.
 FUZZTIME ?= 10s
@@ -43,15 +56,15 @@ install: ## Install switchyard into GOBIN
 # ---- tests -----------------------------------------------------------------
 
 .PHONY: test
-test: check unit process ## Everything: checks, unit tests with -race, process tests
+test: check unit sequential process ## Everything: checks, unit tests with -race, simulations, process tests
 
 .PHONY: quick
-quick: ## A first answer while you work: vet, and the tests that start no process, without the race detector
-	@$(GO) vet ./...
-	@$(GO) test -short -timeout 5m ./...
+quick: vet ## A first answer while you work: vet, and the short tests, without the race detector
+	@echo "== short tests"
+	@scripts/test.sh -short $(call all-but,$(SLOW_PACKAGES))
 
 .PHONY: check
-check: check-format check-proto check-modules check-build check-vulnerabilities lint ## All checks that run no test
+check: check-format check-proto check-modules vet check-vulnerabilities lint ## All checks that run no test
 
 .PHONY: check-format
 check-format:
@@ -69,10 +82,9 @@ check-modules:
 	@$(GO) mod verify
 	@$(GO) mod tidy -diff
 
-.PHONY: check-build
-check-build:
-	@echo "== build, vet"
-	@$(GO) build ./...
+.PHONY: vet
+vet:
+	@echo "== vet"
 	@$(GO) vet ./...
 
 .PHONY: check-vulnerabilities
@@ -88,12 +100,24 @@ lint: ## staticcheck with the settings of staticcheck.conf
 .PHONY: unit
 unit: ## Unit tests with the race detector, fuzz seeds included
 	@echo "== unit tests (-race)"
-	@$(GO) test -race -timeout 8m $$($(GO) list ./... | grep -v -F -x -f <($(GO) list $(PROCESS_TESTS)))
+	@scripts/test.sh -race $(call all-but,$(PROCESS_PACKAGES) $(SEQUENTIAL_PACKAGES) $(MIXED_PACKAGES))
+	@scripts/test.sh -race -skip '$(SEQUENTIAL_TESTS)' $(MIXED_PACKAGES)
+
+.PHONY: sequential
+sequential: ## Simulations, explorations and models, without the race detector
+	@echo "== sequential tests"
+	@scripts/test.sh $(SEQUENTIAL_PACKAGES)
+	@scripts/test.sh -run '$(SEQUENTIAL_TESTS)' $(MIXED_PACKAGES)
 
 .PHONY: process
-process: ## Process tests (kill -9, torn log, full disk, vanished workers) and those with one goroutine
+process: ## Process tests: kill -9, torn log, full disk, vanished workers
 	@echo "== process tests"
-	@$(GO) test -count=1 -timeout 8m $(PROCESS_TESTS)
+	@scripts/test.sh -count=1 $(PROCESS_PACKAGES)
+
+.PHONY: deep
+deep: ## The long forms of explorations, simulations and crash tests
+	@scripts/test.sh -count=1 -timeout 0 ./internal/shard ./internal/shard/engine/raftengine ./internal/shard/engine/wal \
+		./internal/shard/storage ./internal/measure/simulate/balance ./internal/test/crashtest -deep
 
 # Faults, in long: make chaos SEED=7 RUNS=10 SCENARIO="kill stale". SCENARIO=store is the store in one
 # process, for DURATION; the others are clusters of real processes (go run ./internal/test/faults -h). All of
@@ -129,7 +153,7 @@ attacks: ## Hostile clients against a real process: its resident memory must sta
 	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks
 
 .PHONY: verify
-verify: attacks chaos model mutants ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep attacks chaos model mutants ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME
