@@ -157,14 +157,14 @@ const purgeChunk = 1000
 
 // PurgePartition implements v1.MatchingServiceServer.
 func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionRequest) (*v1.PurgePartitionResponse, error) {
-	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
-	if err := checkNumber(id.Number); err != nil {
+	id, err := partitionOf(&v1.PartitionHeader{Partition: req.GetPartition(), StickyWorker: req.GetStickyWorker()}, req.GetNamespace(), req.GetQueue())
+	if err != nil {
 		return nil, err
 	}
 	resp := &v1.PurgePartitionResponse{}
 	if e.present(id) == nil {
-		// Loading a partition that has never been used would cost a write and memory for nothing.
-		if _, ok, err := e.StoredMeta(ctx, id); err != nil || !ok {
+		// Loading a partition without tasks would cost a write and memory for nothing.
+		if m, _, err := e.StoredMeta(ctx, id); err != nil || m.Counts.Tasks() == 0 {
 			return resp, err
 		}
 	}
@@ -192,7 +192,7 @@ func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionReque
 			resp.Purged += int64(r.Removed)
 		}
 	}
-	err := purge(func(v *storage.View, o *runner) (c chunk, err error) {
+	err = purge(func(v *storage.View, o *runner) (c chunk, err error) {
 		m, err := queues.ViewMeta(v, o.id)
 		if err != nil || m == nil {
 			return c, err

@@ -101,18 +101,18 @@ func TestSticky_a_purge_removes_waiting_tasks_and_spares_leases(t *testing.T) {
 	f.makeQueue("q", 1)
 	poll := func(worker string, wait time.Duration) []*v1.LeasedTask {
 		req := stickyPoll("q", worker, wait)
-		req.LeaseTime = durationpb.New(time.Hour)
+		req.LeaseTime, req.MaxTasks = durationpb.New(time.Hour), 1
 		resp, err := f.PollTasks(f.ctx, req)
 		require.NoError(t, err)
 		return resp.GetTasks()
 	}
 	for _, worker := range []string{"gone", "busy"} {
-		await.NoError(t, "the task is added", func() error { poll(worker, 0); return f.addSticky("q", worker, spec("x")) })
+		await.NoError(t, "the tasks are added", func() error { poll(worker, 0); return f.addSticky("q", worker, spec("x"), spec("y")) })
 	}
 	leased := poll("busy", await.Limit)
 	resp, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	require.EqualValues(t, 1, resp.GetPurged())
+	require.EqualValues(t, 3, resp.GetPurged())
 	require.Empty(t, poll("gone", 0))
 	require.Equal(t, []string{""}, f.complete("q", leased...))
 }

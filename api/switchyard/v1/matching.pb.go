@@ -2688,6 +2688,7 @@ type PurgePartitionRequest struct {
 	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	IncludeDead   bool                   `protobuf:"varint,4,opt,name=include_dead,json=includeDead,proto3" json:"include_dead,omitempty"`
+	StickyWorker  string                 `protobuf:"bytes,5,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2748,6 +2749,13 @@ func (x *PurgePartitionRequest) GetIncludeDead() bool {
 		return x.IncludeDead
 	}
 	return false
+}
+
+func (x *PurgePartitionRequest) GetStickyWorker() string {
+	if x != nil {
+		return x.StickyWorker
+	}
+	return ""
 }
 
 type PurgePartitionResponse struct {
@@ -3911,12 +3919,13 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x05stats\x18\x03 \x01(\v2\x19.switchyard.v1.QueueStatsR\x05stats\x12/\n" +
 	"\apollers\x18\x04 \x03(\v2\x15.switchyard.v1.PollerR\apollers\x126\n" +
 	"\x06counts\x18\x05 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\x12;\n" +
-	"\ascaling\x18\x06 \x01(\v2!.switchyard.v1.QueueScalingStatusR\ascaling\"\x8c\x01\n" +
+	"\ascaling\x18\x06 \x01(\v2!.switchyard.v1.QueueScalingStatusR\ascaling\"\xb1\x01\n" +
 	"\x15PurgePartitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12!\n" +
-	"\finclude_dead\x18\x04 \x01(\bR\vincludeDead\"0\n" +
+	"\finclude_dead\x18\x04 \x01(\bR\vincludeDead\x12#\n" +
+	"\rsticky_worker\x18\x05 \x01(\tR\fstickyWorker\"0\n" +
 	"\x16PurgePartitionResponse\x12\x16\n" +
 	"\x06purged\x18\x01 \x01(\x03R\x06purged\"|\n" +
 	"\x1dListPartitionDeadTasksRequest\x12\x1c\n" +

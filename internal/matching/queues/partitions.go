@@ -172,18 +172,25 @@ func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1
 	if err != nil {
 		return nil, err
 	}
+	// Sticky queues are included, because the tasks of a worker that is gone count against the quota for a day.
+	root := routing.Root(req.GetNamespace(), req.GetQueue())
+	ids, err := q.StickyQueues(ctx, root, math.MaxInt64)
+	if err != nil {
+		return nil, err
+	}
+	for n := range CountsOf(row).GetRead() {
+		ids = append(ids, root.Sibling(n))
+	}
 	var done progress
-	err = q.changeEach(ctx, CountsOf(row).GetRead(), func(n int32) error {
-		id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: n}
+	err = q.changeEach(ctx, int32(len(ids)), func(i int32) error {
+		id := ids[i]
 		return q.callRemaining(ctx, id, func(peer v1.MatchingServiceServer) error {
-			part, err := peer.PurgePartition(ctx, &v1.PurgePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: n, IncludeDead: req.GetIncludeDead()})
+			part, err := peer.PurgePartition(ctx, &v1.PurgePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number,
+				StickyWorker: id.Sticky, IncludeDead: req.GetIncludeDead()})
 			done.note(part.GetPurged(), err)
 			return err
 		})
 	})
-	if err == nil {
-		err = q.purgeSticky(ctx, req, &done)
-	}
 	if err != nil {
 		return nil, done.failed("purge", err)
 	}

@@ -3,9 +3,7 @@ package queues
 import (
 	"context"
 	"encoding/binary"
-	"math"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -60,28 +58,6 @@ func (q *Queues) DropSticky(ctx context.Context, id routing.Partition, force boo
 	home := id.Sibling(0)
 	_, err = q.router.Call(ctx, q.BucketOf(home), router.CallRW, FnStickyForget, QueueArgs(home.Hash(), stickyKey(id), nil))
 	return 0, q.StoreError(err)
-}
-
-// purgeSticky deletes the sticky queues that have only tasks which the purge concerns. Those of workers
-// that are gone would otherwise use up the namespace's quota for a day.
-func (q *Queues) purgeSticky(ctx context.Context, req *v1.PurgeQueueRequest, done *progress) error {
-	ids, err := q.StickyQueues(ctx, routing.Root(req.GetNamespace(), req.GetQueue()), math.MaxInt64)
-	if err != nil {
-		return err
-	}
-	return q.changeEach(ctx, int32(len(ids)), func(i int32) error {
-		m, _, err := q.StoredMeta(ctx, ids[i])
-		if c := m.Counts; err != nil || c.Tasks() == 0 || c.Leased > 0 || c.Dead > 0 && !req.GetIncludeDead() {
-			return err
-		}
-		// The row of its last use stays, because its worker may load it again at once.
-		if _, err = q.DropPartition(ctx, ids[i], true); err != nil {
-			done.note(0, err)
-			return err
-		}
-		done.note(m.Counts.Tasks(), nil)
-		return nil
-	})
 }
 
 func useSticky(tx *storage.Tx, args []byte) ([]byte, error) {

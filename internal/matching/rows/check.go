@@ -118,6 +118,8 @@ type checker struct {
 // Read returns the page.
 func (from Check) Read(v View) (Page, error) {
 	c := checker{Check: from, view: v, changed: map[rowKey][]byte{}, inBacklog: map[uint64]bool{}}
+	// A plain check applies the remedies in memory too, so that it reports what a repair would. Tasks that it sets
+	// aside get numbers that no real task can have.
 	c.FreeSeq = cmp.Or(c.FreeSeq, seqLimit)
 	read, full := 0, false
 	for ; c.Step < len(steps); c.Step, c.From = c.Step+1, nil {
@@ -134,12 +136,14 @@ func (from Check) Read(v View) (Page, error) {
 			}
 			c.Census.Rows++
 			read += len(value)
+			// The scan still returns the stored value of a row that an earlier remedy has replaced or deleted.
 			if _, fixed := c.changed[rowKey{step.space, string(key)}]; !fixed {
 				c.space, c.row = step.space, Finding{Space: step.name, Key: key, Value: value}
 				step.check(&c, key, value)
 			}
 			return c.err == nil
 		})
+		// A row that could not be read looks missing, so no finding of this page can be trusted.
 		if err = cmp.Or(err, c.err); err != nil {
 			return Page{}, err
 		}
@@ -148,6 +152,7 @@ func (from Check) Read(v View) (Page, error) {
 		}
 	}
 	if from.FreeSeq == 0 {
+		// These changes may contain the made-up numbers, and must never be written.
 		c.FreeSeq, c.page.Changes = 0, nil
 	}
 	c.page.Next, c.page.Last = c.Check, !full
@@ -163,6 +168,7 @@ func (c *checker) get(space keyspace.Space, key []byte) []byte {
 	if c.err = cmp.Or(c.err, err); !ok {
 		return nil
 	}
+	// The copy is not nil even if the row is empty, which tells a damaged row from a missing one.
 	return append([]byte{}, value...)
 }
 
@@ -197,6 +203,7 @@ func (c *checker) bookkeeping(key, value []byte) {
 	case c.space == SpacePasses:
 		_, err = readPasses(row, c.UID)
 	case len(key) == 8:
+		// The clock's space has the partition's time under the bare uid, and rate limits under longer keys.
 		_, err = readTime(row, c.UID)
 	default:
 		_, err = readAllowances(row, c.UID)
@@ -240,11 +247,14 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	if m.Decode(stored) != nil {
 		report("the row cannot be read")
 		m = Meta{NextSeq: c.LastSeq + 1, LastAdded: now, Counts: c.Counts, Bytes: c.Bytes}
+		// The identity cannot be recomputed: the uid leads to the other rows, and the range id fences former owners.
+		// It has a fixed place at the front, so it survives damage further on.
 		m.UID, m.RangeID, m.Batch, _ = MetaIdentity(stored)
 		for i, b := range c.Backlog {
 			m.Priorities[i] = priorityMeta{Fresh: b.Fresh, Base: max(b.Low, 1) - 1, Last: b.High}
 		}
 	}
+	// A fresh task has no state row. If its body has vanished, this difference is the only sign of it.
 	if lost := m.Counts.Tasks() - c.Counts.Tasks(); lost > 0 {
 		report("it counts %d tasks, but only %d have rows: either the count is wrong, or the rest are lost", m.Counts.Tasks(), c.Counts.Tasks())
 	} else if m.Counts != c.Counts {
@@ -252,18 +262,21 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	} else if m.Bytes != c.Bytes {
 		report("it counts %d bytes, but the tasks have %d", m.Bytes, c.Bytes)
 	}
+	// A number that is given out again would mix the rows of two tasks.
 	if m.NextSeq <= c.LastSeq || m.NextSeq >= seqLimit {
 		report("its next sequence number is %d, but the highest in use is %d", m.NextSeq, c.LastSeq)
 		m.NextSeq = c.LastSeq + 1
 	}
 	for i, b := range c.Backlog {
 		p := &m.Priorities[i]
+		// If the totals differ, that has been reported, and this would only repeat it.
 		if p.Fresh != b.Fresh && m.Counts == c.Counts {
 			report("it counts %d fresh tasks of priority %d, but there are %d", p.Fresh, i, b.Fresh)
 		}
 		if p.Fresh = b.Fresh; b.Fresh == 0 {
 			continue
 		}
+		// Reads of the backlog start at Low. A value that is too low costs time; one that is too high strands tasks.
 		if m.Used |= 1 << i; p.Low > b.Low {
 			report("it hides tasks of priority %d: the backlog begins at pass %d, not %d", i, b.Low, p.Low)
 			p.Low = b.Low

@@ -57,6 +57,7 @@ func (c *checker) schedule(key, _ []byte) {
 		c.report("the index of the schedule does not lead to this row", "rebuild the index")
 		c.set(SpaceWhen, c.seqKey(seq), when(scheduledAt(key)).Append(nil))
 	} else if scheduledAt(indexed) != scheduledAt(key) {
+		// The row that the index leads to stays, so the task is neither lost nor delivered twice.
 		c.discard("the task is also scheduled for another time")
 	}
 }
@@ -75,9 +76,12 @@ func (c *checker) body(key, value []byte) {
 		return
 	}
 	row, ok := c.idRow(t.ID)
+	// The row of an id is not rewritten when the body leaves the backlog, so for a deferred body its location may
+	// be out of date.
 	indexed := ok && row.Seq == seq && row.Ending == EndingNone && (loc.Deferred || row.Loc == loc)
 	switch {
 	case seq == 0:
+		// The state rows under that number may be the other task's, so this one needs a number of its own.
 		c.setAside(t, 0, "the task's key is invalid, or has the sequence number of another task")
 	case !indexed && c.idTaken(t.ID, seq):
 		c.setAside(t, seq, fmt.Sprintf("another task also has the id %v", t.ID))
@@ -129,8 +133,10 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 		return true
 	}
 	counts := &c.Census.Counts
+	// Only a body in the backlog may have no state. Nothing would ever deliver a deferred one without it.
 	if states == 0 && !loc.Deferred {
 		b := &c.Census.Backlog[loc.Priority]
+		// The backlog is scanned in order, so the first task of a priority has its lowest pass.
 		if b.Fresh++; b.Fresh == 1 {
 			b.Low = loc.Pass
 		}
@@ -140,6 +146,7 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 	if l, ok := c.lease(seq); ok && l.Loc == loc && l.ID == id {
 		return keep(SpaceLeases, "leased", &counts.Leased, l.LastError)
 	}
+	// Dead wins over scheduled, because an operator can redrive a task but cannot undo its delivery.
 	var d DeadRow
 	if d.decode(c.get(SpaceDead, c.seqKey(seq))) == nil && d.Loc == loc {
 		return keep(SpaceDead, "dead", &counts.Dead, d.LastError)
@@ -152,6 +159,7 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 }
 
 func (c *checker) deleteStates(seq uint64, except keyspace.Space) {
+	// The schedule goes first, because its row can be found only while the row in when exists.
 	if key, row := c.scheduled(seq); row != nil && except != SpaceWhen {
 		c.set(SpaceSchedule, key, nil)
 	}
@@ -169,8 +177,11 @@ func (c *checker) state(key, _ []byte) {
 		c.discard("the key is invalid")
 		return
 	}
+	// Only a task on its first lease has a state while its body is still in the backlog, and only the lease says
+	// where in the backlog that is.
 	l, leased := c.lease(seq)
 	if c.bodyAt(deferred, seq) == nil && (!leased || c.bodyAt(l.Loc, seq) == nil) {
+		// The task's content is gone. Deleting this row too would hide the loss from the operator.
 		c.setAside(c.standIn(l.ID), seq, "the row leads to no task")
 	}
 }
@@ -181,6 +192,8 @@ func (c *checker) id(key, value []byte) {
 		c.discard("the row cannot be read")
 		return
 	}
+	// Ids are remembered after their tasks have ended, so a row without a body is normal. Its number must not be
+	// given out again, or the id would lead to another task.
 	c.Census.LastSeq = max(c.Census.LastSeq, row.Seq)
 	if found, ok := c.follow(row); ok && found != routing.TaskID(key[8:]) {
 		c.discard(fmt.Sprintf("the id %v leads to task %v", routing.TaskID(key[8:]), found))
@@ -224,6 +237,7 @@ func (c *checker) setAside(t Body, seq uint64, problem string) {
 		seq = c.FreeSeq
 		c.FreeSeq++
 	}
+	// The deletions come first, because the dead task may get the very key that the damaged row had.
 	c.deleteStates(seq, SpaceDead)
 	c.set(c.space, c.row.Key, nil)
 	if t.ID == (routing.TaskID{}) || c.idTaken(t.ID, seq) {
