@@ -60,8 +60,10 @@ func (e *Engine) learnPlacement(ctx context.Context, o *runner, version int64) e
 }
 
 // addAtHome adds the tasks whose home is this partition and passes the others on. It returns the results of the latter
-// at their indices, or nil if there are none.
-func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAddTasksRequest, a *partition.Add) (passed []*v1.AddTasksResponse_Result, err error) {
+// at their indices, or nil if there are none, even with an error. passed has those of an earlier try.
+func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAddTasksRequest, a *partition.Add,
+	passed []*v1.AddTasksResponse_Result,
+) (_ []*v1.AddTasksResponse_Result, err error) {
 	pinned := preq.GetHeader().GetCounts() == nil && preq.GetPlacement() == 0
 	for { // each round has a newer placement
 		a.Anew()
@@ -92,9 +94,33 @@ func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAdd
 			return passed, err
 		}
 		if err := e.learnPlacement(ctx, o, h.version+1); err != nil {
-			return nil, err
+			return passed, err
 		}
 	}
+}
+
+// finishAdd handles a batch that was refused because of stale partition counts. If a part of it has been stored, it
+// routes the batch again itself. The caller would do the same, but would take that part for duplicates.
+func (e *Engine) finishAdd(ctx context.Context, req *v1.AddTasksRequest, a *partition.Add, passed []*v1.AddTasksResponse_Result,
+	refusal error,
+) (*v1.PartitionAddTasksResponse, error) {
+	var stored []int
+	for i := range a.Items {
+		if a.Items[i].Tried || passed != nil && passed[i] != nil && passed[i].GetError() == nil && !passed[i].GetAlreadyAdded() {
+			stored = append(stored, i)
+		}
+	}
+	if stored == nil {
+		return nil, refusal
+	}
+	resp, err := e.AddTasks(ctx, req)
+	if err != nil {
+		return nil, reason.Uncertain(err)
+	}
+	for _, i := range stored {
+		resp.Results[i].AlreadyAdded = false
+	}
+	return &v1.PartitionAddTasksResponse{Response: resp}, nil
 }
 
 // addIndex notes an item for a partition, unless it was the last one noted. Most adds never need the map.

@@ -1,6 +1,7 @@
 package matching
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -262,4 +263,39 @@ func TestQueue_with_fewer_partitions_still_says_how_tasks_ended_in_the_others(t 
 		require.Equal(t, reason.TaskCancelled, reason.Of(err))
 		require.Equal(t, []string{reason.TaskAlreadyCompleted}, f.complete("q", leases[i]))
 	}
+}
+
+// lagging leads to an engine whose partition 1 refuses its first add, as if it had not heard of new counts.
+type lagging struct {
+	*Engine
+	refused atomic.Bool
+}
+
+func (l *lagging) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
+	return l, true, nil
+}
+
+func (l *lagging) PartitionAddTasks(ctx context.Context, req *v1.PartitionAddTasksRequest) (*v1.PartitionAddTasksResponse, error) {
+	if req.GetHeader().GetPartition() == 1 && !l.refused.Swap(true) {
+		return nil, queues.StaleCounts(&v1.PartitionCounts{Read: 1, Write: 1}, routing.Root("default", "q"), "has no partition 1")
+	}
+	return l.Engine.PartitionAddTasks(ctx, req)
+}
+
+func TestAdd_that_meets_stale_counts_halfway_does_not_call_its_own_tasks_duplicates(t *testing.T) {
+	peers := &lagging{}
+	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Peers = peers })
+	peers.Engine = f.Engine
+	f.makeQueue("q", 3)
+	// The root stores a third of them, and passes a third on to each of the others.
+	resp, err := f.PartitionAddTasks(f.ctx, &v1.PartitionAddTasksRequest{
+		Header:  &v1.PartitionHeader{Counts: &v1.PartitionCounts{Read: 3, Write: 3}},
+		Request: &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: someTasks(100, false)},
+	})
+	require.NoError(t, err)
+	require.True(t, peers.refused.Load())
+	for _, r := range resp.GetResponse().GetResults() {
+		require.False(t, r.GetAlreadyAdded())
+	}
+	require.EqualValues(t, 100, f.describe("q").GetCounts().GetReady())
 }

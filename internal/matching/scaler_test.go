@@ -50,7 +50,6 @@ func TestScaling_from_1_to_32_partitions_and_back_loses_nothing(t *testing.T) {
 		added   sync.Map
 		seen    sync.Map
 		nAdded  atomic.Int64
-		nSeen   atomic.Int64
 		repeats atomic.Int64
 		adding  = make(chan struct{})
 		wg      sync.WaitGroup
@@ -71,7 +70,7 @@ func TestScaling_from_1_to_32_partitions_and_back_loses_nothing(t *testing.T) {
 				resp, err := f.AddTasks(f.ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: tasks})
 				if err != nil {
 					// Changed twice while the call was under way: it may be tried again.
-					if reason.Of(err) != reason.StalePartitionCounts {
+					if why := reason.Of(err); why != reason.StalePartitionCounts && why != reason.OutcomeUnknown {
 						t.Errorf("add: %v", err)
 						return
 					}
@@ -102,8 +101,6 @@ func TestScaling_from_1_to_32_partitions_and_back_loses_nothing(t *testing.T) {
 				for _, task := range resp.GetTasks() {
 					if _, again := seen.LoadOrStore(task.GetId(), true); again {
 						repeats.Add(1)
-					} else {
-						nSeen.Add(1)
 					}
 					done.LeaseTokens = append(done.LeaseTokens, task.GetLeaseToken())
 				}
@@ -126,15 +123,12 @@ func TestScaling_from_1_to_32_partitions_and_back_loses_nothing(t *testing.T) {
 	await.True(t, "control is back with the configuration", func() bool { return f.hasPartitions("q", 1, false) })
 	close(adding)
 	wg.Wait()
-	await.True(t, "all tasks are done", func() bool { return nSeen.Load() >= nAdded.Load() })
+	await.True(t, "all tasks are done", func() (all bool) {
+		added.Range(func(id, _ any) bool { _, all = seen.Load(id); return all })
+		return all
+	})
 	stop()
 	workers.Wait()
-	added.Range(func(id, _ any) bool {
-		if _, ok := seen.Load(id); !ok {
-			t.Errorf("task %s was lost", id)
-		}
-		return true
-	})
 	if n := repeats.Load(); n > 0 {
 		t.Errorf("%d tasks came twice", n)
 	}

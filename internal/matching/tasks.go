@@ -89,7 +89,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	for pause := backoff.New(firstRetry, lastRetry); ; {
 		counts, err = e.enter(ctx, preq.GetHeader(), id, opWrite, func(o *runner) error {
 			var err error
-			passed, err = e.addAtHome(ctx, o, preq, a)
+			passed, err = e.addAtHome(ctx, o, preq, a, passed)
 			return err
 		})
 		if err == nil {
@@ -97,6 +97,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		}
 		if reason.Of(err) == reason.StickyWorkerUnavailable {
 			return nil, cmp.Or(unsure, err) // see Queues.addTo
+		}
+		if reason.Of(err) == reason.StalePartitionCounts {
+			return e.finishAdd(ctx, req, a, passed, err)
 		}
 		// What was under way when the store lost its master is repeated: its id tells
 		// whether it arrived.
