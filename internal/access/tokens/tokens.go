@@ -76,6 +76,8 @@ func newKeySet(byID map[string][]crypto.PublicKey, fresh bool) *keySet {
 	return &keySet{byID: byID, fresh: fresh, replaced: make(chan struct{}), verified: map[[sha256.Size]byte]*access.Identity{}}
 }
 
+func (s *keySet) named(id string) oidc.KeySet { return &oidc.StaticKeySet{PublicKeys: s.byID[id]} }
+
 // New returns a verifier. It does not contact the issuer.
 func New(o Options) *Verifier {
 	v := &Verifier{opts: o, wanted: make(chan struct{}, 1)}
@@ -114,12 +116,13 @@ func (v *Verifier) verify(ctx context.Context, set *keySet, token string) (*acce
 		return nil, invalid("it is neither an API key nor a JWT that is signed with a private key")
 	}
 	header := signed.Signatures[0].Header
-	if set.byID[header.KeyID] == nil {
+	// An issuer may reuse the ID of a key, so a wrong signature can also mean that there is a new one.
+	if _, err := set.named(header.KeyID).VerifySignature(ctx, token); err != nil {
 		if set = v.next(ctx, set); set == nil || !set.fresh {
 			return nil, errNoKeys
 		}
 	}
-	verified, err := oidc.NewVerifier(v.opts.Issuer, &oidc.StaticKeySet{PublicKeys: set.byID[header.KeyID]},
+	verified, err := oidc.NewVerifier(v.opts.Issuer, set.named(header.KeyID),
 		&oidc.Config{ClientID: v.opts.Audience, SupportedSigningAlgs: []string{header.Algorithm}}).Verify(ctx, token)
 	var claims map[string]any
 	if err == nil {

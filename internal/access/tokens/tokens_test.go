@@ -25,7 +25,7 @@ import (
 
 const issuerURL = "https://issuer.example"
 
-// issuer answers without a network, with the key of one name, or not at all if that is empty.
+// issuer answers without a network, with the key of one name, or not at all if that is empty. A key's ID is its first letter.
 type issuer struct {
 	key      atomic.Value
 	requests atomic.Int64
@@ -41,7 +41,7 @@ func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
 	if name == "" {
 		return nil, errors.New("down")
 	}
-	s := oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: keyOf(name).Public(), KeyID: name, Algorithm: oidc.EdDSA}}}
+	s := oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: keyOf(name).Public(), KeyID: name[:1], Algorithm: oidc.EdDSA}}}
 	s.SetIssuer(issuerURL)
 	w := httptest.NewRecorder()
 	s.ServeHTTP(w, r)
@@ -53,7 +53,7 @@ func claimsFor(from, audience string, valid time.Duration) string {
 }
 
 func sign(key, claims string) string {
-	return oidctest.SignIDToken(keyOf(key), key, oidc.EdDSA, claims)
+	return oidctest.SignIDToken(keyOf(key), key[:1], oidc.EdDSA, claims)
 }
 
 // follow returns an issuer with the key "a", and a function that tells why a token is refused.
@@ -114,6 +114,19 @@ func TestVerifier_followsRotationAndOutlastsTheIssuer(t *testing.T) {
 		require.Equal(t, reason.Unauthenticated, refusal(sign("b", good)), "the key was withdrawn")
 		flood.Wait()
 		require.LessOrEqual(t, i.requests.Load()-before, int64(4))
+	})
+}
+
+func TestVerifier_findsANewKeyUnderAReusedID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		i, refusal := follow(t)
+		good := claimsFor(issuerURL, "us", time.Hour)
+		require.Empty(t, refusal(sign("a", good)))
+		i.key.Store("a2")
+		require.Empty(t, refusal(sign("a2", good)))
+		begin := time.Now()
+		require.Equal(t, reason.Unauthenticated, refusal(sign("a", good)))
+		require.Equal(t, fetchPause, time.Since(begin), "wrong signatures cannot flood the issuer")
 	})
 }
 
