@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -206,9 +207,11 @@ func (g gate) byCertificate(from *origin) (*access.Identity, error) {
 	return id, nil
 }
 
-// admit returns why a call to the cluster may not be made, or else a function that takes its
-// request and outcome for the audit log.
-func (g gate) admit(ctx context.Context, method string, right access.Right) (ended func(req any, err error), err error) {
+// callEnded takes the outcome of a call that was admitted, and returns the error for its caller.
+type callEnded func(req, resp any, err error) error
+
+// admit returns why a call to the cluster may not be made, or else what to call at its end.
+func (g gate) admit(ctx context.Context, method string, right access.Right) (callEnded, error) {
 	method = method[strings.LastIndexByte(method, '/')+1:]
 	changes := access.Changes(method, right)
 	if err := g.adminOnly(ctx); err != nil {
@@ -219,18 +222,47 @@ func (g gate) admit(ctx context.Context, method string, right access.Right) (end
 		return nil, err
 	}
 	id, err := g.authorize(ctx, method, right)
-	return func(req any, err error) {
+	return func(req, resp any, err error) error {
 		if changes {
-			g.auditCall(ctx, id, method, req)(err)
+			g.auditCall(ctx, id, method, auditSubject(req, resp))(err)
+		} else if id == access.Everybody && g.closed() {
+			// The node has learned of keys while the call waited for the store.
+			_, refusal := g.authorize(ctx, method, right)
+			return cmp.Or(refusal, err)
 		}
+		return err
 	}, err
+}
+
+// operatorWait is longer than keysWait, because nothing retries an operator's command.
+const operatorWait = 10 * time.Second
+
+// awaitKeys holds back a call that would otherwise be let in now, and take effect once a protected store is back.
+func (g gate) awaitKeys(ctx context.Context, method string, right access.Right) error {
+	if g.keys == nil || g.keys.HasRead() || g.closed() || !access.AwaitsKeys(method, right, g.open()) {
+		return nil
+	}
+	select {
+	case <-g.keys.FirstRead():
+		return nil
+	case <-ctx.Done():
+	case <-time.After(operatorWait):
+	}
+	return reason.New(codes.Unavailable, reason.NotReady, nil,
+		"this node has not reached the store, so it cannot tell whether this command needs an API key; see: switchyard shard info; "+
+			"to repair the store, use a storage node that has kept its data, or set access.root_key_file")
 }
 
 // authorize returns the caller, and an error unless it has a right to the cluster.
 func (g gate) authorize(ctx context.Context, method string, right access.Right) (*access.Identity, error) {
-	if from := originOf(ctx); !g.closed() && from.listener.anonymous && from.sameMachine() {
-		// Somebody has to create the store before there can be keys. Who is on this machine already
-		// could do more harm than that.
+	from := originOf(ctx)
+	if from.listener.anonymous {
+		if err := g.awaitKeys(ctx, method, right); err != nil {
+			return nil, err
+		}
+	}
+	if !g.closed() && from.listener.anonymous && from.sameMachine() {
+		// Either there are no keys, or the call is one of those that cannot wait for them.
 		from.trust()
 		return access.Everybody, nil
 	}
@@ -274,8 +306,7 @@ func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerI
 	}
 	audited := &auditedStream{ServerStream: stream}
 	err = handler(srv, audited)
-	ended(audited.request, err)
-	return err
+	return ended(audited.request, nil, err)
 }
 
 // register makes r serve the keys, if there are any.

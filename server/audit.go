@@ -21,12 +21,22 @@ func (g gate) auditCall(ctx context.Context, who *access.Identity, method string
 	return func(err error) { g.audit.Record(who, originOf(ctx).remote.Addr(), method, req, err) }
 }
 
+// auditSubject returns what the log shows of a change. For a new key, that is its description, because later events name it by its ID.
+func auditSubject(req, resp any) any {
+	if made, _ := resp.(*v1.CreateKeyResponse); made != nil {
+		return made.GetKey()
+	}
+	return req
+}
+
 // auditedUnary returns an interceptor that passes a call's request and outcome to ended.
-func auditedUnary(ended func(req any, err error)) grpc.UnaryServerInterceptor {
+func auditedUnary(ended callEnded) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		resp, err := handler(ctx, req)
-		ended(req, err)
-		return resp, err
+		if err = ended(req, resp, err); err != nil {
+			return nil, err
+		}
+		return resp, nil
 	}
 }
 

@@ -98,3 +98,18 @@ var Needs = map[string]Need{
 func Changes(method string, need Right) bool {
 	return need&(Manage|Admin) != 0 && !strings.HasPrefix(method, "List") && !strings.HasPrefix(method, "Describe")
 }
+
+// AwaitsKeys reports whether an operator's call, by its short name, must wait until the node has read the keys from the store.
+// Creating and diagnosing a store cannot wait for it. Neither can repairing one, but that is allowed only if wasOpen: the node
+// remembers that there were no keys. Since that may have changed, it is never enough for access to the keys themselves.
+func AwaitsKeys(method string, need Right, wasOpen bool) bool {
+	switch method {
+	case "BootstrapCluster": // It refuses a store that exists.
+		return false
+	case "CheckStore": // Its answers are streamed, so they could not be withheld if keys turned up.
+		return !wasOpen
+	case "CreateKey", "ListKeys", "RevokeKey":
+		return true
+	}
+	return need != Operate && !wasOpen
+}

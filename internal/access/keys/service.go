@@ -59,6 +59,7 @@ type Service struct {
 	directory atomic.Pointer[access.Directory]
 	known     chan struct{} // closed when there is a directory
 	read      atomic.Bool   // The store has answered at least once.
+	firstRead chan struct{} // closed when read is set
 	uses      sync.Map      // from the ID of a key to the row of a use that is not stored yet
 
 	mu      sync.Mutex     // held by who reads the keys
@@ -69,7 +70,7 @@ type Service struct {
 // New makes the service. It starts with the root key and those that the file remembers. Call Read
 // or Follow to learn those in the store.
 func New(o Options) (*Service, error) {
-	s := &Service{opts: o, lookups: newLookups(), known: make(chan struct{})}
+	s := &Service{opts: o, lookups: newLookups(), known: make(chan struct{}), firstRead: make(chan struct{})}
 	if o.Root != "" {
 		id, err := access.ParseKey(o.Root)
 		if err != nil {
@@ -97,6 +98,9 @@ func (s *Service) Directory() *access.Directory { return s.directory.Load() }
 // HasRead reports whether the node has read the keys from the store. Before that, the directory may
 // lack valid ones.
 func (s *Service) HasRead() bool { return s.read.Load() }
+
+// FirstRead returns a channel that is closed when HasRead becomes true.
+func (s *Service) FirstRead() <-chan struct{} { return s.firstRead }
 
 // Wait returns who may do what, as soon as the node knows it; nil when ctx ends before.
 func (s *Service) Wait(ctx context.Context) *access.Directory {
@@ -158,7 +162,9 @@ func (s *Service) Read(ctx context.Context) error {
 	} else if s.Directory() == nil || expiring {
 		s.publish() // a key may have expired
 	}
-	s.read.Store(true)
+	if !s.read.Swap(true) {
+		close(s.firstRead)
+	}
 	return nil
 }
 
