@@ -78,7 +78,8 @@ func (c *Client) AddMany(ctx context.Context, queue string, tasks []Task) ([]Add
 	}
 	m := manyAdds{adder: a, tasks: tasks, results: make([]AddResult, len(tasks))}
 	fillIDs(tasks, m.results)
-	if err := m.run(ctx); err != nil {
+	// What a quota has refused is in the results, whether that was single tasks or whole requests.
+	if err := m.run(ctx); err != nil && !overQuota(err) {
 		return m.finish(addError(ctx, queue, err))
 	}
 	return m.finish(nil)
@@ -138,7 +139,7 @@ func (m *manyAdds) run(ctx context.Context) error {
 	send := func(call *addCall, items []int) {
 		if err := m.send(ctx, call, items); err != nil {
 			mu.Lock()
-			if first == nil {
+			if first == nil || overQuota(first) {
 				first = err
 			}
 			mu.Unlock()
@@ -146,9 +147,12 @@ func (m *manyAdds) run(ctx context.Context) error {
 	}
 	for next := 0; next < len(m.tasks); {
 		mu.Lock()
-		stop := first != nil
+		stop := first
 		mu.Unlock()
-		if stop {
+		if stop != nil {
+			for ; next < len(m.tasks); next++ {
+				m.refuse(stop, next)
+			}
 			break
 		}
 		var call *addCall
@@ -209,6 +213,9 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 		if err != nil {
 			if !m.adder.client.repeats(err, try) || !m.adder.pauseCall(ctx, call, err, try) {
 				call.recycle()
+				if !past.unsure {
+					m.refuse(err, items...)
+				}
 				return past.explain(err)
 			}
 			past.note(err)
@@ -234,10 +241,21 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 		items = again
 		call.reset(0)
 		for _, item := range items {
-			if overQuota(m.results[item].Err) {
+			past.note(m.results[item].Err)
+			if refusedForNow(m.results[item].Err) {
 				m.known[item] = false // the next try may add it without an answer
 			}
 			m.encode(call, item) // it was encoded before
+		}
+	}
+}
+
+// refuse makes err the result of items, if it says that its request had no effect.
+func (m *manyAdds) refuse(err error, items ...int) {
+	if overQuota(err) || refusedForNow(err) {
+		err = reason.From(err)
+		for _, item := range items {
+			m.results[item].Err, m.known[item] = err, true
 		}
 	}
 }

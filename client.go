@@ -13,13 +13,13 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/resolver"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	_ "github.com/switchyard-dev/switchyard/balance/grpcbalance" // several addresses are balanced with it
+	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
@@ -71,7 +71,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 
 	creds := insecure.NewCredentials()
 	if o.tls != nil {
-		creds = credentials.NewTLS(o.tls)
+		creds = certs.Credentials(o.tls)
 	}
 	grpcOpts := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
@@ -234,10 +234,15 @@ const listScheme = "switchyard-list"
 
 func (listResolver) Scheme() string { return listScheme }
 
-func (listResolver) Build(target resolver.Target, cc resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
+func (listResolver) Build(target resolver.Target, cc resolver.ClientConn, o resolver.BuildOptions) (resolver.Resolver, error) {
 	var state resolver.State
 	for _, address := range splitTargets(target.Endpoint()) {
-		state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{{Addr: address}}})
+		a := resolver.Address{Addr: address}
+		// Unless the user has chosen a name, gRPC would expect the whole list in every certificate.
+		if strings.Contains(o.Authority, ",") {
+			a.ServerName = address
+		}
+		state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})
 	}
 	return listResolver{}, cc.UpdateState(state)
 }

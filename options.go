@@ -58,8 +58,9 @@ type dialOptions struct {
 	namespace  string
 	identity   string
 	logger     *slog.Logger
-	tls        *tls.Config
+	tls        func() *tls.Config
 	apiKey     func(context.Context) (string, error)
+	apiKeyErr  error
 	timeout    time.Duration
 	maxMessage int
 	sharing    AddBatching
@@ -88,6 +89,8 @@ func (o *dialOptions) check() error {
 	switch {
 	case o.namespace == "":
 		return fmt.Errorf("switchyard: the namespace is empty; omit the option to use %q", DefaultNamespace)
+	case o.apiKeyErr != nil:
+		return fmt.Errorf("switchyard: %w", o.apiKeyErr)
 	case o.timeout <= 0:
 		return fmt.Errorf("switchyard: the timeout is %v; it must be more than 0", o.timeout)
 	case o.maxMessage <= 0:
@@ -118,19 +121,33 @@ func WithLogger(logger *slog.Logger) DialOption {
 
 // WithTLS encrypts the connection with TLS. By default it is not encrypted.
 func WithTLS(config *tls.Config) DialOption {
-	return func(o *dialOptions) { o.tls = config }
+	if config == nil {
+		return WithTLSSource(nil)
+	}
+	config = config.Clone()
+	return WithTLSSource(func() *tls.Config { return config })
+}
+
+// WithTLSSource is WithTLS for certificates and authorities that change. source
+// is called for every connection, from many goroutines.
+func WithTLSSource(source func() *tls.Config) DialOption {
+	return func(o *dialOptions) { o.tls = source }
 }
 
 // WithAPIKey sends an API key with every call. Use it with TLS, because otherwise
-// everybody on the way can read the key.
+// everybody on the way can read the key. White space around it is ignored.
 func WithAPIKey(key string) DialOption {
-	return WithAPIKeySource(func(context.Context) (string, error) { return key, nil })
+	key, err := cleanKey(key)
+	return func(o *dialOptions) {
+		o.apiKey, o.apiKeyErr = func(context.Context) (string, error) { return key, nil }, err
+	}
 }
 
 // WithAPIKeySource is WithAPIKey for keys that change. It is called before every
-// call, from many goroutines, so it must be fast.
+// call, from many goroutines, so it must be fast. While it fails, calls are
+// retried as if the server were unavailable.
 func WithAPIKeySource(source func(context.Context) (string, error)) DialOption {
-	return func(o *dialOptions) { o.apiKey = source }
+	return func(o *dialOptions) { o.apiKey, o.apiKeyErr = checkedSource(source), nil }
 }
 
 // WithTimeout limits calls whose context has no deadline. The default is

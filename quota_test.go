@@ -2,6 +2,7 @@ package switchyard
 
 import (
 	"cmp"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,20 +10,22 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
+func quotaError(after string) error {
+	return reason.New(codes.ResourceExhausted, reason.QuotaExceeded, map[string]string{reason.RetryAfterKey: after}, "over the quota")
+}
+
 func TestAdd_waitsForAQuotaOnlyIfThatCanHelp(t *testing.T) {
-	over := func(after string) error {
-		return reason.New(codes.ResourceExhausted, reason.QuotaExceeded, map[string]string{reason.RetryAfterKey: after}, "over the quota")
-	}
 	for name, c := range map[string]struct {
 		first, second error
 		want          string
 	}{
-		"soon":                {over("1ms"), over("1ms"), ""},
-		"never":               {over(""), nil, reason.QuotaExceeded},
-		"after the deadline":  {over("1ms"), over("1h"), reason.QuotaExceeded},
-		"after a lost answer": {status.Error(codes.Unavailable, "lost"), over(""), reason.OutcomeUnknown},
+		"soon":                {quotaError("1ms"), quotaError("1ms"), ""},
+		"never":               {quotaError(""), nil, reason.QuotaExceeded},
+		"after the deadline":  {quotaError("1ms"), quotaError("1h"), reason.QuotaExceeded},
+		"after a lost answer": {status.Error(codes.Unavailable, "lost"), quotaError(""), reason.OutcomeUnknown},
 	} {
 		first, second := failFirst(1, "AddTasks", c.first), failFirst(2, "AddTasks", c.second)
 		f := startFake(t, func(f *fakeServer) {
@@ -30,5 +33,35 @@ func TestAdd_waitsForAQuotaOnlyIfThatCanHelp(t *testing.T) {
 		})
 		_, err := dialFake(t, f).Add(t.Context(), "q", Task{Kind: "k"})
 		require.Equal(t, c.want, Reason(err), name)
+	}
+}
+
+func TestAddMany_reportsEveryTaskThatAQuotaRefused(t *testing.T) {
+	for _, perRequest := range []int{20, 1} {
+		// One task fits. The rest of its request is refused task by task, and later requests as a whole.
+		var requests, tasks atomic.Int32
+		f := startFake(t, func(f *fakeServer) {
+			f.before = func(string, any) error {
+				if requests.Add(1) > 1 {
+					return quotaError("1h")
+				}
+				return nil
+			}
+			f.item = func(string) *v1.ItemError {
+				if tasks.Add(1) > 1 {
+					return reason.Item(quotaError("1ms"))
+				}
+				return nil
+			}
+		})
+		results, err := dialFake(t, f, WithAddBatching(AddBatching{MaxTasks: perRequest})).AddMany(t.Context(), "q", make([]Task, 20))
+		var batch *BatchError
+		require.ErrorAs(t, err, &batch)
+		require.Equal(t, 19, batch.Failed)
+		for _, r := range results {
+			if r.ID == "" {
+				require.ErrorIs(t, r.Err, ErrQuotaExceeded)
+			}
+		}
 	}
 }

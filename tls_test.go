@@ -11,13 +11,16 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
@@ -116,4 +119,34 @@ func TestReal_noCallFailsWhileCertificatesAreReplaced(t *testing.T) {
 		require.NoError(t, os.WriteFile(files.Key, made.Key, 0o600))
 		require.Equal(t, name, add(reconnecting))
 	}
+}
+
+func TestReal_TLSVerifiesEachOfSeveralAddresses(t *testing.T) {
+	files := grpctest.NewCertificates(t)
+	address := nodeFor(t, func(c *server.Config) { c.TLS = server.TLSConfig(files) })
+	// The certificate does not name localhost.
+	for name, target := range map[string]string{"": address, "127.0.0.1": strings.Replace(address, "127.0.0.1", "localhost", 1)} {
+		config := mutualTLS(t, files)
+		config.ServerName = name
+		client, err := switchyard.Dial("127.0.0.1:1,"+target, switchyard.WithTLS(config))
+		require.NoError(t, err)
+		_, err = client.Add(within(t), "q", switchyard.Task{Kind: "k"})
+		require.NoError(t, client.Close())
+		require.NoError(t, err)
+	}
+}
+
+func TestReal_TLSSourceFollowsANewAuthority(t *testing.T) {
+	files := grpctest.NewCertificates(t)
+	address := nodeFor(t, func(c *server.Config) { c.TLS = server.TLSConfig(files) })
+	var config atomic.Pointer[tls.Config]
+	config.Store(mutualTLS(t, grpctest.NewCertificates(t)))
+	client, err := switchyard.Dial(address, switchyard.WithTLSSource(config.Load))
+	require.NoError(t, err)
+	defer client.Close()
+	_, err = client.QueueService().ListQueues(within(t), &v1.ListQueuesRequest{}, grpc.WaitForReady(false))
+	require.Error(t, err)
+	config.Store(mutualTLS(t, files))
+	_, err = client.QueueService().ListQueues(within(t), &v1.ListQueuesRequest{})
+	require.NoError(t, err)
 }

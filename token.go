@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -77,4 +79,36 @@ func (c *tokenCache) renewed(ctx context.Context, old *cachedToken) *cachedToken
 		expires = now.AddDate(100, 0, 0)
 	}
 	return &cachedToken{text: text, expires: expires, renew: now.Add(max(expires.Sub(now)/2, tokenRetry))}
+}
+
+// cleanKey trims a key or token, which often comes from a file, and checks that it fits into a header.
+func cleanKey(key string) (string, error) {
+	key = strings.TrimSpace(key)
+	for i, r := range key {
+		if r <= ' ' || r > '~' {
+			return "", fmt.Errorf("the API key or token has the invalid character %+q at position %d", r, i+1)
+		}
+	}
+	return key, nil
+}
+
+// checkedSource cleans the keys of source and makes its errors transient. Whatever their code,
+// they are not the server's verdict on a call.
+func checkedSource(source apiKey) apiKey {
+	if source == nil {
+		return nil
+	}
+	return func(ctx context.Context) (string, error) {
+		key, err := source(ctx)
+		if err == nil {
+			key, err = cleanKey(key)
+		}
+		switch {
+		case err == nil, reason.Of(err) == reason.NotReady:
+			return key, err
+		case ctx.Err() != nil:
+			return "", status.FromContextError(ctx.Err()).Err()
+		}
+		return "", reason.New(codes.Unavailable, reason.NotReady, nil, "cannot get an API key: %v", err)
+	}
 }

@@ -33,3 +33,22 @@ func TestTokenSource_renewsEarlyAndOutlastsFailures(t *testing.T) {
 		}
 	})
 }
+
+func TestAPIKey_isTrimmedAndChecked(t *testing.T) {
+	_, err := dialFake(t, startFake(t), WithGRPCOnly(), WithAPIKey("key\r\n")).Add(t.Context(), "q", Task{Kind: "k"})
+	require.NoError(t, err)
+	_, err = Dial("127.0.0.1:1", WithAPIKey("one\ntwo"))
+	require.ErrorContains(t, err, `invalid character '\n' at position 4`)
+}
+
+func TestAPIKeySource_failuresAreRetried(t *testing.T) {
+	for _, failure := range []error{io.EOF, ErrTaskNotFound} {
+		fail := failFirst(2, "", failure)
+		client := dialFake(t, startFake(t), WithAPIKeySource(func(context.Context) (string, error) { return "key\n", fail("", nil) }))
+		_, err := NewWorker(client, "q", NewMux(), WorkerOptions{}).fetch(t.Context(), 1)
+		require.ErrorContains(t, err, "cannot get an API key")
+		require.False(t, final(err))
+		_, err = client.Add(t.Context(), "q", Task{Kind: "k"})
+		require.NoError(t, err)
+	}
+}

@@ -1,6 +1,7 @@
 package switchyard
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -41,12 +42,11 @@ func newLink(target string, o *dialOptions) *link.Client {
 
 // secureDial dials with TLS. A server or a proxy that does not choose link in the handshake is
 // not asked for it afterwards.
-func secureDial(target string, config *tls.Config) func(context.Context) (net.Conn, error) {
-	config = config.Clone()
-	// HTTP/2 is there for those that know only gRPC: without it, they would end the handshake.
-	config.NextProtos = []string{link.ALPN, "h2"}
-	d := tls.Dialer{Config: config}
+func secureDial(target string, source func() *tls.Config) func(context.Context) (net.Conn, error) {
 	return func(ctx context.Context) (net.Conn, error) {
+		d := tls.Dialer{Config: cmp.Or(source().Clone(), &tls.Config{})}
+		// HTTP/2 is there for those that know only gRPC: without it, they would end the handshake.
+		d.Config.NextProtos = []string{link.ALPN, "h2"}
 		c, err := d.DialContext(ctx, "tcp", target)
 		if err != nil {
 			return nil, err

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 )
 
 const (
@@ -19,6 +23,8 @@ const (
 	// maxLogKeys bounds the events that are told apart. Kinds of tasks come from
 	// outside, so there can be any number of them.
 	maxLogKeys = 100
+	// probeEvery is how often a worker checks why it has no connection.
+	probeEvery = time.Second
 )
 
 // eventLog is the log of a worker. It writes the same event rarely, so that a
@@ -95,13 +101,29 @@ func (l *eventLog) attemptFailed(job *Job, err error) {
 // they wait for a connection, polls for longer than anybody should have to wait
 // for a first sign.
 func (l *eventLog) watch(ctx context.Context, conn *grpc.ClientConn) {
-	for {
+	logged := ""
+	for ctx.Err() == nil {
 		state := conn.GetState()
-		if state == connectivity.TransientFailure {
-			l.write(slog.LevelWarn, "unreachable", "cannot connect to the server; retrying", "server", conn.Target())
+		if state != connectivity.TransientFailure {
+			logged = ""
+			conn.WaitForStateChange(ctx, state)
+			continue
 		}
-		if !conn.WaitForStateChange(ctx, state) {
-			return
+		// Only a call that does not wait reveals the cause. It can change while the state does
+		// not: a server that was down may come back with a certificate that is not trusted.
+		probe, cancel := context.WithTimeout(ctx, probeEvery)
+		_, err := healthpb.NewHealthClient(conn).Check(probe, &healthpb.HealthCheckRequest{}, grpc.WaitForReady(false))
+		if status.Code(err) == codes.Unavailable {
+			key, cause := "unreachable", status.Convert(err).Message()
+			if strings.Contains(cause, "tls: ") {
+				key = "handshake"
+			}
+			if key != logged {
+				l.write(slog.LevelWarn, key, "cannot connect to the server; retrying", "server", conn.Target(), "error", cause)
+			}
+			logged = key
 		}
+		conn.WaitForStateChange(probe, state)
+		cancel()
 	}
 }

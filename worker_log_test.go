@@ -90,6 +90,9 @@ func TestWorker_logsThatThereIsNoServer(t *testing.T) {
 		}
 	})
 	await.True(t, "both workers say it", func() bool { return logged.count("cannot connect to the server") == 2 })
+	if logged.count("connection error") < 2 {
+		t.Error("the log does not name the cause")
+	}
 }
 
 func TestEventLog_writesRepeatedEventsRarely(t *testing.T) {

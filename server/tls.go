@@ -106,7 +106,7 @@ func newTransport(c TLSConfig, roles []string, logger *slog.Logger) (transport, 
 		source: source,
 		server: server,
 		serve:  []grpc.ServerOption{grpc.Creds(newPortCreds()), grpc.InTapHandle(checkRole)},
-		dial:   []grpc.DialOption{grpc.WithTransportCredentials(freshCreds{source})},
+		dial:   []grpc.DialOption{grpc.WithTransportCredentials(nodeCreds(source))},
 		secure: true,
 	}, nil
 }
@@ -131,35 +131,11 @@ func checkRole(ctx context.Context, call *tap.Info) (context.Context, error) {
 	return ctx, reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "the certificate does not name the role storage")
 }
 
-// freshCreds dial with the certificates that the files have at that moment. gRPC's own keep
-// those that they were made with.
-type freshCreds struct{ source *certs.Source }
-
-func (f freshCreds) now() credentials.TransportCredentials {
-	config := f.source.Client(tls.VersionTLS13)
-	config.VerifyConnection = verifyNode
-	return credentials.NewTLS(config)
-}
-
-// ClientHandshake implements credentials.TransportCredentials.
-func (f freshCreds) ClientHandshake(ctx context.Context, authority string, c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return f.now().ClientHandshake(ctx, authority, c)
-}
-
-// ServerHandshake implements credentials.TransportCredentials.
-func (f freshCreds) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return f.now().ServerHandshake(c)
-}
-
-// Info implements credentials.TransportCredentials.
-func (f freshCreds) Info() credentials.ProtocolInfo {
-	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
-}
-
-// Clone implements credentials.TransportCredentials.
-func (f freshCreds) Clone() credentials.TransportCredentials { return f }
-
-// OverrideServerName implements credentials.TransportCredentials.
-func (f freshCreds) OverrideServerName(string) error {
-	return fmt.Errorf("server: a node's TLS name is taken from its address")
+// nodeCreds dial other nodes with the certificates that the files have at that moment.
+func nodeCreds(source *certs.Source) certs.Credentials {
+	return func() *tls.Config {
+		config := source.Client(tls.VersionTLS13)
+		config.VerifyConnection = verifyNode
+		return config
+	}
 }

@@ -3,10 +3,9 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
+	"log/slog"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -15,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/certs"
 )
 
 // dial makes a client. It does not connect yet.
@@ -24,15 +24,15 @@ func (a *app) dial(opts ...switchyard.DialOption) (*switchyard.Client, error) {
 
 // dialAt is dial for any address of the server. They all use TLS if --address does.
 func (a *app) dialAt(address string, opts ...switchyard.DialOption) (*switchyard.Client, error) {
-	address, secure := strings.CutPrefix(address, "https://")
-	secure = secure || strings.HasPrefix(a.address, "https://")
+	secure := strings.Contains(address+a.address, "https://")
+	address = strings.ReplaceAll(address, "https://", "")
 	opts = append([]switchyard.DialOption{switchyard.WithNamespace(a.namespace), switchyard.WithTimeout(a.timeout), switchyard.WithLogger(nil)}, opts...)
 	if secure || a.ca != "" || a.cert != "" {
-		config, err := a.tlsConfig()
+		source, err := a.tlsSource()
 		if err != nil {
 			return nil, &exitError{code: exitUsage, err: err}
 		}
-		opts = append(opts, switchyard.WithTLS(config))
+		opts = append(opts, switchyard.WithTLSSource(source))
 	}
 	if a.apiKey != "" {
 		opts = append(opts, switchyard.WithAPIKey(a.apiKey))
@@ -44,30 +44,18 @@ func (a *app) dialAt(address string, opts ...switchyard.DialOption) (*switchyard
 	return client, nil
 }
 
-// tlsConfig has the certificates that the flags name. Without --ca, the system's authorities decide.
-func (a *app) tlsConfig() (*tls.Config, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	if a.ca != "" {
-		data, err := os.ReadFile(a.ca)
-		if err != nil {
-			return nil, fmt.Errorf("--ca: %w", err)
-		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(data) {
-			return nil, fmt.Errorf("--ca: %s contains no certificate", a.ca)
-		}
-	}
+// tlsSource follows the files that the flags name, since a worker may outlive its certificates. Without --ca, the
+// system's authorities decide.
+func (a *app) tlsSource() (func() *tls.Config, error) {
 	if (a.cert == "") != (a.key == "") {
 		return nil, errors.New("--client-cert and --client-key must be used together")
 	}
-	if a.cert != "" {
-		pair, err := tls.LoadX509KeyPair(a.cert, a.key)
-		if err != nil {
-			return nil, fmt.Errorf("--client-cert and --client-key: %w", err)
-		}
-		config.Certificates = []tls.Certificate{pair}
+	logger := slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	source, err := certs.Open(certs.Files{Cert: a.cert, Key: a.key, CA: a.ca}, logger)
+	if err != nil {
+		return nil, fmt.Errorf("cannot load the TLS certificates: %w", err)
 	}
-	return config, nil
+	return func() *tls.Config { return source.Client(tls.VersionTLS12) }, nil
 }
 
 // reach returns an error at once when no server answers at the address, or when

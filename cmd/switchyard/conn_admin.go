@@ -18,15 +18,26 @@ import (
 // withAdmin opens a connection for operators' calls.
 func (a *app) withAdmin(fn func(grpc.ClientConnInterface) error) error {
 	opts := []grpc.DialOption{failFast, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxAnswer))}
-	address := a.adminAddress
+	if err := a.applyProfileTLS(); err != nil {
+		return err
+	}
+	address, public := a.adminAddress, a.address
+	advice := "check admin.listen on the node, and whether it needs TLS (--ca or --profile)"
 	if address == "" {
+		advice = "run this command on the node's machine, or set admin.listen there and pass it as --admin-address"
 		var err error
-		if address, err = a.findAdmin(); err != nil {
+		for node := range strings.SplitSeq(a.address, ",") {
+			public = strings.TrimSpace(node)
+			if address, err = a.findAdmin(public); err == nil {
+				break
+			}
+		}
+		if err != nil {
 			return err
 		}
-		if address != a.address {
+		if address != public {
 			// The node's certificate names its public host, not the loopback address.
-			opts = append(opts, grpc.WithAuthority(strings.TrimPrefix(a.address, "https://")))
+			opts = append(opts, grpc.WithAuthority(strings.TrimPrefix(public, "https://")))
 		}
 	}
 	client, err := a.dialAt(address, switchyard.WithGRPC(opts...))
@@ -35,18 +46,17 @@ func (a *app) withAdmin(fn func(grpc.ClientConnInterface) error) error {
 	}
 	defer client.Close()
 	err = fn(client.Conn())
-	if err != nil && address != a.address && fromServer(err) && unreachable(reason.From(err)) {
+	if err != nil && address != public && fromServer(err) && unreachable(reason.From(err)) {
 		return &exitError{code: exitUnavailable, err: fmt.Errorf(
-			"cannot reach the admin address %s: %s; run this command on the node's machine, or set admin.listen there and pass it as --admin-address",
-			address, dialProblem(reason.From(err).Message()))}
+			"cannot reach the admin address %s: %s; %s", address, dialProblem(reason.From(err).Message()), advice)}
 	}
 	return err
 }
 
-// findAdmin returns the admin address of the node at --address. An empty request, which has no
+// findAdmin returns the admin address of the node at public. An empty request, which has no
 // effect, shows whether the node has a separate one.
-func (a *app) findAdmin() (string, error) {
-	client, err := a.dial(switchyard.WithGRPC(failFast))
+func (a *app) findAdmin(public string) (string, error) {
+	client, err := a.dialAt(public, switchyard.WithGRPC(failFast))
 	if err != nil {
 		return "", err
 	}
@@ -57,9 +67,9 @@ func (a *app) findAdmin() (string, error) {
 	_, err = v1.NewClusterServiceClient(client.Conn()).LocateKey(ctx, &v1.LocateKeyRequest{}, grpc.Peer(&node))
 	switch {
 	case node.Addr == nil || ctx.Err() != nil:
-		return a.address, err
+		return public, err
 	case reason.Of(err) != reason.AdminOnly:
-		return a.address, nil
+		return public, nil
 	}
 	local, _ := netip.ParseAddrPort(node.LocalAddr.String())
 	remote, _ := netip.ParseAddrPort(node.Addr.String())

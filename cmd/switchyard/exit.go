@@ -139,7 +139,7 @@ func (a *app) hint(e *reason.Error) string {
 	}
 	switch e.Reason() {
 	case reason.Unauthenticated:
-		return "set the environment variable SWITCHYARD_API_KEY"
+		return "set the environment variable SWITCHYARD_API_KEY, or use a --profile that has a key"
 	case reason.QueueNotFound:
 		return "create it with: switchyard queue create " + queue
 	case reason.QueueAlreadyExists:

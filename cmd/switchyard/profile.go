@@ -78,6 +78,7 @@ func (a *app) given(c *cobra.Command, flag string) bool {
 func (a *app) applyProfile(c *cobra.Command) error {
 	// The key of the current profile must not go to whatever other server is named.
 	if a.profile == "" && (a.given(c, "address") || a.given(c, "admin-address")) {
+		a.profileTLS = !a.given(c, "address")
 		return nil
 	}
 	if slices.Contains([]string{"dev", "server", cobra.ShellCompRequestCmd}, c.Name()) {
@@ -98,10 +99,32 @@ func (a *app) applyProfile(c *cobra.Command) error {
 			_ = flags.Lookup(name).Value.Set(value) // They take any string.
 		}
 	}
-	if applies(profileKey) {
-		a.apiKey = cmp.Or(saved[profileKey], a.apiKey)
+	// A key from the environment would override the profile's certificate at the server.
+	if applies(profileKey) && (saved[profileKey] != "" || saved["client-cert"] != "") {
+		a.apiKey = saved[profileKey]
 	}
 	return p.check(a.profile)
+}
+
+// applyProfileTLS gives --admin-address the TLS settings of the current profile. Unlike its key, they give nothing away to
+// another server.
+func (a *app) applyProfileTLS() error {
+	if !a.profileTLS || a.adminAddress == "" {
+		return nil
+	}
+	p, err := a.loadProfiles()
+	if err != nil {
+		return err
+	}
+	saved := p.Profiles[p.Current]
+	a.ca = cmp.Or(a.ca, saved["ca"])
+	if a.cert == "" && a.key == "" {
+		a.cert, a.key = saved["client-cert"], saved["client-key"]
+	}
+	if strings.HasPrefix(saved["address"], "https://") {
+		a.adminAddress = "https://" + strings.TrimPrefix(a.adminAddress, "https://")
+	}
+	return nil
 }
 
 func newProfileCommand(a *app) *cobra.Command {
@@ -110,7 +133,7 @@ func newProfileCommand(a *app) *cobra.Command {
 		Short: "Save addresses and credentials under a name",
 		Long: `Save addresses and credentials under a name, in a file that only you can read.
 Select a profile with --profile, or make it the current one. The current profile
-is not used by commands that are given an address.`,
+is not used with --address. With --admin-address, only its TLS settings are.`,
 		Example: `  SWITCHYARD_API_KEY=$(cat key) switchyard profile set prod --address https://queue.example.com:7480
   switchyard --profile prod queue list`,
 		// One profile must not leak into another that is being saved.
@@ -133,6 +156,9 @@ is not used by commands that are given an address.`,
 		})
 	}
 	change("set", "Create or replace a profile from the global flags and the environment", func(p *profiles, name string) (err error) {
+		if a.apiKey != "" && a.cert != "" {
+			fmt.Fprintln(a.stderr, "the profile includes SWITCHYARD_API_KEY, whose rights replace those of the certificate")
+		}
 		p.Profiles[name], err = a.connectionSettings(c)
 		return err
 	})

@@ -31,6 +31,7 @@ type app struct {
 	ca, cert, key string // files for TLS
 	apiKey        string
 	profile       string
+	profileTLS    bool // Only the TLS settings of the current profile apply.
 }
 
 const defaultTimeout = 15 * time.Second

@@ -41,6 +41,9 @@ removed.`,
 				if err != nil {
 					return err
 				}
+				if (payload || a.json()) && a.mayBeHidden(resp.GetTask()) {
+					fmt.Fprintln(a.stderr, "the payload is", hiddenPayload)
+				}
 				switch {
 				case payload:
 					return a.printPayload(resp.GetTask().GetPayload())
@@ -53,6 +56,13 @@ removed.`,
 	}
 	c.Flags().BoolVar(&payload, "payload", false, "print only the payload; control characters are escaped on a terminal")
 	return c
+}
+
+const hiddenPayload = `empty, or hidden because you lack the right "payloads"`
+
+// mayBeHidden reports whether the server may have left out the payload of an unfinished task. It does not say so.
+func (a *app) mayBeHidden(task *v1.Task) bool {
+	return (a.apiKey != "" || a.cert != "") && task.GetMaxAttempts() > 0 && len(task.GetPayload()) == 0 && len(task.GetHeaders()) == 0
 }
 
 func (a *app) printTask(task *v1.Task) error {
@@ -82,7 +92,9 @@ func (a *app) printTask(task *v1.Task) error {
 	for _, name := range slices.Sorted(maps.Keys(v.Headers)) {
 		t.field("Header", printable(name, 255)+": "+printable(v.Headers[name], 1000))
 	}
-	if v.Payload != nil || v.PayloadBase64 != nil {
+	if a.mayBeHidden(task) {
+		t.field("Payload", hiddenPayload)
+	} else if v.Payload != nil || v.PayloadBase64 != nil {
 		t.field("Payload", fmt.Sprintf("%s  %s", plural(len(task.GetPayload()), "byte"), printable(strings.TrimRight(string(task.GetPayload()), "\n"), 300)))
 	}
 	return t.flush()

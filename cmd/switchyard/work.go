@@ -88,7 +88,7 @@ attempts failed whose tasks still wait for a retry.`, taskcmd.DefaultDeadExitCod
 	}
 	fs := c.Flags()
 	fs.IntVarP(&f.concurrency, "concurrency", "c", runtime.NumCPU(), "number of commands to run at a time")
-	fs.BoolVar(&f.exitWhenEmpty, "exit-when-empty", false, "exit when no task is ready or held by any worker")
+	fs.BoolVar(&f.exitWhenEmpty, "exit-when-empty", false, "exit when no task is ready or held by any worker; needs the right \"read\"")
 	fs.BoolVar(&f.waitForRetries, "wait-for-retries", false, "with --exit-when-empty: also wait for delayed tasks and retries")
 	fs.DurationVar(&f.leaseTime, "lease-time", 0, "lease time; leases are extended while the command runs (default: the task's own)")
 	fs.DurationVar(&f.taskTimeout, "task-timeout", 0, "stop a command that runs longer and fail the attempt (default: never)")

@@ -83,6 +83,8 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 				return nil, nil
 			case err == nil:
 				answered = last
+			case reason.Of(err) == reason.AccessDenied:
+				return nil, &exitError{code: exitRefused, err: fmt.Errorf(`--exit-when-empty needs the right "read" to count the tasks: %w`, reason.From(err))}
 			case codeOf(reason.From(err).Code()) != exitUnavailable, reason.Of(err) == reason.StorageFailed, time.Since(answered) > awayLimit:
 				return nil, err
 			}

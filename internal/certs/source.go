@@ -13,7 +13,7 @@ import (
 // Files are the PEM files of a Source.
 type Files struct {
 	// Cert has the certificate, followed by those between it and the root. Key has its
-	// private key.
+	// private key. Both can be empty if only Client is used.
 	Cert, Key string
 	// CA has the certificates of the authorities that sign those of the other side. It can be
 	// empty.
@@ -66,11 +66,13 @@ func (s *Source) read() (data [3][]byte, err error) {
 }
 
 func (s *Source) parse(data [3][]byte) (*pair, error) {
-	cert, err := tls.X509KeyPair(data[0], data[1])
-	if err != nil {
-		return nil, fmt.Errorf("%s and %s: %w", s.files.Cert, s.files.Key, err)
+	p := &pair{}
+	if s.files.Cert != "" || s.files.Key != "" {
+		var err error
+		if p.cert, err = tls.X509KeyPair(data[0], data[1]); err != nil {
+			return nil, fmt.Errorf("%s and %s: %w", s.files.Cert, s.files.Key, err)
+		}
 	}
-	p := &pair{cert: cert}
 	if s.files.CA != "" {
 		p.roots = x509.NewCertPool()
 		if !p.roots.AppendCertsFromPEM(data[2]) {
@@ -148,5 +150,9 @@ func (s *Source) Server(o ServerOptions) *tls.Config {
 // it has the certificates of the moment.
 func (s *Source) Client(minVersion uint16) *tls.Config {
 	p := s.current()
-	return &tls.Config{MinVersion: minVersion, RootCAs: p.roots, Certificates: []tls.Certificate{p.cert}}
+	config := &tls.Config{MinVersion: minVersion, RootCAs: p.roots}
+	if s.files.Cert != "" {
+		config.Certificates = []tls.Certificate{p.cert}
+	}
+	return config
 }

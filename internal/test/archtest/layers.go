@@ -157,5 +157,5 @@ var Switchyard = Rules{
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",
 	},
 	Client:        ".",
-	ClientImports: []string{"api", "internal/link", "internal/redact", "balance", "retry", "clientmetrics"},
+	ClientImports: []string{"api", "internal/certs", "internal/link", "internal/redact", "balance", "retry", "clientmetrics"},
 }
