@@ -104,7 +104,7 @@ func (r *run) masterOr(luck float64) *node {
 func (r *run) atEnd(heal func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.heals = append(r.mends, heal)
+	r.heals = append(r.heals, heal)
 }
 
 // atExit cleans something up when all nodes have ended.
