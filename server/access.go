@@ -119,7 +119,7 @@ func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 		}
 	}
 	if err == nil {
-		from.trust()
+		from.trust(id)
 	}
 	return id, err
 }
@@ -263,7 +263,7 @@ func (g gate) authorize(ctx context.Context, method string, right access.Right) 
 	}
 	if !g.closed() && from.listener.anonymous && from.sameMachine() {
 		// Either there are no keys, or the call is one of those that cannot wait for them.
-		from.trust()
+		from.trust(access.Everybody)
 		return access.Everybody, nil
 	}
 	id, err := g.identify(ctx)

@@ -29,7 +29,7 @@ func (n *member) serve(security transport) (err error) {
 	conns := n.config.descriptors().cluster
 	n.port, err = port.New(port.Options{
 		Listener: n.listener, Tag: &listener{}, TLS: security.server, HelloTimeout: helloTimeout,
-		MaxConns: conns, MaxConnsPerAddress: conns, Logger: n.logger.With("listener", "cluster.listen"),
+		MaxConns: conns, MaxConnsPerAddress: conns, MaxStrangers: minStrangers, Logger: n.logger.With("listener", "cluster.listen"),
 	})
 	if err != nil {
 		return err

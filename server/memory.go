@@ -22,6 +22,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
+const (
+	// strangerBytes is the memory, with its garbage, that a connection can take beyond its account before it has shown a credential.
+	strangerBytes = 128 << 10
+	// minStrangers is how many such connections may be open however small the budget is, and at the port for other nodes.
+	minStrangers = 512
+)
+
 // watchMemory returns a budget for each listener, whose timeouts apply until stop is called.
 func (s *Server) watchMemory() (pools []*budget.Pool, stop func()) {
 	c := s.config.Connections

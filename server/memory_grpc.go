@@ -24,8 +24,10 @@ const (
 	// streamBytes is the memory of a stream that waits for its request, and queuedBytes that of one whose response is queued.
 	streamBytes = 12 << 10
 	queuedBytes = 2 << 10
-	// maxStreamingCalls limits the streaming calls of a connection. Anybody may watch the node's health, for any time.
+	// maxStreamingCalls limits the streaming calls of a connection.
 	maxStreamingCalls = 16
+	// maxStrangerWatches is lower, because anybody may watch the node's health, for any time.
+	maxStrangerWatches = 2
 	// minBuffer is above the size up to which gRPC does not return buffers to their pool.
 	minBuffer = 2 << 10
 	maxPooled = 4 << 20
@@ -74,9 +76,14 @@ func meterStreaming(limits api.Limits) grpc.StreamServerInterceptor {
 		}
 		from := originOf(stream.Context())
 		defer from.streaming.Add(-1)
-		if from.streaming.Add(1) > maxStreamingCalls {
+		limit := int32(maxStreamingCalls)
+		if from.stranger() && isHealth(info.FullMethod) {
+			limit = maxStrangerWatches
+		}
+		if from.streaming.Add(1) > limit {
+			from.account.Waste(0)
 			return reason.New(codes.ResourceExhausted, reason.Overloaded, nil,
-				"this connection already has %d streaming calls, which is its limit; end one, or use another connection", maxStreamingCalls)
+				"this connection already has %d streaming calls, which is its limit; end one, or use another connection", limit)
 		}
 		s := &meteredStream{stream, received{cost: costOf(info.FullMethod, limits), account: from.account}}
 		defer s.in.work.Release()

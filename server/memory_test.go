@@ -124,6 +124,7 @@ func TestMemory_slowClientsLoseTheirConnections(t *testing.T) {
 			hostile.Link(16, poll, ofQ, 0),
 			bytes.Repeat(hostile.HTTP("GET /openapi.json", nil, 0), 500),
 			hostile.Streams(1, addMethod, nil, false),
+			hostile.UnfinishedHeaders(),
 			hostile.GRPC(1, addMethod, nil, 1<<20),
 			hostile.Link(1, addMethod, make([]byte, 300), 1<<20),
 		}},
@@ -182,7 +183,8 @@ func TestMemory_cancelledCallsLeaveNothingBehind(t *testing.T) {
 }
 
 func TestMemory_healthChecksAreLimited(t *testing.T) {
-	health := healthpb.NewHealthClient(connect(t, start(t, newTinyCore(), nil)))
+	conn := connect(t, start(t, newTinyCore(), nil))
+	health := healthpb.NewHealthClient(conn)
 	watch := func(service string) error {
 		stream, err := health.Watch(shortly(t), &healthpb.HealthCheckRequest{Service: service})
 		require.NoError(t, err)
@@ -190,7 +192,13 @@ func TestMemory_healthChecksAreLimited(t *testing.T) {
 		return err
 	}
 	require.Equal(t, reason.RequestTooLarge, reason.Of(watch(strings.Repeat("x", healthBytes))))
-	for range maxStreamingCalls {
+	for range maxStrangerWatches {
+		require.NoError(t, watch(""))
+	}
+	require.Equal(t, reason.Overloaded, reason.Of(watch("")))
+	_, err := v1.NewTaskServiceClient(conn).AddTasks(shortly(t), someTask(""))
+	require.NoError(t, err)
+	for range maxStreamingCalls - maxStrangerWatches {
 		require.NoError(t, watch(""))
 	}
 	require.Equal(t, reason.Overloaded, reason.Of(watch("")))

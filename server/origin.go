@@ -64,11 +64,22 @@ func originOf(ctx context.Context) *origin {
 	return unknownOrigin
 }
 
-// trust keeps the connection from giving way to those of strangers.
-func (o *origin) trust() {
-	if c, ok := o.conn.(*port.Conn); ok {
-		c.Trust()
+// stranger reports whether the connection has no owner yet.
+func (o *origin) stranger() bool {
+	c, ok := o.conn.(*port.Conn)
+	return ok && c.Stranger()
+}
+
+// trust makes the first caller that is let in the owner of the connection. At the admin address, only operators count.
+func (o *origin) trust(id *access.Identity) {
+	if !o.stranger() || o.listener.reserved && !id.Has(access.Operate) {
+		return
 	}
+	owner := string(id.Credential) + " " + id.KeyID + " " + id.Name
+	if id == access.Everybody {
+		owner = o.remote.Addr().String()
+	}
+	o.conn.(*port.Conn).Trust(owner)
 }
 
 // sameMachine reports whether the caller runs on this machine.

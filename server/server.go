@@ -26,6 +26,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/logthrottle"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/store"
@@ -146,6 +147,8 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	if err := s.refuseOpen(gate); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
+	// Clients can cause what is logged from here on.
+	logger = logthrottle.New(logger)
 	front := frontend.Options{Backend: node, Identify: gate.identify, AdminOnly: gate.adminOnly, Audit: gate.auditCall, Limits: config.Limits, Logger: logger, Registerer: registry}
 	front.Reserved = func(ctx context.Context) bool { return originOf(ctx).listener.reserved }
 	if quotas := node.Namespaces(); quotas != nil {
@@ -279,7 +282,8 @@ func (s *Server) openPorts(memory []*budget.Pool) (ports []*port.Port, err error
 		o := port.Options{
 			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: helloTimeout, Budget: memory[i],
 			MaxConns: conns.public, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns.public), Distrust: true,
-			Logger: s.logger, Registerer: s.registry,
+			MaxStrangers: int(max(s.config.Connections.MemoryBytes/strangerBytes, minStrangers)),
+			Logger:       s.logger, Registerer: s.registry,
 		}
 		if l.reserved {
 			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = conns.admin, conns.admin, nil

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -17,8 +18,10 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
+	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 )
 
 func TestAccess_connectionsWithoutACredentialGiveWay(t *testing.T) {
@@ -34,6 +37,26 @@ func TestAccess_connectionsWithoutACredentialGiveWay(t *testing.T) {
 		require.NoError(t, err)
 	}
 	addKey(t, s, admin, "ns", access.Read)
+}
+
+func TestAdmin_onlyOperatorsOwnConnections(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	p, err := port.New(port.Options{
+		Listener: l, Tag: &listener{reserved: true}, Distrust: true, HelloTimeout: await.Limit,
+		MaxConns: 1, MaxConnsPerAddress: 1, Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	defer p.Close()
+	hostile.Send(t, l.Addr().String(), []byte("GET"))
+	c, err := p.HTTP1().Accept()
+	require.NoError(t, err)
+	defer c.Close()
+	for _, right := range []access.Right{access.Manage, access.Operate} {
+		from := newOrigin(c)
+		from.trust(&access.Identity{Grants: []access.Grant{{Rights: right}}})
+		require.Equal(t, right != access.Operate, from.stranger())
+	}
 }
 
 func TestAccess_anonymousPollGetsNothingAfterTheFirstKey(t *testing.T) {

@@ -16,7 +16,18 @@ type Account struct {
 	mu     sync.Mutex
 	used   [kinds]amount
 	began  map[int64]int // tick → the number of unfinished transfers that began in it
+	owner  string
 	closed bool
+}
+
+// SetOwner says whose connection this is. Accounts without an owner count as those of a single one.
+func (a *Account) SetOwner(owner string) {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.owner = owner
 }
 
 // Hold is memory that counts against an account until it is released. The zero value holds nothing. It is not safe for
@@ -32,9 +43,10 @@ type Hold struct {
 func (a *Account) Work(n int) (Hold, error) { return a.take(work, int64(n)) }
 
 // Receive holds n bytes for a request that is about to be read, or counts them as waste and returns OVERLOADED. A small one is
-// never refused.
+// never refused. Owners that hold far more than this one lose connections to make room.
 func (a *Account) Receive(n int) (h Hold, err error) {
-	if n > Small {
+	if a != nil && n > Small {
+		a.pool.displaceFor(a, int64(n))
 		if h, err = a.take(transfer, int64(n)); err != nil {
 			a.Waste(n)
 		}

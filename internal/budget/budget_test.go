@@ -106,6 +106,21 @@ func TestTransfers_slowSendersGiveWayWhenOthersAreRefused(t *testing.T) {
 	})
 }
 
+func TestTransfers_theOwnerThatHoldsTheMostGivesWay(t *testing.T) {
+	withClients(t, func(t *testing.T, honest, a, b *client) {
+		honest.SetOwner("honest")
+		require.Empty(t, refusedBy(honest.Receive(mib)))
+		time.Sleep(2 * crowdedTimeout)
+		require.Empty(t, refusedBy(a.Receive(6*mib))+refusedBy(b.Receive(5*mib)))
+		require.NotEmpty(t, refusedBy(b.Receive(mib)))
+		time.Sleep(2 * tick)
+		require.False(t, honest.gone.Load(), "it is the slowest, but holds little")
+		require.Empty(t, refusedBy(honest.Receive(mib)))
+		require.True(t, a.gone.Load())
+		require.False(t, b.gone.Load())
+	})
+}
+
 func TestWaste_pausesTheOffenderAndItsNewConnectionsOnly(t *testing.T) {
 	withClients(t, func(t *testing.T, offender, neighbour, _ *client) {
 		p, began := offender.pool, time.Now()

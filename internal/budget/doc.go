@@ -7,7 +7,8 @@
 //     how long that takes, so the only way to get this memory back is to close the connection.
 //   - Work waits for the node: decoded requests, and room for their responses. It ends by itself, so it is enough to refuse more.
 //
-// Large requests may fill only three quarters of a share, so that small ones still succeed during a flood.
+// Large requests may fill only three quarters of a share, so that small ones still succeed during a flood. When transfers
+// fill theirs, the owner that holds the most loses connections, its slowest first.
 //
 // Refusing a request takes processor time, so each address may cause only so many refusals a second. Beyond that, the connections
 // that cause them pause, and so do new ones from that address. Its other connections are not affected.

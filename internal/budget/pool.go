@@ -29,6 +29,8 @@ const (
 	tick = 250 * time.Millisecond
 	// crowdedTimeout replaces the timeout while requests are refused because transfers fill the node's share.
 	crowdedTimeout = 2 * time.Second
+	// farMore is the factor by which an owner must hold more than another to give way to it.
+	farMore = 2
 )
 
 // Why a connection is closed.
@@ -68,7 +70,8 @@ type Pool struct {
 	crowded atomic.Bool  // a transfer did not fit into the node's share during this tick
 	quiet   atomic.Int64 // the tick until which no further closed connection is logged
 
-	evicting sync.Mutex // keeps two goroutines from making the same room
+	evicting sync.Mutex      // keeps two goroutines from making the same room
+	searched map[string]bool // owners for whom no room could be made during this tick
 
 	mu       sync.Mutex
 	accounts map[*Account]struct{}
@@ -76,7 +79,7 @@ type Pool struct {
 
 // NewPool creates a pool. Transfers time out only while Watch runs.
 func NewPool(o Options) *Pool {
-	p := &Pool{timeout: o.Timeout, logger: o.Logger, accounts: map[*Account]struct{}{}, created: time.Now()}
+	p := &Pool{timeout: o.Timeout, logger: o.Logger, accounts: map[*Account]struct{}{}, searched: map[string]bool{}, created: time.Now()}
 	p.debts.paidAt = map[string]time.Duration{}
 	if o.RefusalsPerSecond > 0 {
 		p.refusalCost = time.Second / time.Duration(o.RefusalsPerSecond)
@@ -113,22 +116,26 @@ func (p *Pool) Watch(ctx context.Context) {
 		}
 		p.now.Add(1)
 		p.debts.forgetPaid(time.Since(p.created))
+		p.evicting.Lock()
+		clear(p.searched)
+		p.evicting.Unlock()
 		crowded := p.crowded.Swap(false)
 		if p.used[transfer].Load() == 0 {
 			continue
 		}
-		for _, s := range p.slowestFirst() {
+		all, _ := p.stragglers()
+		for _, s := range all {
 			switch {
 			case s.age > p.timeout:
 				s.account.evict(causeTimeout)
-			case s.age > crowdedTimeout && crowded && p.used[transfer].Load() > p.node.share/4:
+			case s.age > crowdedTimeout && crowded && farMore*s.held >= all[0].held && p.used[transfer].Load() > p.node.share/4:
 				s.account.evict(causeMemory)
 			}
 		}
 	}
 }
 
-// makeRoom closes the slowest connections if transfers exceed the node's share. It frees more than necessary, so that the next
+// makeRoom closes connections if transfers exceed the node's share. It frees more than necessary, so that the next
 // response does not start another search.
 func (p *Pool) makeRoom() {
 	p.evicting.Lock()
@@ -136,7 +143,8 @@ func (p *Pool) makeRoom() {
 	if p.used[transfer].Load() <= p.node.share {
 		return
 	}
-	for _, s := range p.slowestFirst() {
+	all, _ := p.stragglers()
+	for _, s := range all {
 		if p.used[transfer].Load() <= p.node.share/8*7 {
 			return
 		}
@@ -144,14 +152,46 @@ func (p *Pool) makeRoom() {
 	}
 }
 
+// displaceFor makes room for a request of n bytes, if there is none, at the expense of owners that hold far more than that of a.
+// Like makeRoom, it frees more than necessary.
+func (p *Pool) displaceFor(a *Account, n int64) {
+	need := p.counted(n).node
+	fits := func(spare int64) bool { return p.used[transfer].Load()+need+spare <= p.node.ceiling(n) }
+	if fits(0) {
+		return
+	}
+	a.mu.Lock()
+	owner, closed := a.owner, a.closed
+	a.mu.Unlock()
+	p.evicting.Lock()
+	defer p.evicting.Unlock()
+	if closed || p.searched[owner] || fits(0) {
+		return
+	}
+	all, byOwner := p.stragglers()
+	for _, s := range all {
+		if fits(p.node.share / 8) {
+			return
+		}
+		if s.held <= farMore*(byOwner[owner]+need) {
+			break
+		}
+		s.account.evict(causeMemory)
+	}
+	p.searched[owner] = !fits(0)
+}
+
 // straggler is a connection with transfers.
 type straggler struct {
 	account *Account
 	age     time.Duration // of the oldest one
 	bytes   int64
+	owner   string
+	held    int64 // what its owner would still hold after losing its slower connections
 }
 
-func (p *Pool) slowestFirst() (all []straggler) {
+// stragglers returns the connections with transfers in the order in which they give way, and the bytes of each owner.
+func (p *Pool) stragglers() (all []straggler, byOwner map[string]int64) {
 	now := p.now.Load()
 	p.mu.Lock()
 	for a := range p.accounts {
@@ -161,11 +201,17 @@ func (p *Pool) slowestFirst() (all []straggler) {
 			for began := range a.began {
 				oldest = min(oldest, began)
 			}
-			all = append(all, straggler{a, time.Duration(now-oldest) * tick, a.used[transfer].node})
+			all = append(all, straggler{account: a, age: time.Duration(now-oldest) * tick, bytes: a.used[transfer].node, owner: a.owner})
 		}
 		a.mu.Unlock()
 	}
 	p.mu.Unlock()
 	slices.SortFunc(all, func(a, b straggler) int { return cmp.Or(cmp.Compare(b.age, a.age), cmp.Compare(b.bytes, a.bytes)) })
-	return all
+	byOwner = map[string]int64{}
+	for i, s := range slices.Backward(all) {
+		byOwner[s.owner] += s.bytes
+		all[i].held = byOwner[s.owner]
+	}
+	slices.SortFunc(all, func(a, b straggler) int { return cmp.Compare(b.held, a.held) })
+	return all, byOwner
 }

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/switchyard-dev/switchyard/internal/logthrottle"
 )
 
 // Options configure gossip.
@@ -115,6 +117,8 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
+	// Anybody can send packets that are worth a warning.
+	o.Logger = logthrottle.New(o.Logger)
 	if err := o.Self.check(); err != nil {
 		return nil, err
 	}

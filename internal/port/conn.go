@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,17 +26,23 @@ type Conn struct {
 	end     context.CancelFunc
 	account *budget.Account
 	headers headers
+	frames  *frames // nil unless it speaks HTTP/2 to a port with Distrust
 
-	stranger atomic.Bool // It gives way even while it is at work.
+	stranger atomic.Bool   // It gives way even while it is at work.
+	trusted  chan struct{} // closed by Trust
 
 	mu     sync.Mutex
 	writes int         // in progress
 	unsent budget.Hold // their bytes, and what waits for them
 
 	// The port's lock protects these.
-	counted bool
-	known   bool          // it was handed on
-	silent  *list.Element // in the port's list of connections that can give way; nil when it is at work
+	serial     uint64
+	owner      string
+	neighbours *group        // the connections of its address
+	waiting    *list.Element // its place among the port's strangers; removing it twice does no harm
+	counted    bool
+	known      bool          // it was handed on
+	silent     *list.Element // in the port's list of connections that can give way; nil when it is at work
 }
 
 // TLS returns the state of the connection's encryption, or nil if it has none.
@@ -55,26 +62,39 @@ func (c *Conn) Life() context.Context { return c.life }
 func (c *Conn) SetIdle(idle bool) {
 	c.port.mu.Lock()
 	defer c.port.mu.Unlock()
-	idle = idle || c.stranger.Load()
-	switch {
-	case !c.counted || idle == (c.silent != nil):
-	case idle:
-		c.silent = c.port.silent.PushBack(c)
-	default:
-		c.port.silent.Remove(c.silent)
-		c.silent = nil
+	if c.counted {
+		c.port.setIdle(c, idle || c.Stranger())
 	}
 }
 
-// Trust says that a call in progress on the connection was let in; see Options.Distrust.
-func (c *Conn) Trust() {
-	if c.stranger.Load() && c.stranger.Swap(false) {
-		c.SetIdle(false)
+// Stranger reports whether the connection still waits for Trust.
+func (c *Conn) Stranger() bool { return c.stranger.Load() }
+
+// Trust says that a call in progress on the connection was let in; see Options.Distrust. The first owner stays, and must not be
+// empty. When connections or memory run out, the owner that holds the most gives way.
+func (c *Conn) Trust(owner string) {
+	p := c.port
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !c.stranger.Swap(false) || !c.counted {
+		return
+	}
+	close(c.trusted)
+	c.owner = owner
+	c.account.SetOwner(owner)
+	p.strangers.Remove(c.waiting)
+	p.setIdle(c, false)
+	for _, g := range []*group{p.all, c.neighbours} {
+		g.owned[c] = struct{}{}
+		g.perOwner[owner]++
 	}
 }
 
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
+	if c.frames != nil {
+		return c.readHTTP2(p)
+	}
 	if c.headers.limited && (c.headers.reading || len(p) <= httpBuffer) {
 		return c.readHTTP(p)
 	}
@@ -93,6 +113,21 @@ func (c *Conn) read(p []byte) (int, error) {
 	// data of a refused call until the refusal has been sent.
 	c.Queued(n)
 	return n, err
+}
+
+// readPart returns only as many of the bytes that it reads as take says, and keeps the rest for the next read.
+func (c *Conn) readPart(p []byte, take func([]byte) int) (int, error) {
+	unread := c.first
+	n, err := c.read(p)
+	end := take(p[:n])
+	if end < n {
+		if len(unread) == 0 {
+			unread = slices.Clone(p[:n])
+		}
+		// A connection that has failed fails again once the rest has been read.
+		c.first, err = unread[end:], nil
+	}
+	return end, err
 }
 
 // pause holds back a client that causes too many refusals. What it sends meanwhile stays in the

@@ -6,5 +6,6 @@
 // It also keeps strangers from using up the connections of a node. Their number is limited,
 // in all and per address. When a limit is reached, connections on which nothing has been
 // asked give way to new ones, so whoever opens thousands of silent connections locks nobody
-// out.
+// out. If there are few of those, the owner with the most connections gives way. Unfinished
+// handshakes and headers count against the memory budget.
 package port

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"net/http"
-	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/budget"
 )
@@ -61,16 +60,11 @@ func (c *Conn) readHTTP(p []byte) (int, error) {
 			return 0, errTooManyHeaders
 		}
 	}
-	unread := c.first
-	n, err := c.read(p)
-	end, lines := firstLines(p[:n], room)
-	if end < n {
-		if len(unread) == 0 {
-			unread = slices.Clone(p[:n])
-		}
-		// A connection that has failed fails again once the rest has been read.
-		c.first, err = unread[end:], nil
-	}
+	var lines int
+	end, err := c.readPart(p, func(data []byte) (end int) {
+		end, lines = firstLines(data, room)
+		return end
+	})
 	if h.reading {
 		paid := max(h.cost, freeHeaderCost)
 		h.lines += lines

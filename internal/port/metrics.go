@@ -14,7 +14,7 @@ func newMetrics() metrics {
 			Name: "switchyard_connections", Help: "Open client connections.",
 		}),
 		evicted: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "switchyard_connections_evicted_total", Help: "Idle connections that were closed to make room for new ones.",
+			Name: "switchyard_connections_evicted_total", Help: "Connections that were closed to make room for new ones.",
 		}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "switchyard_connections_refused_total",

@@ -40,6 +40,8 @@ type Options struct {
 	MaxConns, MaxConnsPerAddress int
 	// Distrust makes every connection give way like a silent one until Conn.Trust is called.
 	Distrust bool
+	// MaxStrangers limits the connections that are still in their handshake or, with Distrust, not trusted; 0 for no limit.
+	MaxStrangers int
 	// Budget limits the memory of the connections; nil for no limit.
 	Budget *budget.Pool
 	// Logger gets what goes wrong. Required.
@@ -59,10 +61,12 @@ type Port struct {
 
 	mu         sync.Mutex
 	closed     bool
-	open       int
-	perAddress map[netip.Addr]int
-	silent     *list.List // of *Conn: those that are idle or not trusted; longest first
-	warned     time.Time  // when a refusal was last logged
+	admitted   uint64
+	all        *group
+	perAddress map[netip.Addr]*group
+	strangers  list.List // of *Conn: those that count for MaxStrangers; oldest first
+	silent     list.List // of *Conn: those that are idle or not trusted; longest first
+	warned     time.Time // when a refusal was last logged
 }
 
 // New starts to accept connections. They wait until somebody accepts from the listener of
@@ -70,7 +74,7 @@ type Port struct {
 func New(o Options) (*Port, error) {
 	p := &Port{
 		opts: o, metrics: newMetrics(), done: make(chan struct{}),
-		perAddress: make(map[netip.Addr]int), silent: list.New(),
+		all: newGroup(), perAddress: make(map[netip.Addr]*group),
 	}
 	for _, l := range []**listener{&p.http2, &p.link, &p.http1} {
 		*l = newListener(o.Listener.Addr())
@@ -152,10 +156,9 @@ func (p *Port) accept() {
 	}
 }
 
-// admit counts a new connection, or returns nil when there is no room for it. A silent
-// connection has to make room if there is one.
+// admit counts a new connection, or returns nil when there is no room for it.
 func (p *Port) admit(nc net.Conn) *Conn {
-	c := &Conn{Conn: nc, raw: nc, port: p, address: addressOf(nc)}
+	c := &Conn{Conn: nc, raw: nc, port: p, address: addressOf(nc), trusted: make(chan struct{})}
 	c.life, c.end = context.WithCancel(context.Background())
 	c.stranger.Store(p.opts.Distrust)
 	p.mu.Lock()
@@ -163,74 +166,49 @@ func (p *Port) admit(nc net.Conn) *Conn {
 		p.mu.Unlock()
 		return nil
 	}
-	var evicted *Conn
-	refused := ""
-	// The limit per address comes first: whoever has reached it makes room among their own
-	// connections, not among those of others.
-	if p.perAddress[c.address] >= p.opts.MaxConnsPerAddress {
-		if evicted = p.longestSilent(c.address); evicted == nil {
-			refused = "address"
-		}
-	} else if p.open >= p.opts.MaxConns {
-		if evicted = p.mostDispensable(); evicted == nil {
-			refused = "all"
-		}
-	}
-	if refused != "" {
+	limit, evicted := p.roomFor(c.address)
+	if limit != "" && evicted == nil {
 		warn := time.Since(p.warned) > time.Minute
 		if warn {
 			p.warned = time.Now()
 		}
-		open, ofAddress := p.open, p.perAddress[c.address]
+		open := p.all.open
 		p.mu.Unlock()
-		p.metrics.refused.WithLabelValues(refused).Inc()
+		p.metrics.refused.WithLabelValues(limit).Inc()
 		if warn {
-			p.opts.Logger.Warn("too many connections; new ones are refused", "address", c.address, "open", open, "of_this_address", ofAddress)
+			p.opts.Logger.Warn("too many connections; new ones are refused", "address", c.address, "open", open, "limit", limit)
 		}
 		return nil
 	}
+	// Deferred, the connections are closed outside the lock.
 	if evicted != nil {
-		p.forget(evicted)
-		p.metrics.evicted.Inc()
+		defer p.evict(evicted).Close()
 	}
-	p.open++
-	p.perAddress[c.address]++
+	if most := p.opts.MaxStrangers; most > 0 && p.strangers.Len() >= most {
+		defer p.evict(p.mostDispensable(&p.strangers)).Close()
+	}
+	if p.perAddress[c.address] == nil {
+		p.perAddress[c.address] = newGroup()
+	}
+	p.admitted++
+	c.serial, c.neighbours, c.waiting = p.admitted, p.perAddress[c.address], p.strangers.PushBack(c)
+	p.all.open++
+	c.neighbours.open++
 	c.counted = true
 	// Closing a TLS connection would wait for a client that does not read.
 	c.account = p.opts.Budget.Open(c.address.String(), func() { nc.Close(); c.end() })
-	c.silent = p.silent.PushBack(c)
+	p.setIdle(c, true)
 	p.wg.Add(1)
 	p.mu.Unlock()
 	p.metrics.open.Inc()
-	if evicted != nil {
-		evicted.raw.Close()
-	}
 	return c
 }
 
-// longestSilent returns the connection of an address that has been silent for longest. Its
-// caller holds the lock.
-func (p *Port) longestSilent(of netip.Addr) *Conn {
-	for e := p.silent.Front(); e != nil; e = e.Next() {
-		if c := e.Value.(*Conn); c.address == of {
-			return c
-		}
-	}
-	return nil
-}
-
-// evictionChoice is how many of the longest silent connections are compared to close one.
-const evictionChoice = 64
-
-// mostDispensable returns a long silent connection of an address that has many, so that a flood
-// displaces itself and not the handshakes of others. Its caller holds the lock.
-func (p *Port) mostDispensable() (found *Conn) {
-	for e, n := p.silent.Front(), 0; e != nil && n < evictionChoice; e, n = e.Next(), n+1 {
-		if c := e.Value.(*Conn); found == nil || p.perAddress[c.address] > p.perAddress[found.address] {
-			found = c
-		}
-	}
-	return found
+// evict forgets a connection and returns what is left to close. Its caller holds the lock.
+func (p *Port) evict(c *Conn) net.Conn {
+	p.forget(c)
+	p.metrics.evicted.Inc()
+	return c.raw
 }
 
 // forget stops counting a connection. Its caller holds the lock.
@@ -241,13 +219,11 @@ func (p *Port) forget(c *Conn) {
 	c.counted = false
 	c.end()
 	c.account.Close()
-	if c.silent != nil {
-		p.silent.Remove(c.silent)
-		c.silent = nil
-	}
-	p.open--
+	p.setIdle(c, false)
+	p.strangers.Remove(c.waiting)
+	p.all.remove(c)
 	p.metrics.open.Dec()
-	if p.perAddress[c.address]--; p.perAddress[c.address] == 0 {
+	if c.neighbours.remove(c); c.neighbours.open == 0 {
 		delete(p.perAddress, c.address)
 	}
 }
@@ -265,6 +241,9 @@ func (p *Port) greet(c *Conn) {
 	}
 	p.mu.Lock()
 	c.known = true
+	if !p.opts.Distrust {
+		p.strangers.Remove(c.waiting)
+	}
 	p.mu.Unlock()
 	c.SetIdle(false)
 	to.hand(c)
@@ -275,10 +254,12 @@ func (p *Port) protocolOf(c *Conn) (*listener, error) {
 		return nil, err
 	}
 	if p.opts.TLS != nil {
-		secure := tls.Server(c.raw, p.opts.TLS)
+		below := &handshake{Conn: c.raw, account: c.account}
+		secure := tls.Server(below, p.opts.TLS)
 		if err := secure.HandshakeContext(context.Background()); err != nil {
 			return nil, err
 		}
+		below.finish()
 		state := secure.ConnectionState()
 		c.Conn, c.tls = secure, &state
 	}
@@ -299,6 +280,9 @@ func (p *Port) protocolOf(c *Conn) (*listener, error) {
 	switch string(first) {
 	case http2Start:
 		to = p.http2
+		if p.opts.Distrust {
+			c.frames = &frames{skip: http2PrefaceBytes}
+		}
 	case linkStart:
 		to = p.link
 	}

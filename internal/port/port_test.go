@@ -176,7 +176,7 @@ func isOpen(t *testing.T, c net.Conn) bool {
 func (f *fixture) count() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.open
+	return f.all.open
 }
 
 func TestPort_silentConnectionsMakeRoomForNewOnes(t *testing.T) {

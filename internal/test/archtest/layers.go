@@ -14,6 +14,8 @@ var Switchyard = Rules{
 		"internal/backoff": 0,
 		// Texts without credentials.
 		"internal/redact": 0,
+		// Logs that clients cannot flood.
+		"internal/logthrottle": 0,
 		// JSON for terminals.
 		"internal/safejson": 0,
 		// Certificates from files, and an authority for a start.

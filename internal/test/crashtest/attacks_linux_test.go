@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 )
 
@@ -204,6 +205,8 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 		}},
 		{"tiny headers/http", 3000, hold, func() []byte { return unfinishedHeaders(8500, 0) }},
 		{"large headers/http", 3000, hold, func() []byte { return unfinishedHeaders(98, 320) }},
+		{"unfinished headers/grpc", 9000, hold, hostile.UnfinishedHeaders},
+		{"health watches/grpc", 300, hold, func() []byte { return hostile.GRPC(1000, "/grpc.health.v1.Health/Watch", nil, 0) }},
 		{"idle/grpc", 4096, hold, func() []byte { return hostile.GRPC(0, "", nil, 0) }},
 		{"idle/link", 4096, hold, func() []byte { return hostile.Link(0, "", nil, 0) }},
 		{"idle/silent", 4096, hold, func() []byte { return nil }},
@@ -236,5 +239,31 @@ func TestAttacks_connectionsLeaveDescriptorsForTheStore(t *testing.T) {
 	}
 	for range 40 {
 		v.add("q", "", 1<<20)
+	}
+}
+
+// sendFromElsewhere sends data from another address, which makes it another owner's on a node without credentials.
+func (v victim) sendFromElsewhere(data []byte) net.Conn {
+	c, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).Dial("tcp", v.addr)
+	require.NoError(v.t, err)
+	v.t.Cleanup(func() { c.Close() })
+	require.NoError(v.t, c.SetDeadline(time.Now().Add(await.Limit)))
+	_, err = c.Write(data)
+	require.NoError(v.t, err)
+	return c
+}
+
+func TestAttacks_oneOwnerCannotCrowdOthersOut(t *testing.T) {
+	for name, a := range map[string]struct{ connections, announced int }{"connections": {300, 9}, "memory": {100, 1 << 20}} {
+		t.Run(name, func(t *testing.T) {
+			v := newVictim(t, "SWITCHYARD_CONNECTIONS_MAX=200")
+			// The node answers this header when it begins to read the body, or refuses it.
+			request := bytes.Replace(hostile.HTTP("POST /v1/namespaces/default/queues/q/tasks:add", nil, a.announced),
+				[]byte("Host:"), []byte("Expect: 100-continue\r\nHost:"), 1)
+			for range a.connections {
+				_, _ = v.sendFromElsewhere(request).Read(make([]byte, 1))
+			}
+			v.add("others", "", 1<<20)
+		})
 	}
 }

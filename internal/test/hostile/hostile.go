@@ -95,3 +95,17 @@ func Streams(calls int, method string, body []byte, end bool) []byte {
 	}
 	return out
 }
+
+// UnfinishedHeaders returns an HTTP/2 connection whose first call has 700 header fields, mostly of one byte, and promises more.
+func UnfinishedHeaders() []byte {
+	fields := append([]byte("\x40\x01a\x00"), bytes.Repeat([]byte{0xbe}, 699)...)
+	out := binary.BigEndian.AppendUint32(Streams(0, "", nil, false), uint32(len(fields))<<8|1)
+	return append(append(out, 0, 0, 0, 0, 1), fields...)
+}
+
+// Handshake returns the first kib KiB of a TLS ClientHello of 64 KiB.
+func Handshake(kib int) []byte {
+	record := make([]byte, 5+1024)
+	copy(record, "\x16\x03\x01\x04\x00\x01\x00\xff\xff")
+	return bytes.Repeat(record, kib)
+}
