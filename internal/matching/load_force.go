@@ -165,6 +165,8 @@ func (e *Engine) refreshRows() {
 			for _, o := range owners {
 				o.configure(q)
 			}
+			// A partition that only has waiting polls would never notice the tasks that a restore has brought back.
+			e.confirmAll(ctx, owners)
 		}
 	})
 }

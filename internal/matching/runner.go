@@ -49,6 +49,8 @@ type runner struct {
 	// strayed counts how often the partition was seen to belong to another node, and confirmed is for how many of these the
 	// store has shown that no other node has taken it.
 	strayed, confirmed atomic.Int64
+	// written counts the batches that the store has acknowledged to this owner.
+	written atomic.Uint64
 
 	evicted  bool // It is leaving to make room; under the engine's lock.
 	exited   chan struct{}
@@ -307,6 +309,7 @@ func (o *runner) wrote(b *partition.Batch, err error) {
 		o.internal(partition.WriteFailed{Batch: b, Err: o.engine.StoreError(err)})
 		return
 	}
+	o.written.Add(1)
 	for _, r := range b.Requests {
 		answer(r, nil)
 	}

@@ -202,8 +202,9 @@ func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
 		if err := o.do(ctx, a); err != nil {
 			return err
 		}
-		undecided, here := false, 0
+		undecided, wrote, here := false, false, 0
 		for i := range a.Items {
+			wrote = wrote || a.Items[i].Tried
 			undecided = undecided || a.Items[i].Result == partition.NeedsLookup
 			if a.Items[i].Result != partition.Elsewhere {
 				here++
@@ -211,6 +212,10 @@ func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
 		}
 		if !undecided {
 			o.addsSeen(here)
+			if here > 0 && !wrote {
+				// "Already added" is an acknowledgement, and no write has shown that the store still has these tasks.
+				return e.confirm(ctx, o)
+			}
 			return nil
 		}
 		if err := e.lookUpIDs(ctx, o, a); err != nil {

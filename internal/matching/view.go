@@ -17,10 +17,12 @@ import (
 // so then fn is not called, the error says that the partition has moved, and the owner drops
 // it. Like that of ViewRows, fn may run again.
 func viewOwned[T any](ctx context.Context, e *Engine, o *runner, fn func(*storage.View) (T, error)) (T, error) {
+	// Rows that were restored from a backup can have this owner's range id, but lack its later writes.
+	written := o.written.Load()
 	return queues.ViewRows(ctx, e.router, o.bucket, router.CallMR, func(v *storage.View) (T, error) {
 		row, ok, err := v.Get(rows.SpaceMeta, []byte(o.key))
 		if err == nil {
-			if uid, rangeID, _, known := rows.MetaIdentity(row); ok && known && uid == o.uid && rangeID == o.rangeID {
+			if uid, rangeID, batch, known := rows.MetaIdentity(row); ok && known && uid == o.uid && rangeID == o.rangeID && batch >= written {
 				return fn(v)
 			}
 			o.internal(partition.Fail{Err: errMoved})
@@ -31,8 +33,9 @@ func viewOwned[T any](ctx context.Context, e *Engine, o *runner, fn func(*storag
 	})
 }
 
-// confirm makes sure that no other node has taken a partition since it was loaded. Writes and reads find out by themselves;
-// this is for answers that rest on memory alone. If one has, the owner drops the partition, and the error is errUnloaded.
+// confirm makes sure that a partition has been neither taken by another node nor restored from a backup since it was loaded.
+// Writes and reads find out by themselves; this is for answers that rest on memory alone. If it has,
+// the owner drops the partition, and the error is errUnloaded.
 func (e *Engine) confirm(ctx context.Context, o *runner) error {
 	strayed := o.strayed.Load()
 	_, err := viewOwned(ctx, e, o, func(*storage.View) (none struct{}, err error) { return none, nil })
