@@ -67,7 +67,7 @@ func (n *member) watchRemoval(ctx context.Context, asked func()) {
 // whether all masters have answered.
 func (n *member) askWhetherRemoved(ctx context.Context) (remaining []string, complete bool) {
 	if len(n.storage.Status().Members) == 0 {
-		return nil, true // an empty node may be about to reuse the name
+		return nil, true // an empty node has no buckets to fence
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalPatience)
 	defer cancel()

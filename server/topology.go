@@ -98,8 +98,7 @@ func (t *topology) run() {
 	}
 }
 
-// lookForRemoved forgets the replica sets that were removed on another node, each removal once: one of
-// that name may come again.
+// lookForRemoved forgets the replica sets that were removed on another node, each removal once.
 func (t *topology) lookForRemoved() {
 	for _, f := range t.members.Entries() {
 		set, ok := admin.RemovedSet(f)

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -94,18 +96,14 @@ func (a *app) warnForce(c *cobra.Command, list, set, risk string, sure bool) err
 	if err != nil {
 		return err
 	}
-	elsewhere := 0
+	var elsewhere []*v1.BucketSpan
 	for _, p := range resp.GetPlaces() {
 		if owns(p.GetState()) && p.GetReplicaSet() != set {
-			elsewhere += int(p.GetLast() - p.GetFirst() + 1)
+			elsewhere = append(elsewhere, &v1.BucketSpan{First: p.GetFirst(), Last: p.GetLast()})
 		}
 	}
-	named := 0
-	for _, s := range spans {
-		named += int(s.GetLast() - s.GetFirst() + 1)
-	}
 	fmt.Fprintf(a.stderr, "WARNING: %s\n", risk)
-	fmt.Fprintf(a.stderr, "WARNING: of the %s, %s currently owned by other replica sets.\n", plural(named, "bucket"), isAre(elsewhere))
+	fmt.Fprintf(a.stderr, "WARNING: of the %s, %s currently owned by other replica sets.\n", plural(distinctBuckets(spans), "bucket"), isAre(distinctBuckets(elsewhere)))
 	if n := len(resp.GetSilent()); n > 0 {
 		fmt.Fprintf(a.stderr, "WARNING: %s not answer (%s), and may own some of them.\n", map[bool]string{true: "one replica set does", false: strconv.Itoa(n) + " replica sets do"}[n == 1], strings.Join(resp.GetSilent(), ", "))
 	}
@@ -116,6 +114,19 @@ func (a *app) warnForce(c *cobra.Command, list, set, risk string, sure bool) err
 		return &exitError{code: exitRefused, err: errors.New("this can lose or duplicate data and needs confirmation: add --yes-i-know")}
 	}
 	return a.ask("Continue anyway?", "nothing was changed")
+}
+
+// distinctBuckets counts the buckets in spans that may overlap. It sorts the spans.
+func distinctBuckets(spans []*v1.BucketSpan) (n int) {
+	slices.SortFunc(spans, func(a, b *v1.BucketSpan) int { return cmp.Compare(a.GetFirst(), b.GetFirst()) })
+	var last uint32
+	for _, s := range spans {
+		if s.GetLast() > last {
+			n += int(s.GetLast() - max(last, s.GetFirst()-1))
+			last = s.GetLast()
+		}
+	}
+	return n
 }
 
 func isAre(n int) string {

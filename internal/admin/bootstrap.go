@@ -15,6 +15,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // retryPause is between two tries of what passes.
@@ -257,30 +259,29 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 		if err != nil {
 			return nil, err
 		}
+		listed, removed, err := s.usedNames(ctx, req.GetName(), known)
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(removed, req.GetName()) {
+			return nil, misconfigured(req.GetName(), "it was removed from the store, and its name cannot be used again; %s", router.WhatHelpsRemoved)
+		}
 		// Only a set without data may join. Another one has buckets of its own, and then two sets would own
 		// the same bucket.
 		f, err := s.find(ctx, req.GetName(), nodes)
 		switch {
 		case err != nil:
 			return nil, err
-		case f.ClusterID != "" && !slices.Contains(known, req.GetName()):
-			return nil, &plain{&shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName()},
-				"replica set " + req.GetName() + " was removed from the store, but its nodes still have their old data; start them with empty data directories, then add it again"}
 		case f.ClusterID != "":
 			return nil, &shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName(), Reason: "it is already part of cluster " + f.ClusterID}
 		case len(f.Buckets) > 0:
 			return nil, &shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName(), Bucket: f.Buckets[0], Reason: "it already has buckets; only an empty replica set can be added"}
-		case slices.Contains(known, req.GetName()):
-			if err := s.checkReplaceable(ctx, req.GetName()); err != nil {
-				return nil, err
-			}
+		case slices.Contains(listed, req.GetName()):
+			return nil, notReplaceable(req.GetName())
 		}
 		// If the call fails after this point, it can be repeated.
-		if err := s.welcome(ctx, req.GetName(), known); err != nil {
-			return nil, err
-		}
 		p := Planned{Name: req.GetName(), Members: newMembers(nodes), Weight: weight}
-		if err := s.make(ctx, p, append(known, req.GetName())); err != nil {
+		if err := s.make(ctx, p, storage.JoinSetNames(append(known, req.GetName()), removed)); err != nil {
 			return nil, err
 		}
 		s.log.Info("replica set added", "replica_set", p.Name, "members", len(p.Members), "weight", weight)
@@ -288,35 +289,35 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 	})
 }
 
-// checkReplaceable refuses to create a replica set of the store again while it may own buckets. A node that is
-// down may still have them, and would be shut out.
-func (s *Service) checkReplaceable(ctx context.Context, name string) error {
-	b := s.router.Info(ctx).Buckets
-	if b.Unreachable+b.Unknown == 0 {
-		return nil
-	}
+// notReplaceable refuses to create a replica set of the store again. Its former nodes may return, and routers could
+// not tell the two apart.
+func notReplaceable(name string) error {
 	return &plain{&shard.Error{Code: shard.NonEmpty, ReplicaSet: name}, fmt.Sprintf(
-		"replica set %s is already part of the store and may own %d unreachable buckets; start the nodes that have its data, or see switchyard recover --help. "+
-			"If every copy is lost, list the buckets with switchyard shard check, create them on another replica set with switchyard shard force-create, then add it again",
-		name, b.Unreachable+b.Unknown)}
+		"replica set %[1]s is already part of the store; start the nodes that have its data, or see switchyard recover --help. "+
+			"If every copy is lost, stop its nodes, list its buckets with switchyard shard check, create them on another replica set with switchyard shard force-create, "+
+			"run switchyard cluster remove-set %[1]s, and add the nodes under a new name", name)}
 }
 
-// welcome lets a new replica set have the name of one that was removed. All others must hear of it, also when it
-// is not known whether there was one: a set that goes on to count it as removed would leave the new one out.
-func (s *Service) welcome(ctx context.Context, name string, known []string) error {
+// usedNames asks the masters of the known replica sets, except the one being added, which replica sets they list and
+// which were removed. All must answer, because an interrupted removal may have reached only one of them.
+func (s *Service) usedNames(ctx context.Context, adding string, known []string) (listed, removed []string, err error) {
 	for _, set := range known {
-		if set == name {
+		if set == adding {
 			continue
 		}
-		err := s.onMaster(ctx, set, func(ctx context.Context, c v1.StorageServiceClient) error {
-			_, err := c.ForgetReplicaSet(ctx, &v1.ForgetReplicaSetRequest{ReplicaSet: name, Removal: true})
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("every other replica set must answer first, because a replica set of this name may have been removed: %w", err)
+		info, err := s.masterInfo(ctx, set)
+		if err == nil && engine.State(info.GetEngineState()) != engine.Master {
+			// An empty or starting member does not know the removals.
+			err = &shard.Error{Code: shard.MissingMaster, ReplicaSet: set}
 		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("every other replica set must answer first, because a replica set of this name may have been removed: %w", err)
+		}
+		listed = append(listed, info.GetKnownReplicaSets()...)
+		removed = append(removed, info.GetRemovedReplicaSets()...)
 	}
-	return nil
+	slices.Sort(removed)
+	return listed, slices.Compact(removed), nil
 }
 
 // knownSets returns the names of the replica sets that are part of the store, which must exist.

@@ -147,12 +147,12 @@ func TestSets_comeAndGo(t *testing.T) {
 	wantReason(t, err, codes.AlreadyExists, shard.NonEmpty)
 }
 
-func TestAddReplicaSet_refusesAKnownOneWhoseBucketsAreMissing(t *testing.T) {
+func TestAddReplicaSet_refusesToCreateAKnownOneAgain(t *testing.T) {
 	c := newCluster(t, clusterOptions{Options: localsets.Options{Sets: []string{"a", "b"}, Bare: true}})
 	ctx := testContext(t)
-	// To a, this looks the same as if b had lost its data, and with it the last bucket.
+	// To a, this looks the same as if b had lost its data and its buckets had been force-created.
 	a := Planned{Name: "a", Members: newMembers(c.service.nodesOf("a")), Weight: 1}
-	for b := shard.BucketID(1); b < testBuckets; b++ {
+	for b := shard.BucketID(1); b <= testBuckets; b++ {
 		a.Buckets = append(a.Buckets, b)
 	}
 	if err := c.service.make(ctx, a, []string{"a", "b"}); err != nil {

@@ -126,7 +126,7 @@ func RemovedSets(said map[string]*v1.StorageInfoResponse) (removed []string) {
 	for by, info := range said {
 		for _, name := range info.GetRemovedReplicaSets() {
 			other, asked := said[name]
-			// Only a master's report counts: a lagging replica may not know that the replica set was added again.
+			// Only a master's report counts: a replica may have data that its group has discarded.
 			if asked && name != by && engine.State(info.GetEngineState()) == engine.Master && !HasBuckets(other) {
 				removed = append(removed, name)
 			}

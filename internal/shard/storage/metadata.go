@@ -50,7 +50,7 @@ const (
 // defaultWeight is the weight of a replica set for which none was set.
 const defaultWeight = 1.0
 
-// maxReplicaSets limits the replica sets that one remembers.
+// maxReplicaSets limits the replica sets that one remembers, including the removed ones.
 const maxReplicaSets = 1000
 
 // metadata are the rows of SpaceMetadata in memory.
@@ -247,8 +247,7 @@ func (s *Storage) replicaSets(text string) (names []string) {
 	return names
 }
 
-// RememberReplicaSet records that a replica set exists. It refuses one that was removed until
-// ForgetRemoval is called for it.
+// RememberReplicaSet records that a replica set exists. It refuses one that was removed.
 func (s *Storage) RememberReplicaSet(ctx context.Context, name string) error {
 	known := s.KnownReplicaSets()
 	switch {
@@ -259,10 +258,17 @@ func (s *Storage) RememberReplicaSet(ctx context.Context, name string) error {
 	case s.metadata.get(metaSet+name) == setRemoved:
 		// Its nodes may still be running and gossiping. That must not undo the removal.
 		return &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: name, Reason: "it was removed from the store"}
-	case len(known) >= maxReplicaSets:
-		return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("%d replica sets are known, which is the limit", len(known))}
 	}
-	return s.setMetadata(ctx, metaSet+name, setSeen)
+	return s.recordSet(ctx, name, setSeen)
+}
+
+// recordSet records a replica set as seen or removed.
+func (s *Storage) recordSet(ctx context.Context, name, text string) error {
+	// The limit applies only to new names, so a known replica set can always be removed, and no removal is forgotten.
+	if s.metadata.get(metaSet+name) == "" && len(s.KnownReplicaSets())+len(s.RemovedReplicaSets()) >= maxReplicaSets {
+		return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("a store can have at most %d replica sets, including removed ones", maxReplicaSets)}
+	}
+	return s.setMetadata(ctx, metaSet+name, text)
 }
 
 // ForgetReplicaSet records that a replica set was removed for good, even if it was not known here.
@@ -277,19 +283,17 @@ func (s *Storage) ForgetReplicaSet(ctx context.Context, name string) error {
 			return &shard.Error{Code: shard.TransferIsInProgress, Bucket: b, ReplicaSet: name, Reason: "a move from or to it has not finished"}
 		}
 	}
-	text := setRemoved
-	if len(s.RemovedReplicaSets()) >= maxReplicaSets {
-		text = "" // the replica set may come back then, which is better than a list that grows forever
-	}
-	return s.setMetadata(ctx, metaSet+name, text)
+	return s.recordSet(ctx, name, setRemoved)
 }
 
-// ForgetRemoval allows a new replica set to have the name of one that was removed.
-func (s *Storage) ForgetRemoval(ctx context.Context, name string) error {
-	if s.metadata.get(metaSet+name) != setRemoved {
-		return nil
+// JoinSetNames returns the replica_sets of a BootstrapStorageRequest. The removed names follow an empty one, which
+// makes older versions refuse the request instead of ignoring the removals.
+func JoinSetNames(known, removed []string) []string {
+	if len(removed) == 0 {
+		return known
 	}
-	return s.setMetadata(ctx, metaSet+name, "")
+	known = slices.DeleteFunc(slices.Clone(known), func(name string) bool { return slices.Contains(removed, name) })
+	return slices.Concat(known, []string{""}, removed)
 }
 
 // BootstrapReplicaSet makes a replica set part of a cluster: with its share of the buckets when the
@@ -318,8 +322,12 @@ func (s *Storage) BootstrapReplicaSet(ctx context.Context, req *v1.BootstrapStor
 	if err := s.makeGroup(ctx, req.GetMembers()); err != nil {
 		return err
 	}
+	// A new replica set inherits all removals before it can get buckets, because it may outlive those that saw them.
+	record := s.RememberReplicaSet
 	for _, name := range req.GetReplicaSets() {
-		if err := s.RememberReplicaSet(ctx, name); err != nil {
+		if name == "" {
+			record = s.ForgetReplicaSet // see JoinSetNames
+		} else if err := record(ctx, name); err != nil {
 			return err
 		}
 	}

@@ -384,9 +384,6 @@ func TestEntries_surviveARestart(t *testing.T) {
 	if err := a.RememberReplicaSet(ctx, "b"); !errors.Is(err, shard.NoSuchReplicaSet) {
 		t.Errorf("one that was removed comes back: %v", err)
 	}
-	if err := errors.Join(a.ForgetRemoval(ctx, "b"), a.RememberReplicaSet(ctx, "b")); err != nil || len(a.KnownReplicaSets()) != 3 {
-		t.Errorf("a new one of its name: %v", err)
-	}
 	err := a.BootstrapReplicaSet(ctx, &v1.BootstrapStorageRequest{ClusterId: "other", BucketCount: 4, ReplicaSet: "a"})
 	if !errors.Is(err, shard.NonEmpty) {
 		t.Errorf("a second bootstrap: %v", err)

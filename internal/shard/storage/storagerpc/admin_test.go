@@ -94,9 +94,6 @@ func (a *able) KnownReplicaSets() []string                   { return []string{"
 func (a *able) SetWeight(_ context.Context, w float64) error { return a.note("weight %v", w) }
 func (a *able) SetLock(_ context.Context, on bool) error     { return a.note("lock %v", on) }
 func (a *able) RemovedReplicaSets() []string                 { return nil }
-func (a *able) ForgetRemoval(_ context.Context, n string) error {
-	return a.note("forget the removal of %s", n)
-}
 func (a *able) ForgetReplicaSet(_ context.Context, n string) error {
 	return a.note("forget %s", n)
 }

@@ -77,7 +77,6 @@ type Storage interface {
 	KnownReplicaSets() []string
 	ForgetReplicaSet(ctx context.Context, name string) error
 	RemovedReplicaSets() []string
-	ForgetRemoval(ctx context.Context, name string) error
 	// Rebalancing returns the latest request to switch rebalancing on or off that the replica set
 	// knows, and its number.
 	Rebalancing() (on bool, version uint64)
