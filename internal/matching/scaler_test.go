@@ -200,8 +200,9 @@ func TestScaling_draining_unloaded_or_unreachable_partition_does_not_block(t *te
 	f.purge("q")
 	f.unloadAll("q", 4)
 	r.setOwner(func(id routing.Partition) int { return min(-int(id.Number)+1, 0) }) // nobody owns 2 and 3
-	f.setScaling("q", &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: 1})
+	// This loads the root. After the change, an add would have to ask the former home of its id, which may have no owner.
 	f.addTo("q", 0, spec("root"))
+	f.setScaling("q", &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: 1})
 	await.True(t, "one partition", func() bool {
 		q, err := f.GetRow(f.ctx, "default", "q")
 		require.NoError(t, err)
