@@ -20,9 +20,9 @@ import (
 const (
 	// namesakePause is between two looks at a node of the same name.
 	namesakePause = 200 * time.Millisecond
-	// namesakePatience is after how many times the detection of a dead node a namesake must be alive, although it
-	// cannot be asked who it is.
-	namesakePatience = 10
+	// namesakeDetections is how long a namesake that cannot be asked must be seen to count as alive, in multiples of
+	// the time that it takes to detect a dead node.
+	namesakeDetections = 10
 )
 
 var errNotJoined = errors.New("the node has not contacted the others yet")
@@ -66,7 +66,7 @@ func (n *member) isCopy(ctx context.Context, other membership.Namesake) bool {
 	case codes.OK:
 		return same
 	case codes.Unavailable, codes.DeadlineExceeded:
-		return len(n.storage.Status().Members) > 0 && other.Last.Sub(other.First) > namesakePatience*n.config.Cluster.Detection
+		return len(n.storage.Status().Members) > 0 && other.Last.Sub(other.First) > namesakeDetections*n.config.Cluster.Detection
 	}
 	return false
 }

@@ -135,7 +135,7 @@ func (n *member) hasPlace(s engine.Status) error {
 		return notReady("replica set %s was created again or recovered without this node, whose data may include tasks that exist nowhere else; "+
 			"keep its data directory, and see \"Data that nobody may use\" in docs/operations.md", set)
 	case o.place == placeGone:
-		return notReady("replica set %s was removed from the store; stop this node, or start it with an empty data directory and a new name in cluster.replica_set", set)
+		return notReady("replica set %s was removed from the store; stop this node, or start it with an empty data directory and add the replica set again with: switchyard cluster add-set %s", set, set)
 	case !s.Voteless && o.place == placeUnknown && n.bucketless():
 		return notReady("replica set %s has no buckets; checking whether it is still part of the store", set)
 	case !s.Voteless || o.place == placeNone:

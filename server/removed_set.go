@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -12,11 +13,12 @@ import (
 )
 
 // A replica set is removed while its nodes are down or cut off, so only the others know. If its buckets were
-// force-created elsewhere, it must not serve its own copies when it returns.
+// force-created elsewhere, it must not serve its own copies when it returns. If its name was given to a new
+// replica set, it must not run at all.
 
-// removalPatience is how long a node waits for the other masters. It cannot wait for good, because a replica set
+// removalTimeout is how long a node waits for the other masters. It cannot wait for good, because a replica set
 // has to work while others are down.
-const removalPatience = time.Second
+const removalTimeout = time.Second
 
 // fenceStart keeps a member with data from serving until lift is called, if there are other replica sets to ask.
 func (n *member) fenceStart(t *topology) (lift func()) {
@@ -33,7 +35,10 @@ func (n *member) watchRemoval(ctx context.Context, asked func()) {
 	var logged time.Time
 	for {
 		changed := n.router.Changed() // a removal changes the metadata of the other masters
-		sets, complete := n.askWhetherRemoved(ctx)
+		sets, latest, complete := n.askWhetherRemoved(ctx)
+		if !n.checkGeneration(ctx, latest) {
+			return
+		}
 		// The last report stays in force while those who made it are down.
 		if sets != nil {
 			remaining = sets
@@ -63,13 +68,39 @@ func (n *member) watchRemoval(ctx context.Context, asked func()) {
 	}
 }
 
-// askWhetherRemoved returns the remaining replica sets if a master says that this node's was removed, and reports
-// whether all masters have answered.
-func (n *member) askWhetherRemoved(ctx context.Context) (remaining []string, complete bool) {
-	if len(n.storage.Status().Members) == 0 {
-		return nil, true // an empty node has no buckets to fence
+// checkGeneration stops the store, which ends the node, if its data is of a generation before latest. It reports
+// whether the member may go on.
+func (n *member) checkGeneration(ctx context.Context, latest uint64) bool {
+	for {
+		own, known := n.storage.Generation()
+		if own >= latest {
+			return true
+		}
+		if known {
+			break
+		}
+		// A starting member stays fenced until it has applied enough of its log to tell.
+		if !backoff.Sleep(ctx, stalePause) {
+			return false
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, removalPatience)
+	c := n.config
+	why := fmt.Errorf("replica set %[1]s was removed from the store and its name was used again, and this node has data from before that. "+
+		"It stops and keeps its data. To join the new replica set, move %[2]s away, start the node, and if it is not a member run: switchyard shard add-member %[1]s %[3]s",
+		c.Cluster.ReplicaSet, c.DataDir, c.Node.Name)
+	if err := n.storage.HoldBack(why); err != nil {
+		n.logger.Error("cannot mark the data directory", "err", err)
+	}
+	return false
+}
+
+// askWhetherRemoved returns the remaining replica sets if a master says that this node's was removed, the latest
+// generation of its name, and whether all masters have answered.
+func (n *member) askWhetherRemoved(ctx context.Context) (remaining []string, latest uint64, complete bool) {
+	if len(n.storage.Status().Members) == 0 {
+		return nil, 0, true // an empty node has no buckets to fence
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	own := n.config.Cluster.ReplicaSet
 	others := slices.DeleteFunc(n.router.RouteAll(), func(set string) bool { return set == own })
@@ -85,10 +116,12 @@ func (n *member) askWhetherRemoved(ctx context.Context) (remaining []string, com
 		})
 	}
 	asking.Wait()
+	latest = n.router.Generation(own) // the successor may be the only replica set that is left
 	for _, info := range said {
+		latest = max(latest, info.GetGenerations()[own])
 		if engine.State(info.GetEngineState()) == engine.Master && slices.Contains(info.GetRemovedReplicaSets(), own) {
 			remaining = info.GetKnownReplicaSets()
 		}
 	}
-	return remaining, !slices.Contains(said, nil)
+	return remaining, latest, !slices.Contains(said, nil)
 }

@@ -23,7 +23,7 @@ func TestCluster_aRemovedReplicaSetKeepsItsBucketsAndDoesNotServeThem(t *testing
 	// s2 keeps running, as if it had been cut off.
 	ok(s1.SetLock(t.Context(), true))
 	ok(s1.ForceCreate(t.Context(), last))
-	ok(s1.ForgetReplicaSet(t.Context(), "s2"))
+	ok(s1.ForgetReplicaSet(t.Context(), "s2", 0))
 	await.True(t, "n2 says that it was removed", func() bool {
 		err := n2.Ready()
 		return err != nil && strings.Contains(err.Error(), "was removed from the store, and serves no buckets")

@@ -18,8 +18,8 @@ import (
 const (
 	// rivalPause is the time between two rounds of questions.
 	rivalPause = time.Second
-	// rivalPatience is how long a starting member waits to see whether a rival group elects a master.
-	rivalPatience = 5 * time.Second
+	// rivalTimeout is how long a starting member waits to see whether a rival group elects a master.
+	rivalTimeout = 5 * time.Second
 )
 
 // neighbour is another node of this node's replica set, with its answer.
@@ -40,7 +40,7 @@ func (n *member) checkRivals(ctx context.Context) error {
 	undecided := func(b neighbour) bool {
 		return b.err != nil && b.alive && engine.Generation(s.Group) > 0 || engine.Rivals(s.Group, b.claim.Group)
 	}
-	for end := time.Now().Add(rivalPatience); ; {
+	for end := time.Now().Add(rivalTimeout); ; {
 		neighbours := n.askNeighbours(ctx, s)
 		if err := n.yield(engine.Claim{Group: s.Group, Alone: true}, neighbours); err != nil {
 			return err
@@ -70,7 +70,7 @@ func (n *member) watchRivals(ctx context.Context) {
 				served = time.Now()
 			}
 			// A group must not lose its claim over an election.
-			own.Serving = time.Since(served) < rivalPatience
+			own.Serving = time.Since(served) < rivalTimeout
 			if n.yield(own, neighbours) != nil {
 				return // the store has failed with this error, which ends the node
 			}

@@ -98,7 +98,8 @@ func (t *topology) run() {
 	}
 }
 
-// lookForRemoved forgets the replica sets that were removed on another node, each removal once.
+// lookForRemoved forgets the replica sets that were removed on another node, each removal once: one of
+// that name may come again.
 func (t *topology) lookForRemoved() {
 	for _, f := range t.members.Entries() {
 		set, ok := admin.RemovedSet(f)

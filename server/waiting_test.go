@@ -147,37 +147,33 @@ func TestCluster_aRemovedReplicaSetStaysRemoved(t *testing.T) {
 		if err == nil {
 			t.Fatal("it was added with its old data")
 		}
-		return strings.Contains(err.Error(), "empty data directories")
+		return strings.Contains(err.Error(), "empty data directories") // n2 may have no master yet
 	})
 	c.end("n2")
 	await.True(t, "nobody misses it", func() bool { level, sets := state(); return level == "green" && sets == 1 })
 
-	// Empty nodes cannot have the name either, because the old ones may return.
-	if err := os.RemoveAll(again.DataDir); err != nil {
-		t.Fatal(err)
-	}
-	c.start(again)
-	await.True(t, "the name is refused", func() bool {
+	// A new one may have the name.
+	await.True(t, "n2 has left", func() bool { _, alive := n1.member.members.View().Node("n2"); return !alive })
+	delete(c.nodes, "n2")
+	n3 := c.add("n3", "s2", allRoles...)
+	await.True(t, "s2 is added", func() bool {
 		_, err := operators.AddReplicaSet(ctx, &v1.AddReplicaSetRequest{Name: "s2"})
-		if err == nil {
-			t.Fatal("the name was used again")
-		}
-		return strings.Contains(err.Error(), "cannot be used again")
-	})
-	c.end("n2")
-
-	do(nil, os.RemoveAll(again.DataDir))
-	again.Cluster.ReplicaSet = "s3"
-	n2 = c.start(again)
-	await.True(t, "s3 is added", func() bool {
-		_, err := operators.AddReplicaSet(ctx, &v1.AddReplicaSetRequest{Name: "s3"})
 		return err == nil
 	})
-	if got := n2.member.storage.RemovedReplicaSets(); len(got) != 1 || got[0] != "s2" {
-		t.Fatalf("s3 has inherited the removals %v", got)
+	await.True(t, "it gets its buckets", func() bool { return n3.member.storage.BucketCounts()[shard.Active] == 16 })
+
+	// The former generation stops when it returns, and does not start again.
+	again.Listen, again.Cluster.Listen, again.Cluster.Gossip = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	for range 2 {
+		former, err := New(again, nil)
+		if err == nil {
+			err = former.Run(ctx)
+		}
+		if err == nil || !strings.Contains(err.Error(), "its name was used again") {
+			t.Fatalf("the former node ended with: %v", err)
+		}
 	}
-	await.True(t, "it gets its buckets", func() bool { return n2.member.storage.BucketCounts()[shard.Active] == 16 })
-	await.True(t, "n2 is ready", func() bool { return n2.Ready() == nil })
+	await.True(t, "n3 is ready", func() bool { return n3.Ready() == nil })
 }
 
 func TestCluster_aNodeThatLostItsDiskIsReadyWhenItHasItsVoteAgain(t *testing.T) {

@@ -273,9 +273,7 @@ stopped, and every other replica set must answer:
   switchyard shard weight NAME 0      move its buckets away
   switchyard shard info               wait until it has no buckets
   (stop its nodes)
-  switchyard cluster remove-set NAME
-
-The name cannot be used again.`,
+  switchyard cluster remove-set NAME`,
 		Example: `  switchyard cluster remove-set store-4`,
 		Args:    exactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {

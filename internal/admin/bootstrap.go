@@ -15,8 +15,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
-	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // retryPause is between two tries of what passes.
@@ -59,7 +57,7 @@ func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapCluster
 			if p.Done {
 				continue
 			}
-			if err := s.make(ctx, p, names); err != nil {
+			if err := s.make(ctx, p, setNames{listed: names}); err != nil {
 				return nil, fmt.Errorf("replica set %s was not created; run the same command again to continue: %w", p.Name, err)
 			}
 			s.log.Info("replica set created", "replica_set", p.Name, "members", len(p.Members), "buckets", len(p.Buckets), "weight", p.Weight)
@@ -197,10 +195,11 @@ func (s *Service) info(ctx context.Context, set, id string) (info *v1.StorageInf
 }
 
 // make makes a replica set, with all that is known of the others.
-func (s *Service) make(ctx context.Context, p Planned, all []string) error {
+func (s *Service) make(ctx context.Context, p Planned, names setNames) error {
 	req := &v1.BootstrapStorageRequest{
 		ClusterId: s.clusterID, BucketCount: s.router.BucketCount(), ReplicaSet: p.Name, Weight: p.Weight, Drained: p.Weight == 0,
-		Buckets: rangesOf(spansOf(slices.Clone(p.Buckets))), Members: p.message().GetMembers(), ReplicaSets: all,
+		Buckets: rangesOf(spansOf(slices.Clone(p.Buckets))), Members: p.message().GetMembers(),
+		ReplicaSets: names.listed, RemovedReplicaSets: names.removed, Generations: names.generations,
 	}
 	for unsure := false; ; {
 		// One that has begun already has a master; else any member will do, and it is always the same.
@@ -259,12 +258,10 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 		if err != nil {
 			return nil, err
 		}
-		listed, removed, err := s.usedNames(ctx, req.GetName(), known)
+		others := without(known, req.GetName())
+		names, err := s.usedNames(ctx, others)
 		if err != nil {
 			return nil, err
-		}
-		if slices.Contains(removed, req.GetName()) {
-			return nil, misconfigured(req.GetName(), "it was removed from the store, and its name cannot be used again; %s", router.WhatHelpsRemoved)
 		}
 		// Only a set without data may join. Another one has buckets of its own, and then two sets would own
 		// the same bucket.
@@ -272,16 +269,26 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 		switch {
 		case err != nil:
 			return nil, err
+		case f.ClusterID != "" && !slices.Contains(known, req.GetName()):
+			return nil, &plain{&shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName()},
+				"replica set " + req.GetName() + " was removed from the store, but its nodes still have their old data; start them with empty data directories, then add it again"}
 		case f.ClusterID != "":
 			return nil, &shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName(), Reason: "it is already part of cluster " + f.ClusterID}
 		case len(f.Buckets) > 0:
 			return nil, &shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName(), Bucket: f.Buckets[0], Reason: "it already has buckets; only an empty replica set can be added"}
-		case slices.Contains(listed, req.GetName()):
+		case slices.Contains(names.listed, req.GetName()):
 			return nil, notReplaceable(req.GetName())
 		}
 		// If the call fails after this point, it can be repeated.
+		names.add(req.GetName())
+		if g := names.generations[req.GetName()]; g > 0 {
+			// The others must shut out the former nodes before the new ones can get buckets.
+			if err := s.tellSets(ctx, others, &v1.ForgetReplicaSetRequest{ReplicaSet: req.GetName(), Removal: true, Generation: g}); err != nil {
+				return nil, err
+			}
+		}
 		p := Planned{Name: req.GetName(), Members: newMembers(nodes), Weight: weight}
-		if err := s.make(ctx, p, storage.JoinSetNames(append(known, req.GetName()), removed)); err != nil {
+		if err := s.make(ctx, p, names); err != nil {
 			return nil, err
 		}
 		s.log.Info("replica set added", "replica_set", p.Name, "members", len(p.Members), "weight", weight)
@@ -295,29 +302,7 @@ func notReplaceable(name string) error {
 	return &plain{&shard.Error{Code: shard.NonEmpty, ReplicaSet: name}, fmt.Sprintf(
 		"replica set %[1]s is already part of the store; start the nodes that have its data, or see switchyard recover --help. "+
 			"If every copy is lost, stop its nodes, list its buckets with switchyard shard check, create them on another replica set with switchyard shard force-create, "+
-			"run switchyard cluster remove-set %[1]s, and add the nodes under a new name", name)}
-}
-
-// usedNames asks the masters of the known replica sets, except the one being added, which replica sets they list and
-// which were removed. All must answer, because an interrupted removal may have reached only one of them.
-func (s *Service) usedNames(ctx context.Context, adding string, known []string) (listed, removed []string, err error) {
-	for _, set := range known {
-		if set == adding {
-			continue
-		}
-		info, err := s.masterInfo(ctx, set)
-		if err == nil && engine.State(info.GetEngineState()) != engine.Master {
-			// An empty or starting member does not know the removals.
-			err = &shard.Error{Code: shard.MissingMaster, ReplicaSet: set}
-		}
-		if err != nil {
-			return nil, nil, fmt.Errorf("every other replica set must answer first, because a replica set of this name may have been removed: %w", err)
-		}
-		listed = append(listed, info.GetKnownReplicaSets()...)
-		removed = append(removed, info.GetRemovedReplicaSets()...)
-	}
-	slices.Sort(removed)
-	return listed, slices.Compact(removed), nil
+			"run switchyard cluster remove-set %[1]s, and add it again", name)}
 }
 
 // knownSets returns the names of the replica sets that are part of the store, which must exist.

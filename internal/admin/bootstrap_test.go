@@ -90,7 +90,7 @@ func TestBootstrap_goesOnWhereItWasCutShort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.service.make(ctx, plans[1], []string{"a", "b", "c"}); err != nil {
+	if err := c.service.make(ctx, plans[1], setNames{listed: []string{"a", "b", "c"}}); err != nil {
 		t.Fatal(err)
 	}
 	// And another one up to its group.

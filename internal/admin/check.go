@@ -182,7 +182,7 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 		set := &info.Removed[i]
 		if up := set.Answering(); len(up) > 0 {
 			found = append(found, &v1.StoreFinding{
-				Severity: severityWarning, Kind: kindStranger, ReplicaSet: set.Name, Text: "it was removed from the store, but some of its nodes are running", Repair: router.WhatRemoved(up),
+				Severity: severityWarning, Kind: kindStranger, ReplicaSet: set.Name, Text: "it was removed from the store, but some of its nodes are running", Repair: router.WhatRemoved(set.Name, up),
 			})
 		}
 		c.removed = append(c.removed, set.Name)

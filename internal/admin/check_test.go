@@ -223,7 +223,7 @@ func TestRestored_aReplicaSetThatForgotWhatMovedIsRedAndCanBeRepaired(t *testing
 	a, b := c.Members("a")[0].Storage, c.Members("b")[0].Storage
 	// It has lost a bucket, and does not know that a third replica set was removed.
 	lost := []shard.BucketID{1}
-	if err := errors.Join(a.ForgetReplicaSet(ctx, "gone"), b.RememberReplicaSet(ctx, "gone"), a.ForceDrop(ctx, lost)); err != nil {
+	if err := errors.Join(a.ForgetReplicaSet(ctx, "gone", 0), b.RememberReplicaSet(ctx, "gone", 0), a.ForceDrop(ctx, lost)); err != nil {
 		t.Fatal(err)
 	}
 	info, err := c.client.DescribeStore(ctx, &v1.DescribeStoreRequest{})

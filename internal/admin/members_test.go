@@ -119,7 +119,7 @@ func TestSets_comeAndGo(t *testing.T) {
 		t.Errorf("its weight is %v", w)
 	}
 	a := c.Members("a")[0].Storage
-	if err := a.RememberReplicaSet(ctx, "b"); err != nil {
+	if err := a.RememberReplicaSet(ctx, "b", 0); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := both.send(t, "b", spans(1, 2)); err != nil {
@@ -155,11 +155,37 @@ func TestAddReplicaSet_refusesToCreateAKnownOneAgain(t *testing.T) {
 	for b := shard.BucketID(1); b <= testBuckets; b++ {
 		a.Buckets = append(a.Buckets, b)
 	}
-	if err := c.service.make(ctx, a, []string{"a", "b"}); err != nil {
+	if err := c.service.make(ctx, a, setNames{listed: []string{"a", "b"}}); err != nil {
 		t.Fatal(err)
 	}
 	_, err := c.client.AddReplicaSet(ctx, &v1.AddReplicaSetRequest{Name: "b"})
 	wantReason(t, err, codes.AlreadyExists, shard.NonEmpty, "switchyard recover", "force-create")
+}
+
+func TestAddReplicaSet_continuesAnInterruptedReuseAndInheritsRemovals(t *testing.T) {
+	c := newCluster(t, clusterOptions{Options: localsets.Options{Sets: []string{"a", "b", "c"}, Bare: true}})
+	ctx := testContext(t)
+	// Only a has heard that generation 2 of c is about to be added.
+	for set, names := range map[string]setNames{
+		"a": {removed: []string{"gone"}, generations: map[string]uint64{"c": 2, "gone": 4}},
+		"b": {removed: []string{"c"}, generations: map[string]uint64{"c": 1}},
+	} {
+		if err := c.service.make(ctx, Planned{Name: set, Members: newMembers(c.service.nodesOf(set)), Weight: 1}, names); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := c.client.AddReplicaSet(ctx, &v1.AddReplicaSetRequest{Name: "c"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, set := range []string{"a", "b", "c"} {
+		if g := c.Members(set)[0].Storage.Generations()["c"]; g != 2 {
+			t.Errorf("%s knows generation %d", set, g)
+		}
+	}
+	added := c.Members("c")[0].Storage
+	if removed := added.RemovedReplicaSets(); len(removed) != 1 || added.Generations()[removed[0]] != 4 {
+		t.Errorf("it has inherited the removals %v and the generations %v", removed, added.Generations())
+	}
 }
 
 func TestErrors_haveANameBeforeTheCallersTimeIsOver(t *testing.T) {

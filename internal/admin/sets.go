@@ -86,18 +86,16 @@ func (s *Service) RemoveReplicaSet(ctx context.Context, req *v1.RemoveReplicaSet
 		if !slices.Contains(known, name) {
 			return nil, noSet(name, known)
 		}
-		others := slices.DeleteFunc(known, func(n string) bool { return n == name })
+		others := without(known, name)
 		if err := s.checkDrained(ctx, name, others); err != nil {
 			return nil, err
 		}
-		for _, set := range others {
-			err := s.onMaster(ctx, set, func(ctx context.Context, c v1.StorageServiceClient) error {
-				_, err := c.ForgetReplicaSet(ctx, &v1.ForgetReplicaSetRequest{ReplicaSet: name})
-				return err
-			})
-			if err != nil {
-				return nil, fmt.Errorf("replica set %s did not confirm the removal; run the same command again to continue: %w", set, err)
-			}
+		names, err := s.usedNames(ctx, others)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.tellSets(ctx, others, &v1.ForgetReplicaSetRequest{ReplicaSet: name, Generation: names.generations[name]}); err != nil {
+			return nil, err
 		}
 		// Other nodes have its nodes in mind too, because they may come back. An earlier removal may have
 		// been told by a clock that was ahead.

@@ -827,7 +827,9 @@ type DiscoverResponse struct {
 	// should be written.
 	NoRoom bool `protobuf:"varint,10,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
 	// The Raft group whose data this member has. Terms of different groups cannot be compared.
-	Group         string `protobuf:"bytes,11,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,11,opt,name=group,proto3" json:"group,omitempty"`
+	// The generation of the replica set according to this member's rows; see StorageInfoResponse.
+	Generation    uint64 `protobuf:"varint,12,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -937,6 +939,13 @@ func (x *DiscoverResponse) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *DiscoverResponse) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 type StorageInfoRequest struct {
@@ -1216,7 +1225,10 @@ type StorageInfoResponse struct {
 	// began without data.
 	Incomplete bool `protobuf:"varint,28,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// The Raft group whose data this member has.
-	Group         string `protobuf:"bytes,29,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,29,opt,name=group,proto3" json:"group,omitempty"`
+	// The latest generation of each name of a replica set, including its own. The first use of a
+	// name is generation 0, which is left out. All earlier generations were removed.
+	Generations   map[string]uint64 `protobuf:"bytes,30,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1452,6 +1464,13 @@ func (x *StorageInfoResponse) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *StorageInfoResponse) GetGenerations() map[string]uint64 {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
 }
 
 type StorageAlert struct {
@@ -2809,7 +2828,11 @@ type BootstrapStorageRequest struct {
 	// The names of all replica sets of the cluster, for it to remember.
 	ReplicaSets []string `protobuf:"bytes,7,rep,name=replica_sets,json=replicaSets,proto3" json:"replica_sets,omitempty"`
 	// Its weight is 0, whatever weight says, where 0 means the default.
-	Drained       bool `protobuf:"varint,8,opt,name=drained,proto3" json:"drained,omitempty"`
+	Drained bool `protobuf:"varint,8,opt,name=drained,proto3" json:"drained,omitempty"`
+	// The names whose latest generation was removed, even if replica_sets lists them.
+	RemovedReplicaSets []string `protobuf:"bytes,9,rep,name=removed_replica_sets,json=removedReplicaSets,proto3" json:"removed_replica_sets,omitempty"`
+	// The latest generation of each name, including its own; see StorageInfoResponse.
+	Generations   map[string]uint64 `protobuf:"bytes,10,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2898,6 +2921,20 @@ func (x *BootstrapStorageRequest) GetDrained() bool {
 		return x.Drained
 	}
 	return false
+}
+
+func (x *BootstrapStorageRequest) GetRemovedReplicaSets() []string {
+	if x != nil {
+		return x.RemovedReplicaSets
+	}
+	return nil
+}
+
+func (x *BootstrapStorageRequest) GetGenerations() map[string]uint64 {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
 }
 
 type BootstrapStorageResponse struct {
@@ -3100,7 +3137,10 @@ type ForgetReplicaSetRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaSet string                 `protobuf:"bytes,1,opt,name=replica_set,json=replicaSet,proto3" json:"replica_set,omitempty"`
 	// Forgets instead that one of this name was removed: a new one is about to be added.
-	Removal       bool `protobuf:"varint,2,opt,name=removal,proto3" json:"removal,omitempty"`
+	// Earlier generations stay removed.
+	Removal bool `protobuf:"varint,2,opt,name=removal,proto3" json:"removal,omitempty"`
+	// The generation that is removed or, with removal, about to be added.
+	Generation    uint64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3147,6 +3187,13 @@ func (x *ForgetReplicaSetRequest) GetRemoval() bool {
 		return x.Removal
 	}
 	return false
+}
+
+func (x *ForgetReplicaSetRequest) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 type ForgetReplicaSetResponse struct {
@@ -4285,7 +4332,7 @@ type ListBucketsResponse_Bucket struct {
 
 func (x *ListBucketsResponse_Bucket) Reset() {
 	*x = ListBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4344,7 @@ func (x *ListBucketsResponse_Bucket) String() string {
 func (*ListBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4363,7 +4410,7 @@ type CheckBucketsResponse_Bucket struct {
 
 func (x *CheckBucketsResponse_Bucket) Reset() {
 	*x = CheckBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4375,7 +4422,7 @@ func (x *CheckBucketsResponse_Bucket) String() string {
 func (*CheckBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4452,7 +4499,7 @@ type SumRowsResponse_Part struct {
 
 func (x *SumRowsResponse_Part) Reset() {
 	*x = SumRowsResponse_Part{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4464,7 +4511,7 @@ func (x *SumRowsResponse_Part) String() string {
 func (*SumRowsResponse_Part) ProtoMessage() {}
 
 func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4571,7 +4618,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\rR\x04last\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\rR\x05state\x12\x12\n" +
-	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xd3\x02\n" +
+	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xf3\x02\n" +
 	"\x10DiscoverResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -4586,7 +4633,10 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\fmetadata_sum\x18\t \x01(\x06R\vmetadataSum\x12\x17\n" +
 	"\ano_room\x18\n" +
 	" \x01(\bR\x06noRoom\x12\x14\n" +
-	"\x05group\x18\v \x01(\tR\x05group\"\x14\n" +
+	"\x05group\x18\v \x01(\tR\x05group\x12\x1e\n" +
+	"\n" +
+	"generation\x18\f \x01(\x04R\n" +
+	"generation\"\x14\n" +
 	"\x12StorageInfoRequest\"\xeb\x01\n" +
 	"\rStorageMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -4605,7 +4655,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"\xd8\b\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"\xef\t\n" +
 	"\x13StorageInfoResponse\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x1d\n" +
@@ -4643,10 +4693,14 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\x1c \x01(\bR\n" +
 	"incomplete\x12\x14\n" +
-	"\x05group\x18\x1d \x01(\tR\x05group\x1a:\n" +
+	"\x05group\x18\x1d \x01(\tR\x05group\x12U\n" +
+	"\vgenerations\x18\x1e \x03(\v23.switchyard.v1.StorageInfoResponse.GenerationsEntryR\vgenerations\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"L\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a>\n" +
+	"\x10GenerationsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"L\n" +
 	"\fStorageAlert\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\x05R\x04code\x12\x12\n" +
@@ -4740,7 +4794,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04next\x18\x01 \x01(\x04R\x04next\x12\x1f\n" +
 	"\vrows_damage\x18\x02 \x01(\tR\n" +
 	"rowsDamage\x12'\n" +
-	"\x0fsnapshot_damage\x18\x03 \x01(\tR\x0esnapshotDamage\"\xbf\x02\n" +
+	"\x0fsnapshot_damage\x18\x03 \x01(\tR\x0esnapshotDamage\"\x8c\x04\n" +
 	"\x17BootstrapStorageRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -4751,18 +4805,27 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x06weight\x18\x05 \x01(\x01R\x06weight\x126\n" +
 	"\amembers\x18\x06 \x03(\v2\x1c.switchyard.v1.StorageMemberR\amembers\x12!\n" +
 	"\freplica_sets\x18\a \x03(\tR\vreplicaSets\x12\x18\n" +
-	"\adrained\x18\b \x01(\bR\adrained\"\x1a\n" +
+	"\adrained\x18\b \x01(\bR\adrained\x120\n" +
+	"\x14removed_replica_sets\x18\t \x03(\tR\x12removedReplicaSets\x12Y\n" +
+	"\vgenerations\x18\n" +
+	" \x03(\v27.switchyard.v1.BootstrapStorageRequest.GenerationsEntryR\vgenerations\x1a>\n" +
+	"\x10GenerationsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x1a\n" +
 	"\x18BootstrapStorageResponse\"*\n" +
 	"\x10SetWeightRequest\x12\x16\n" +
 	"\x06weight\x18\x01 \x01(\x01R\x06weight\"\x13\n" +
 	"\x11SetWeightResponse\"(\n" +
 	"\x0eSetLockRequest\x12\x16\n" +
 	"\x06locked\x18\x01 \x01(\bR\x06locked\"\x11\n" +
-	"\x0fSetLockResponse\"T\n" +
+	"\x0fSetLockResponse\"t\n" +
 	"\x17ForgetReplicaSetRequest\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x18\n" +
-	"\aremoval\x18\x02 \x01(\bR\aremoval\"\x1a\n" +
+	"\aremoval\x18\x02 \x01(\bR\aremoval\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x04R\n" +
+	"generation\"\x1a\n" +
 	"\x18ForgetReplicaSetResponse\"H\n" +
 	"\x10AddMemberRequest\x124\n" +
 	"\x06member\x18\x01 \x01(\v2\x1c.switchyard.v1.StorageMemberR\x06member\"\x13\n" +
@@ -4881,7 +4944,7 @@ func file_switchyard_v1_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_switchyard_v1_storage_proto_goTypes = []any{
 	(StorageCallKind)(0),                // 0: switchyard.v1.StorageCallKind
 	(BucketChange)(0),                   // 1: switchyard.v1.BucketChange
@@ -4955,10 +5018,12 @@ var file_switchyard_v1_storage_proto_goTypes = []any{
 	(*ViewResponse_Value)(nil),          // 69: switchyard.v1.ViewResponse.Value
 	(*ViewResponse_Row)(nil),            // 70: switchyard.v1.ViewResponse.Row
 	nil,                                 // 71: switchyard.v1.StorageInfoResponse.BucketsEntry
-	(*ListBucketsResponse_Bucket)(nil),  // 72: switchyard.v1.ListBucketsResponse.Bucket
-	(*CheckBucketsResponse_Bucket)(nil), // 73: switchyard.v1.CheckBucketsResponse.Bucket
-	(*SumRowsResponse_Part)(nil),        // 74: switchyard.v1.SumRowsResponse.Part
-	(*durationpb.Duration)(nil),         // 75: google.protobuf.Duration
+	nil,                                 // 72: switchyard.v1.StorageInfoResponse.GenerationsEntry
+	(*ListBucketsResponse_Bucket)(nil),  // 73: switchyard.v1.ListBucketsResponse.Bucket
+	(*CheckBucketsResponse_Bucket)(nil), // 74: switchyard.v1.CheckBucketsResponse.Bucket
+	(*SumRowsResponse_Part)(nil),        // 75: switchyard.v1.SumRowsResponse.Part
+	nil,                                 // 76: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	(*durationpb.Duration)(nil),         // 77: google.protobuf.Duration
 }
 var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
@@ -4972,91 +5037,93 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	69, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
 	70, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
 	11, // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
-	75, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
-	75, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
+	77, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
+	77, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
 	14, // 13: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
 	71, // 14: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
 	15, // 15: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
 	17, // 16: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
-	75, // 17: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
-	11, // 18: switchyard.v1.RefResponse.buckets:type_name -> switchyard.v1.BucketRange
-	0,  // 19: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
-	11, // 20: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
-	5,  // 21: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
-	5,  // 22: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
-	1,  // 23: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	72, // 24: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
-	73, // 25: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
-	36, // 26: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
-	74, // 27: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
-	11, // 28: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
-	14, // 29: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
-	14, // 30: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	75, // 31: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	75, // 32: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
-	2,  // 33: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
-	0,  // 34: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
-	6,  // 35: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
-	8,  // 36: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
-	10, // 37: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
-	13, // 38: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
-	18, // 39: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
-	20, // 40: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
-	22, // 41: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
-	24, // 42: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
-	26, // 43: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
-	28, // 44: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
-	30, // 45: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
-	32, // 46: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
-	34, // 47: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
-	37, // 48: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
-	39, // 49: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	41, // 50: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
-	43, // 51: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	45, // 52: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	47, // 53: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	49, // 54: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	51, // 55: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	53, // 56: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	55, // 57: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	57, // 58: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	59, // 59: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	61, // 60: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	63, // 61: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	65, // 62: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	7,  // 63: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 64: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 65: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	16, // 66: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	19, // 67: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	21, // 68: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	23, // 69: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	25, // 70: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	27, // 71: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	29, // 72: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	31, // 73: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	33, // 74: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	35, // 75: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	38, // 76: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	40, // 77: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	42, // 78: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
-	44, // 79: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	46, // 80: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	48, // 81: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	50, // 82: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	52, // 83: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	54, // 84: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	56, // 85: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	58, // 86: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	60, // 87: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	62, // 88: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	64, // 89: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	66, // 90: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	63, // [63:91] is the sub-list for method output_type
-	35, // [35:63] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	72, // 17: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
+	77, // 18: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	11, // 19: switchyard.v1.RefResponse.buckets:type_name -> switchyard.v1.BucketRange
+	0,  // 20: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
+	11, // 21: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
+	5,  // 22: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
+	5,  // 23: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
+	1,  // 24: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	73, // 25: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
+	74, // 26: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
+	36, // 27: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
+	75, // 28: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
+	11, // 29: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
+	14, // 30: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
+	76, // 31: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	14, // 32: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
+	77, // 33: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	77, // 34: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	2,  // 35: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
+	0,  // 36: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
+	6,  // 37: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
+	8,  // 38: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
+	10, // 39: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
+	13, // 40: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
+	18, // 41: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
+	20, // 42: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
+	22, // 43: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
+	24, // 44: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
+	26, // 45: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
+	28, // 46: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
+	30, // 47: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
+	32, // 48: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
+	34, // 49: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
+	37, // 50: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
+	39, // 51: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
+	41, // 52: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	43, // 53: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	45, // 54: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	47, // 55: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	49, // 56: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	51, // 57: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	53, // 58: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	55, // 59: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	57, // 60: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	59, // 61: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	61, // 62: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	63, // 63: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	65, // 64: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	7,  // 65: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,  // 66: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12, // 67: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	16, // 68: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	19, // 69: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	21, // 70: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	23, // 71: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	25, // 72: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	27, // 73: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	29, // 74: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	31, // 75: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	33, // 76: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	35, // 77: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	38, // 78: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	40, // 79: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	42, // 80: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	44, // 81: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	46, // 82: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	48, // 83: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	50, // 84: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	52, // 85: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	54, // 86: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	56, // 87: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	58, // 88: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	60, // 89: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	62, // 90: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	64, // 91: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	66, // 92: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	65, // [65:93] is the sub-list for method output_type
+	37, // [37:65] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_storage_proto_init() }
@@ -5070,7 +5137,7 @@ func file_switchyard_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_storage_proto_rawDesc), len(file_switchyard_v1_storage_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   72,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

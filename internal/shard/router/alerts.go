@@ -69,17 +69,15 @@ func (i *inspector) set(f inspection) {
 func (i *inspector) removed(f inspection) {
 	i.info.Removed = append(i.info.Removed, f.ReplicaSetInfo)
 	if up := f.Answering(); len(up) > 0 {
-		i.alert(Yellow, shard.NoSuchReplicaSet, f.Name, "it was removed from the store, but %s", WhatRemoved(up))
+		i.alert(Yellow, shard.NoSuchReplicaSet, f.Name, "it was removed from the store, but %s", WhatRemoved(f.Name, up))
 	}
 }
 
 // WhatRemoved describes what to do about running nodes of a replica set that was removed.
-func WhatRemoved(nodes []string) string {
-	return fmt.Sprintf("its former nodes are running; stop %s, or %s", strings.Join(nodes, " and "), WhatHelpsRemoved)
+func WhatRemoved(set string, nodes []string) string {
+	return fmt.Sprintf("its former nodes are running; stop %s. To add it again, start them with empty data directories, then run: switchyard cluster add-set %s",
+		strings.Join(nodes, " and "), set)
 }
-
-// WhatHelpsRemoved describes how to reuse the nodes of a replica set that was removed.
-const WhatHelpsRemoved = "start the nodes with empty data directories and a new name in cluster.replica_set, then run: switchyard cluster add-set NAME"
 
 // members adds the alerts of a replica set's members, and returns how many of them answer.
 func (i *inspector) members(f inspection) (answering int) {

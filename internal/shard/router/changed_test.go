@@ -26,7 +26,7 @@ func TestChanged_tellsOfWhatReplicaSetsSayOfThemselves(t *testing.T) {
 	}{
 		{"the weight", func() error { return a.SetWeight(ctx, 2) }},
 		{"the lock", func() error { return a.SetLock(ctx, true) }},
-		{"the other replica sets", func() error { return a.RememberReplicaSet(ctx, "b") }},
+		{"the other replica sets", func() error { return a.RememberReplicaSet(ctx, "b", 0) }},
 		{"rebalancing", func() error { return a.SetRebalancing(ctx, false, 0) }},
 		{"a pin", func() error { return a.Pin(ctx, []shard.BucketID{1}) }},
 	} {

@@ -59,6 +59,24 @@ func TestMaster_ofAnOlderTermIsBelievedWhenTheNewerOneIsGoneForLong(t *testing.T
 	})
 }
 
+func TestMaster_ofAnEarlierGenerationIsNeverFollowedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSet("a", new(notifier))
+		defer s.close()
+		former, current := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
+		s.setMembers([]*member{former, current}, func(*member) int { return 0 })
+		stale := &v1.DiscoverResponse{Master: "a1", Term: 9, Group: "g"}
+		s.heard(former, stale)
+		s.heard(current, &v1.DiscoverResponse{Master: "a2", Term: 2, Group: "h", Generation: 1})
+		s.lost(current, errors.New("stopped"))
+		time.Sleep(2 * oldTermTime)
+		s.heard(former, stale)
+		if got := s.master.Load(); got != current {
+			t.Errorf("the master is %v", got)
+		}
+	})
+}
+
 func TestMaster_ofARecoveredGroupIsFollowedOnlyWhenTheFormerOneIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSet("a", new(notifier))

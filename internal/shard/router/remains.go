@@ -126,7 +126,11 @@ func RemovedSets(said map[string]*v1.StorageInfoResponse) (removed []string) {
 	for by, info := range said {
 		for _, name := range info.GetRemovedReplicaSets() {
 			other, asked := said[name]
-			// Only a master's report counts: a replica may have data that its group has discarded.
+			// A replica set that was restored from a backup may report the removal of an earlier generation.
+			if info.GetGenerations()[name] < other.GetGenerations()[name] {
+				continue
+			}
+			// Only a master's report counts: a lagging replica may not know that the replica set was added again.
 			if asked && name != by && engine.State(info.GetEngineState()) == engine.Master && !HasBuckets(other) {
 				removed = append(removed, name)
 			}

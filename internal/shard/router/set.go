@@ -36,11 +36,12 @@ type replicaSet struct {
 
 	verdict majorityCheck
 
-	mu       sync.Mutex
-	vacant   time.Time // since when there has been no master that answers; zero while there is one
-	term     uint64    // of the master; an older claim is ignored
-	group    string    // of the master; term counts only within it
-	metadata uint64    // the last MetadataSum of the master
+	mu         sync.Mutex
+	vacant     time.Time // since when there has been no master that answers; zero while there is one
+	term       uint64    // of the master; an older claim is ignored
+	group      string    // of the master; term counts only within it
+	generation uint64    // the latest that a member has reported
+	metadata   uint64    // the last MetadataSum of the master
 
 	all   *balance.Balancer
 	tiers atomic.Pointer[[]*balance.Balancer] // one per distance, nearest first
@@ -195,10 +196,21 @@ func (s *replicaSet) heard(m *member, resp *v1.DiscoverResponse) {
 	s.mu.Lock()
 	was := s.master.Load()
 	next := was
+	// The name has been given to a new replica set, so nothing that is known about the former one applies.
+	if g := resp.GetGeneration(); g > s.generation {
+		s.generation, s.term, s.group = g, 0, ""
+		next, news = nil, true
+	}
 	longGone := !s.vacant.IsZero() && time.Since(s.vacant) > oldTermTime
 	// Reports of different members arrive in any order. The term decides which of them is newer:
 	// there is at most one master per term.
 	switch master, term := resp.GetMaster(), resp.GetTerm(); {
+	case resp.GetGeneration() < s.generation:
+		// The member belongs to a removed replica set, or has not applied its log yet. Its term may be
+		// higher than the master's, and means nothing.
+		if was == m {
+			next = nil
+		}
 	case engine.Rivals(resp.GetGroup(), s.group) && !(longGone && master == m.ID):
 		// A recovery has split the replica set in two. The router stays with the group that has
 		// acknowledged its writes, for as long as that has a master.
@@ -224,7 +236,7 @@ func (s *replicaSet) heard(m *member, resp *v1.DiscoverResponse) {
 	}
 	next = s.orOnly(next)
 	// Each group counts its own terms, so the term starts afresh when the router follows another one.
-	if next == m && resp.GetMaster() == m.ID && resp.GetGroup() != s.group {
+	if next == m && resp.GetMaster() == m.ID && resp.GetGroup() != s.group && resp.GetGeneration() == s.generation {
 		s.term, s.group = resp.GetTerm(), resp.GetGroup()
 	}
 	// If the master was lost and is back, it is the same member as before, but the time without a
@@ -236,6 +248,17 @@ func (s *replicaSet) heard(m *member, resp *v1.DiscoverResponse) {
 	if news || next != was {
 		s.changed()
 	}
+}
+
+// Generation returns the latest generation that any node of a replica set has reported; see storage.Storage.Generation.
+func (r *Router) Generation(set string) uint64 {
+	s := r.set(set)
+	if s == nil {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.generation
 }
 
 // hint records that m has denied being the master, and which member it named instead. It reports

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,21 +23,13 @@ const (
 	metaCluster = "cluster_id"
 	metaWeight  = "weight"
 	metaLock    = "lock"
-	metaSet     = "set/" // and the name of a replica set that was seen; see setSeen
+	metaSet     = "set/" // and the name of a replica set; see setRecord
 	// "on" or "off", a space, and the number of the request; the highest number counts
 	metaRebalance = "rebalance"
 	// the id of the last recovered group that has dropped its stale buckets
 	metaUnfenced = "unfenced"
 	// the bucket_count of recovered data that has missed a doubling, until the recovery is complete
 	metaSplitAlone = "split_alone"
-)
-
-// Texts of metaSet.
-const (
-	setSeen = "1"
-	// setRemoved is kept, so that nodes that are started on their old data do not bring the
-	// replica set back.
-	setRemoved = "removed"
 )
 
 // The longest name and text of metadata, in bytes.
@@ -49,9 +40,6 @@ const (
 
 // defaultWeight is the weight of a replica set for which none was set.
 const defaultWeight = 1.0
-
-// maxReplicaSets limits the replica sets that one remembers, including the removed ones.
-const maxReplicaSets = 1000
 
 // metadata are the rows of SpaceMetadata in memory.
 type metadata struct {
@@ -116,6 +104,10 @@ func (s *Storage) applyMetadata(tx *Tx, args []byte) error {
 		if _, v := parseRebalance(text); v <= old {
 			return nil // a newer request has been here
 		}
+	}
+	// Requests may be repeated or arrive late, and must neither undo a removal nor remove a later generation.
+	if strings.HasPrefix(name, metaSet) && text != "" && parseSetRecord(text).before(parseSetRecord(s.metadata.get(name))) {
+		return nil
 	}
 	var err error
 	if text == "" {
@@ -223,79 +215,6 @@ func (s *Storage) MetadataSum() uint64 {
 	return sum + uint64(s.table.count[shard.Pinned])*0x9e3779b97f4a7c15
 }
 
-// KnownReplicaSets returns the names of all replica sets that this one has seen and that were not
-// removed, itself included, in order.
-func (s *Storage) KnownReplicaSets() []string {
-	names := append(s.replicaSets(setSeen), s.opts.ReplicaSet)
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-// RemovedReplicaSets returns the names of the replica sets that were removed, in order.
-func (s *Storage) RemovedReplicaSets() []string { return s.replicaSets(setRemoved) }
-
-// replicaSets returns, in order, the names of the replica sets that are recorded with a text.
-func (s *Storage) replicaSets(text string) (names []string) {
-	s.metadata.mu.Lock()
-	defer s.metadata.mu.Unlock()
-	for name, is := range s.metadata.text {
-		if set, ok := strings.CutPrefix(name, metaSet); ok && is == text {
-			names = append(names, set)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-// RememberReplicaSet records that a replica set exists. It refuses one that was removed.
-func (s *Storage) RememberReplicaSet(ctx context.Context, name string) error {
-	known := s.KnownReplicaSets()
-	switch {
-	case name == "" || len(name) > maxNameLength:
-		return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("the name of a replica set must have 1 to %d bytes, not %d", maxNameLength, len(name))}
-	case slices.Contains(known, name):
-		return nil
-	case s.metadata.get(metaSet+name) == setRemoved:
-		// Its nodes may still be running and gossiping. That must not undo the removal.
-		return &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: name, Reason: "it was removed from the store"}
-	}
-	return s.recordSet(ctx, name, setSeen)
-}
-
-// recordSet records a replica set as seen or removed.
-func (s *Storage) recordSet(ctx context.Context, name, text string) error {
-	// The limit applies only to new names, so a known replica set can always be removed, and no removal is forgotten.
-	if s.metadata.get(metaSet+name) == "" && len(s.KnownReplicaSets())+len(s.RemovedReplicaSets()) >= maxReplicaSets {
-		return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("a store can have at most %d replica sets, including removed ones", maxReplicaSets)}
-	}
-	return s.setMetadata(ctx, metaSet+name, text)
-}
-
-// ForgetReplicaSet records that a replica set was removed for good, even if it was not known here.
-// The caller has made sure that it owns no bucket. No move that is known here may involve it.
-func (s *Storage) ForgetReplicaSet(ctx context.Context, name string) error {
-	if name == s.opts.ReplicaSet || name == "" || len(name) > maxNameLength {
-		return &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: name, Reason: "it is not another replica set"}
-	}
-	// Such a move could never be completed once the other side is forgotten.
-	for b, row := range s.table.special() {
-		if row.Peer == name && row.State != shard.Absent {
-			return &shard.Error{Code: shard.TransferIsInProgress, Bucket: b, ReplicaSet: name, Reason: "a move from or to it has not finished"}
-		}
-	}
-	return s.recordSet(ctx, name, setRemoved)
-}
-
-// JoinSetNames returns the replica_sets of a BootstrapStorageRequest. The removed names follow an empty one, which
-// makes older versions refuse the request instead of ignoring the removals.
-func JoinSetNames(known, removed []string) []string {
-	if len(removed) == 0 {
-		return known
-	}
-	known = slices.DeleteFunc(slices.Clone(known), func(name string) bool { return slices.Contains(removed, name) })
-	return slices.Concat(known, []string{""}, removed)
-}
-
 // BootstrapReplicaSet makes a replica set part of a cluster: with its share of the buckets when the
 // cluster is created, or without any when it joins later. If members are given, it first forms a
 // group of them, led by this one. After an interruption it continues when it is called again with
@@ -323,13 +242,8 @@ func (s *Storage) BootstrapReplicaSet(ctx context.Context, req *v1.BootstrapStor
 		return err
 	}
 	// A new replica set inherits all removals before it can get buckets, because it may outlive those that saw them.
-	record := s.RememberReplicaSet
-	for _, name := range req.GetReplicaSets() {
-		if name == "" {
-			record = s.ForgetReplicaSet // see JoinSetNames
-		} else if err := record(ctx, name); err != nil {
-			return err
-		}
+	if err := s.inheritSets(ctx, req); err != nil {
+		return err
 	}
 	// A weight of 0 in the request means that none was given. Drained stands for a real 0.
 	if w := req.GetWeight(); w != 0 || req.GetDrained() {

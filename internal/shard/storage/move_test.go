@@ -373,7 +373,7 @@ func TestRef_holdsMovesBackUntilItIsOver(t *testing.T) {
 func TestEntries_surviveARestart(t *testing.T) {
 	c := newCluster(t, 4, true, "a")
 	ctx, a := testContext(t), c.set("a")
-	if err := errors.Join(a.SetWeight(ctx, 2.5), a.SetLock(ctx, true), a.RememberReplicaSet(ctx, "b"), a.RememberReplicaSet(ctx, "c"), a.ForgetReplicaSet(ctx, "b")); err != nil {
+	if err := errors.Join(a.SetWeight(ctx, 2.5), a.SetLock(ctx, true), a.RememberReplicaSet(ctx, "b", 0), a.RememberReplicaSet(ctx, "c", 0), a.ForgetReplicaSet(ctx, "b", 0)); err != nil {
 		t.Fatal(err)
 	}
 	c.close("a")
@@ -381,8 +381,11 @@ func TestEntries_surviveARestart(t *testing.T) {
 	if a.ClusterID() != "test" || a.Weight() != 2.5 || !a.Locked() || !slices.Equal(a.KnownReplicaSets(), []string{"a", "c"}) || !slices.Equal(a.RemovedReplicaSets(), []string{"b"}) {
 		t.Errorf("%q, %v, %v, %v, %v", a.ClusterID(), a.Weight(), a.Locked(), a.KnownReplicaSets(), a.RemovedReplicaSets())
 	}
-	if err := a.RememberReplicaSet(ctx, "b"); !errors.Is(err, shard.NoSuchReplicaSet) {
+	if err := a.RememberReplicaSet(ctx, "b", 0); !errors.Is(err, shard.NoSuchReplicaSet) {
 		t.Errorf("one that was removed comes back: %v", err)
+	}
+	if err := errors.Join(a.RememberReplicaSet(ctx, "b", 1), a.ExpectReplicaSet(ctx, "b", 1), a.ForgetReplicaSet(ctx, "b", 0)); err != nil || len(a.KnownReplicaSets()) != 3 {
+		t.Errorf("the next generation does not survive late requests: %v", err)
 	}
 	err := a.BootstrapReplicaSet(ctx, &v1.BootstrapStorageRequest{ClusterId: "other", BucketCount: 4, ReplicaSet: "a"})
 	if !errors.Is(err, shard.NonEmpty) {

@@ -260,7 +260,7 @@ func drains(r *run) {
 			return err
 		})
 	}
-	for next := 3; r.more(); next++ {
+	for r.more() {
 		r.amid(func() { r.operate("add "+n.set, exists, addSet(n.set)) }, "s1")
 		r.amid(func() { r.send(n.set) }, []string{"s1", n.set}[r.rnd.IntN(2)])
 		r.amid(func() { r.operate("drain "+n.set, "", weigh(n.set, 0)) }, []string{"s1", n.set}[r.rnd.IntN(2)])
@@ -282,10 +282,6 @@ func drains(r *run) {
 			r.say("the old directory of %s came back; ready: %v", n.name, err == nil)
 			n.kill()
 			n.excuse(false)
-		}
-		n.set = fmt.Sprintf("s%d", next) // the name of a removed replica set is never used again
-		if err := r.configure(n); err != nil {
-			r.fault("%v", err)
 		}
 		r.anew(n)
 	}

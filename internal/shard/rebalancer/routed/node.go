@@ -151,7 +151,7 @@ func (s *store) remember(ctx context.Context) bool {
 			}
 			ctx, cancel := context.WithTimeout(ctx, askTime)
 			defer cancel()
-			if err := s.storage.RememberReplicaSet(ctx, name); err != nil {
+			if err := s.storage.RememberReplicaSet(ctx, name, info.GetGenerations()[name]); err != nil {
 				s.log.LogAttrs(ctx, slog.LevelWarn, "cannot record a replica set", slog.String("replicaset", name), slog.Any("err", err))
 				return
 			}

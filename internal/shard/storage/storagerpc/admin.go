@@ -221,10 +221,9 @@ func (s *Server) SetLock(ctx context.Context, req *v1.SetLockRequest) (*v1.SetLo
 func (s *Server) ForgetReplicaSet(ctx context.Context, req *v1.ForgetReplicaSetRequest) (*v1.ForgetReplicaSetResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.ForgetReplicaSetResponse, error) {
 		if req.GetRemoval() {
-			// Older versions ask for this before they add a replica set, which would not inherit the removals.
-			return nil, &shard.Error{Code: shard.InvalidConfig, Reason: "a removal cannot be undone; add replica sets through an upgraded node"}
+			return &v1.ForgetReplicaSetResponse{}, s.storage.ExpectReplicaSet(ctx, req.GetReplicaSet(), req.GetGeneration())
 		}
-		return &v1.ForgetReplicaSetResponse{}, s.storage.ForgetReplicaSet(ctx, req.GetReplicaSet())
+		return &v1.ForgetReplicaSetResponse{}, s.storage.ForgetReplicaSet(ctx, req.GetReplicaSet(), req.GetGeneration())
 	})
 }
 

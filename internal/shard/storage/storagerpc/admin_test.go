@@ -94,7 +94,7 @@ func (a *able) KnownReplicaSets() []string                   { return []string{"
 func (a *able) SetWeight(_ context.Context, w float64) error { return a.note("weight %v", w) }
 func (a *able) SetLock(_ context.Context, on bool) error     { return a.note("lock %v", on) }
 func (a *able) RemovedReplicaSets() []string                 { return nil }
-func (a *able) ForgetReplicaSet(_ context.Context, n string) error {
+func (a *able) ForgetReplicaSet(_ context.Context, n string, _ uint64) error {
 	return a.note("forget %s", n)
 }
 func (a *able) BootstrapReplicaSet(_ context.Context, req *v1.BootstrapStorageRequest) error {

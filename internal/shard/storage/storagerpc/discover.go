@@ -106,6 +106,7 @@ func (w *watcher) look() (*v1.DiscoverResponse, bool) {
 		Member: s.opts.Member, Master: master, Term: term, Group: group,
 		ReplicaSet: s.storage.ReplicaSet(), ClusterId: s.storage.ClusterID(), BucketCount: n,
 	}
+	resp.Generation, _ = s.storage.Generation()
 	news := master != w.master || term != w.term
 	if term != w.term {
 		w.told = nil // with a new master, routers need the full state

@@ -35,6 +35,8 @@ func (s *Server) info(seen Storage) *v1.StorageInfoResponse {
 		LogBytes: st.LogBytes, StateBytes: max(s.storage.Size(), st.StateBytes),
 		InFlight: int64(st.InFlight), InFlightBytes: st.InFlightBytes,
 		Weight: s.storage.Weight(), Locked: s.storage.Locked(),
+		// Generations are read first, so that the removal of one is never attributed to the next.
+		Generations:      s.storage.Generations(),
 		KnownReplicaSets: s.storage.KnownReplicaSets(), RemovedReplicaSets: s.storage.RemovedReplicaSets(),
 		RebalancingOff: !on, RebalancingVersion: version,
 		Members: s.storage.Members(), Moves: s.storage.Moves(), Alerts: s.storage.Alerts(),

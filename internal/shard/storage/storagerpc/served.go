@@ -75,7 +75,10 @@ type Storage interface {
 	Locked() bool
 	SetLock(ctx context.Context, locked bool) error
 	KnownReplicaSets() []string
-	ForgetReplicaSet(ctx context.Context, name string) error
+	Generation() (generation uint64, known bool)
+	Generations() map[string]uint64
+	ExpectReplicaSet(ctx context.Context, name string, generation uint64) error
+	ForgetReplicaSet(ctx context.Context, name string, generation uint64) error
 	RemovedReplicaSets() []string
 	// Rebalancing returns the latest request to switch rebalancing on or off that the replica set
 	// knows, and its number.
