@@ -3,19 +3,20 @@
 package main
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // wires stand between the nodes: each node is reached through a relay, which finds out whose
@@ -269,25 +270,43 @@ func (w *wires) caller(c net.Conn) (string, error) {
 	return "", errStranger
 }
 
-// inodeOf finds the socket that is bound to one address and connected to another.
-func inodeOf(addr, peer *net.TCPAddr) (uint64, error) {
-	f, err := os.Open("/proc/net/tcp")
+// inodeOf finds the socket that is bound to one address and connected to another; see sock_diag(7). Searching
+// /proc/net/tcp instead takes so long on a machine with many sockets that it stalls all wires.
+func inodeOf(addr, peer *net.TCPAddr) (uint32, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return 0, err
 	}
-	defer f.Close()
-	local, remote := kernelText(addr), kernelText(peer)
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		f := strings.Fields(lines.Text())
-		if len(f) > 9 && f[1] == local && f[2] == remote {
-			return strconv.ParseUint(f[9], 10, 64)
-		}
+	kernel := os.NewFile(uintptr(fd), "sock_diag")
+	defer kernel.Close()
+	request := diagRequest{Family: unix.AF_INET, Protocol: unix.IPPROTO_TCP, Cookie: math.MaxUint64}
+	request.Len, request.Type, request.Flags = uint32(binary.Size(request)), unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_REQUEST
+	for i, end := range []*net.TCPAddr{addr, peer} {
+		binary.BigEndian.PutUint16(request.Ports[i][:], uint16(end.Port))
+		copy(request.IPs[i][:], end.IP.To4())
 	}
-	return 0, errors.Join(errStranger, lines.Err())
+	if err := binary.Write(kernel, binary.NativeEndian, request); err != nil {
+		return 0, err
+	}
+	var answer struct {
+		unix.NlMsghdr
+		_     [68]byte
+		Inode uint32
+	}
+	// An error message repeats the request, so it is long enough too.
+	if err := binary.Read(kernel, binary.NativeEndian, &answer); err != nil || answer.Type != request.Type {
+		return 0, errors.Join(errStranger, err)
+	}
+	return answer.Inode, nil
 }
 
-// kernelText writes an address as /proc/net/tcp does: the IP as a number in the machine's byte order.
-func kernelText(a *net.TCPAddr) string {
-	return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(a.IP.To4()), a.Port)
+// diagRequest is a netlink message with an inet_diag_req_v2 for a single socket.
+type diagRequest struct {
+	unix.NlMsghdr
+	Family, Protocol uint8
+	_                [6]byte
+	Ports            [2][2]byte
+	IPs              [2][16]byte
+	_                uint32
+	Cookie           uint64 // all ones for any
 }
