@@ -203,7 +203,8 @@ func (in *received) decode(data []byte) {
 	if in.work, in.err = admitWork(in.account, c.request.Proto(data, &c.limits), c.response); in.err != nil {
 		return
 	}
-	if err := proto.Unmarshal(data, in.message.(proto.Message)); err != nil {
+	// No limit applies to unknown fields, so they must not be stored or passed on.
+	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, in.message.(proto.Message)); err != nil {
 		if text := err.Error(); strings.Contains(text, "UTF-8") {
 			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
 				"a string in the request is not valid UTF-8; only payloads and lease tokens may contain arbitrary bytes")

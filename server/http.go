@@ -122,7 +122,7 @@ func guardHTTP(next http.Handler, o httpOptions) http.Handler {
 			return
 		}
 		defer work.Release()
-		releaseHeaders(r)
+		keepHeaders(r)
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		defer func() {
 			if p := recover(); p != nil {

@@ -36,7 +36,7 @@ func handleOperators(mux *http.ServeMux, o httpOptions) {
 				return
 			}
 			if r.ContentLength == 0 {
-				releaseHeaders(r)
+				keepHeaders(r)
 			}
 			next(w, r)
 		})

@@ -151,3 +151,9 @@ func (m linkMeter) Receive(ctx context.Context, method string, n int) (func(), e
 	hold, err := m.Account().Receive(n)
 	return hold.Release, err
 }
+
+// Keep implements link.Meter.
+func (m linkMeter) Keep(n int) func() {
+	hold := m.Account().Keep(n)
+	return hold.Release
+}

@@ -59,10 +59,10 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 	return body, work, err
 }
 
-// releaseHeaders ends the transfer of a request that has arrived whole, so that a long call is not taken for a slow client.
-func releaseHeaders(r *http.Request) {
+// keepHeaders ends the transfer of a request that has arrived whole, so that a long call is not taken for a slow client.
+func keepHeaders(r *http.Request) {
 	if c, ok := originOf(r.Context()).conn.(*port.Conn); ok {
-		c.ReleaseHeaders()
+		c.KeepHeaders()
 	}
 }
 

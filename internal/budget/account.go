@@ -18,6 +18,9 @@ type Account struct {
 	began  map[int64]int // tick → the number of unfinished transfers that began in it
 	owner  string
 	closed bool
+
+	kept      int64 // the part of the transfers that has no timeout
+	keptSince int64 // a tick
 }
 
 // SetOwner says whose connection this is. Accounts without an owner count as those of a single one.
@@ -27,7 +30,10 @@ func (a *Account) SetOwner(owner string) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	kept := a.kept
+	a.addKept(-kept)
 	a.owner = owner
+	a.addKept(kept)
 }
 
 // Hold is memory that counts against an account until it is released. The zero value holds nothing. It is not safe for
@@ -37,6 +43,7 @@ type Hold struct {
 	kind    kind
 	bytes   amount
 	began   int64
+	kept    bool // see Keep
 }
 
 // Work holds n bytes for a call in progress, or returns OVERLOADED.
@@ -109,7 +116,9 @@ func (a *Account) Charge(h *Hold, n int) {
 
 // add adds n bytes to h. Its caller holds the lock.
 func (a *Account) add(h *Hold, n amount) {
-	if h.account == nil && h.kind == transfer {
+	if h.kept {
+		a.addKept(n.node)
+	} else if h.account == nil && h.kind == transfer {
 		h.began = a.pool.now.Load()
 		a.began[h.began]++
 	}
@@ -126,7 +135,10 @@ func (h *Hold) Release() {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if h.kind == transfer {
+	if h.kept && !a.closed {
+		a.addKept(-h.bytes.node)
+	}
+	if h.kind == transfer && !h.kept {
 		if a.began[h.began]--; a.began[h.began] == 0 {
 			delete(a.began, h.began)
 		}
@@ -154,6 +166,7 @@ func (a *Account) Close() bool {
 		a.Waste(int(abandoned))
 	}
 	a.pool.used[transfer].Add(-a.used[transfer].node)
+	a.addKept(-a.kept)
 	a.closed, a.used[transfer] = true, amount{}
 	return open
 }

@@ -147,3 +147,19 @@ func TestWaste_includesResponsesThatWereNeverRead(t *testing.T) {
 		require.Positive(t, a.pool.Open("", nil).Pause())
 	})
 }
+
+func TestKeep_strangersShareASmallPartWithoutATimeout(t *testing.T) {
+	withClients(t, func(t *testing.T, owned, early, late *client) {
+		owned.Keep(3 * mib)
+		owned.SetOwner("a")
+		first := early.Keep(2 * mib)
+		time.Sleep(2 * time.Minute)
+		require.False(t, early.gone.Load())
+		second := late.Keep(3 * mib)
+		require.Equal(t, []bool{false, true, false}, []bool{owned.gone.Load(), early.gone.Load(), late.gone.Load()})
+		first.Release()
+		second.Release()
+		require.Zero(t, late.pool.keptByStrangers.Load())
+		require.EqualValues(t, 3*mib, late.pool.used[transfer].Load())
+	})
+}

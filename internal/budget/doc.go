@@ -4,7 +4,8 @@
 // other's share:
 //
 //   - Transfers wait for the client: requests that are still arriving, and responses that have not been read. The client decides
-//     how long that takes, so the only way to get this memory back is to close the connection.
+//     how long that takes, so the only way to get this memory back is to close the connection. The same goes for large
+//     headers of open calls, and for the calls of strangers.
 //   - Work waits for the node: decoded requests, and room for their responses. It ends by itself, so it is enough to refuse more.
 //
 // Large requests may fill only three quarters of a share, so that small ones still succeed during a flood. When transfers

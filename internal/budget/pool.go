@@ -70,6 +70,8 @@ type Pool struct {
 	crowded atomic.Bool  // a transfer did not fit into the node's share during this tick
 	quiet   atomic.Int64 // the tick until which no further closed connection is logged
 
+	keptByStrangers atomic.Int64 // see Account.Keep
+
 	evicting sync.Mutex      // keeps two goroutines from making the same room
 	searched map[string]bool // owners for whom no room could be made during this tick
 
@@ -184,10 +186,12 @@ func (p *Pool) displaceFor(a *Account, n int64) {
 // straggler is a connection with transfers.
 type straggler struct {
 	account *Account
-	age     time.Duration // of the oldest one
+	age     time.Duration // of the oldest one that has a timeout
 	bytes   int64
 	owner   string
 	held    int64 // what its owner would still hold after losing its slower connections
+	keeps   bool  // see Account.Keep
+	since   int64 // the tick of its oldest transfer, including those without a timeout
 }
 
 // stragglers returns the connections with transfers in the order in which they give way, and the bytes of each owner.
@@ -196,17 +200,24 @@ func (p *Pool) stragglers() (all []straggler, byOwner map[string]int64) {
 	p.mu.Lock()
 	for a := range p.accounts {
 		a.mu.Lock()
-		if len(a.began) > 0 {
+		if len(a.began) > 0 || a.kept > 0 {
 			oldest := now
 			for began := range a.began {
 				oldest = min(oldest, began)
 			}
-			all = append(all, straggler{account: a, age: time.Duration(now-oldest) * tick, bytes: a.used[transfer].node, owner: a.owner})
+			since := oldest
+			if a.kept > 0 {
+				since = min(since, a.keptSince)
+			}
+			all = append(all, straggler{
+				account: a, age: time.Duration(now-oldest) * tick, bytes: a.used[transfer].node, owner: a.owner,
+				keeps: a.kept > 0, since: since,
+			})
 		}
 		a.mu.Unlock()
 	}
 	p.mu.Unlock()
-	slices.SortFunc(all, func(a, b straggler) int { return cmp.Or(cmp.Compare(b.age, a.age), cmp.Compare(b.bytes, a.bytes)) })
+	slices.SortFunc(all, func(a, b straggler) int { return cmp.Or(cmp.Compare(a.since, b.since), cmp.Compare(b.bytes, a.bytes)) })
 	byOwner = map[string]int64{}
 	for i, s := range slices.Backward(all) {
 		byOwner[s.owner] += s.bytes

@@ -12,6 +12,8 @@ type Meter interface {
 	// client's authorization. After an error, the request is skipped and the client gets the error. Otherwise, done is called
 	// when the request has been read.
 	Receive(ctx context.Context, method string, n int) (done func(), err error)
+	// Keep reports that a call has n bytes until done is called.
+	Keep(n int) (done func())
 	// Queued reports that n more bytes wait for the write in progress.
 	Queued(n int)
 	// WriteAll writes buffers to the connection, and counts that as one write.
@@ -22,6 +24,7 @@ type Meter interface {
 type unmetered struct{ to io.Writer }
 
 func (unmetered) Receive(context.Context, string, int) (func(), error) { return func() {}, nil }
+func (unmetered) Keep(int) func()                                      { return func() {} }
 func (unmetered) Queued(int)                                           {}
 
 func (u unmetered) WriteAll(buffers ...[]byte) (int, error) {

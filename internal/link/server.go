@@ -179,6 +179,9 @@ func (s *Server) callEnds() {
 	s.mu.Unlock()
 }
 
+// freeAuthBytes is part of the fixed cost of a call. The rest of a credential counts, because each call may have its own.
+const freeAuthBytes = 4 << 10
+
 // serverConn is one connection of a server.
 type serverConn struct {
 	*conn
@@ -187,7 +190,8 @@ type serverConn struct {
 	cancel context.CancelFunc
 
 	// auth is what the client says about itself, in the form of gRPC; nil for nothing.
-	auth atomic.Pointer[metadata.MD]
+	auth      atomic.Pointer[metadata.MD]
+	authBytes int // its length; only for the goroutine that reads
 
 	cmu     sync.Mutex
 	calls   map[uint64]context.CancelFunc
@@ -273,6 +277,9 @@ func (c *serverConn) read() {
 			if !ok {
 				m.name = string(name)
 			}
+			if c.authBytes > freeAuthBytes {
+				context.AfterFunc(ctx, c.meter.Keep(c.authBytes-freeAuthBytes))
+			}
 			c.running.Add(1)
 			c.s.callBegins()
 			// The call stays on this goroutine and the reading moves on, so the call need not wait to be scheduled.
@@ -288,6 +295,7 @@ func (c *serverConn) read() {
 		case kindAuth:
 			md := metadata.Pairs("authorization", string(f.body.ReadOnlyData()))
 			c.auth.Store(&md)
+			c.authBytes = f.body.Len()
 		case kindPing:
 			_ = c.send(kindPong, f.call)
 		case kindPong:

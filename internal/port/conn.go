@@ -26,6 +26,7 @@ type Conn struct {
 	end     context.CancelFunc
 	account *budget.Account
 	headers headers
+	calls   calls
 	frames  *frames // nil unless it speaks HTTP/2 to a port with Distrust
 
 	stranger atomic.Bool   // It gives way even while it is at work.
@@ -82,6 +83,7 @@ func (c *Conn) Trust(owner string) {
 	close(c.trusted)
 	c.owner = owner
 	c.account.SetOwner(owner)
+	c.calls.trust()
 	p.strangers.Remove(c.waiting)
 	p.setIdle(c, false)
 	for _, g := range []*group{p.all, c.neighbours} {
@@ -154,6 +156,9 @@ func (c *Conn) WriteAll(buffers ...[]byte) (written int, err error) {
 	c.writes++
 	for _, p := range buffers {
 		c.account.Charge(&c.unsent, len(p))
+		if c.frames != nil {
+			c.frames.sent(p, &c.calls)
+		}
 	}
 	c.mu.Unlock()
 	for i := 0; i < len(buffers) && err == nil; i++ {

@@ -7,5 +7,5 @@
 // in all and per address. When a limit is reached, connections on which nothing has been
 // asked give way to new ones, so whoever opens thousands of silent connections locks nobody
 // out. If there are few of those, the owner with the most connections gives way. Unfinished
-// handshakes and headers count against the memory budget.
+// handshakes and headers, large headers and the calls of strangers count against the memory budget.
 package port

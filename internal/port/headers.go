@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	// maxHeaderLines allows 100 fields between the request line and the empty line. net/http limits only bytes, although a
+	maxHeaderFields = 100
+	// maxHeaderLines allows these fields between the request line and the empty line. net/http limits only bytes, although a
 	// field of 5 bytes takes about lineCost bytes of memory.
-	maxHeaderLines = 102
+	maxHeaderLines = maxHeaderFields + 2
 	lineCost       = 128
 	// freeHeaderCost is part of the fixed cost of a connection, so that ordinary requests need no accounting.
 	freeHeaderCost = 12 << 10
@@ -36,7 +37,7 @@ type headers struct {
 func (c *Conn) SetHTTPState(state http.ConnState) {
 	switch state {
 	case http.StateNew, http.StateIdle:
-		c.ReleaseHeaders()
+		c.headers.hold.Release()
 		c.headers = headers{limited: true, reading: true}
 	case http.StateActive:
 		c.headers.reading = false
@@ -46,9 +47,12 @@ func (c *Conn) SetHTTPState(state http.ConnState) {
 	c.SetIdle(state == http.StateIdle)
 }
 
-// ReleaseHeaders stops counting the headers of the current request as a transfer. A handler that may run for longer than the
+// KeepHeaders lets the headers of the current request count without a timeout. A handler that may run for longer than the
 // timeout of transfers must call it.
-func (c *Conn) ReleaseHeaders() { c.headers.hold.Release() }
+func (c *Conn) KeepHeaders() {
+	c.headers.hold.Release()
+	c.headers.hold = c.account.Keep(c.headers.cost - freeHeaderCost)
+}
 
 // readHTTP fills the buffer of net/http. It returns a limited number of lines even within a body, because what is read ahead
 // may be the headers of the next request.

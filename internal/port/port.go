@@ -281,7 +281,7 @@ func (p *Port) protocolOf(c *Conn) (*listener, error) {
 	case http2Start:
 		to = p.http2
 		if p.opts.Distrust {
-			c.frames = &frames{skip: http2PrefaceBytes}
+			c.frames = newFrames()
 		}
 	case linkStart:
 		to = p.link

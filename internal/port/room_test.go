@@ -72,7 +72,7 @@ func TestPort_callsOfStrangersArePaced(t *testing.T) {
 	for stranger, want := range map[bool]time.Duration{true: 2 * strangerPeriod, false: 0} {
 		for _, size := range []int{1, 7, len(data)} {
 			synctest.Test(t, func(t *testing.T) {
-				c := &Conn{Conn: sending(t, data), life: t.Context(), frames: &frames{skip: http2PrefaceBytes}}
+				c := &Conn{Conn: sending(t, data), life: t.Context(), frames: newFrames()}
 				c.stranger.Store(stranger)
 				began, got := time.Now(), make([]byte, len(data))
 				for i := 0; i < len(got); i += size {

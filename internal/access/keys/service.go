@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -32,6 +33,8 @@ const (
 	callTime = 10 * time.Second
 	// maxNameBytes is the length of the longest name of a key.
 	maxNameBytes = 255
+	// maxKeyBytes limits a key with all its grants, because every node keeps all keys in memory.
+	maxKeyBytes = 32 << 10
 	// maxValid is the longest time for which a key can be valid.
 	maxValid = 100 * 365 * 24 * time.Hour
 )
@@ -220,6 +223,9 @@ func checkCreate(req *v1.CreateKeyRequest) error {
 	}
 	if n := len(req.GetGrants()); n == 0 || n > access.MaxGrants {
 		return invalid("grants", "the key has %d grants; it needs 1 to %d", n, access.MaxGrants)
+	}
+	if n := proto.Size(req); n > maxKeyBytes {
+		return invalid("grants", "the key and its grants have %d bytes; the limit is %d", n, maxKeyBytes)
 	}
 	for _, g := range req.GetGrants() {
 		for _, r := range g.GetRights() {

@@ -37,8 +37,9 @@ const (
 // victim is a node with one client that behaves well.
 type victim struct {
 	*node
-	tasks v1.TaskServiceClient
-	admin string
+	tasks  v1.TaskServiceClient
+	queues v1.QueueServiceClient
+	admin  string
 }
 
 func newVictim(t *testing.T, env ...string) victim {
@@ -52,7 +53,7 @@ func newVictim(t *testing.T, env ...string) victim {
 	conn, err := grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	return victim{n, v1.NewTaskServiceClient(conn), admin}
+	return victim{n, v1.NewTaskServiceClient(conn), v1.NewQueueServiceClient(conn), admin}
 }
 
 func (v victim) add(queue, id string, size int) {
@@ -165,9 +166,10 @@ func unfinishedHeaders(n, size int) []byte {
 
 func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 	const (
-		add, get = v1.TaskService_AddTasks_FullMethodName, v1.TaskService_GetTask_FullMethodName
-		queue    = "/v1/namespaces/default/queues/q"
-		post     = "POST " + queue + "/tasks:add"
+		add, get     = v1.TaskService_AddTasks_FullMethodName, v1.TaskService_GetTask_FullMethodName
+		check, watch = "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"
+		queue        = "/v1/namespaces/default/queues/q"
+		post         = "POST " + queue + "/tasks:add"
 	)
 	// With threads to spare, the measuring client does not queue behind the attacker's goroutines.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16))
@@ -206,7 +208,14 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 		{"tiny headers/http", 3000, hold, func() []byte { return unfinishedHeaders(8500, 0) }},
 		{"large headers/http", 3000, hold, func() []byte { return unfinishedHeaders(98, 320) }},
 		{"unfinished headers/grpc", 9000, hold, hostile.UnfinishedHeaders},
-		{"health watches/grpc", 300, hold, func() []byte { return hostile.GRPC(1000, "/grpc.health.v1.Health/Watch", nil, 0) }},
+		{"health watches/grpc", 300, hold, func() []byte { return hostile.GRPC(1000, watch, nil, 0) }},
+		{"open calls/tiny headers", 3000, hold, func() []byte { return hostile.Streams(100, check, nil, false, hostile.Fields(600, 0)...) }},
+		{"open calls/silent checks", 3000, hold, func() []byte { return hostile.Streams(100, check, nil, false, hostile.Fields(90, 200)...) }},
+		{"open calls/unread checks", 3000, hold, func() []byte { return hostile.GRPC(300, check, nil, 0) }},
+		{"open calls/watches", 3000, hold, func() []byte { return hostile.GRPC(2, watch, nil, 0, hostile.Fields(90, 200)...) }},
+		{"open calls/polls", 190, hold, func() []byte {
+			return hostile.GRPC(100, v1.TaskService_PollTasks_FullMethodName, hostile.EmptyTasks(0), 0, hostile.Fields(90, 200)...)
+		}},
 		{"idle/grpc", 4096, hold, func() []byte { return hostile.GRPC(0, "", nil, 0) }},
 		{"idle/link", 4096, hold, func() []byte { return hostile.Link(0, "", nil, 0) }},
 		{"idle/silent", 4096, hold, func() []byte { return nil }},
@@ -228,6 +237,19 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 			require.Less(t, grown, budgetMiB*12/10)
 		})
 	}
+}
+
+func TestAttacks_unknownFieldsAreNotKept(t *testing.T) {
+	v := newVictim(t)
+	before, config := v.mib("VmRSS"), &v1.QueueConfig{}
+	config.ProtoReflect().SetUnknown(hostile.UnknownField(15 << 20))
+	for i := range 40 {
+		_, err := v.queues.CreateQueue(t.Context(), &v1.CreateQueueRequest{Queue: fmt.Sprint("q", i), Config: config})
+		require.NoError(t, err)
+	}
+	grown := v.mib("VmHWM") - before
+	t.Logf("resident: %d MiB + %d MiB", before, grown)
+	require.Less(t, grown, budgetMiB)
 }
 
 func TestAttacks_connectionsLeaveDescriptorsForTheStore(t *testing.T) {

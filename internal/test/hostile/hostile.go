@@ -62,13 +62,13 @@ func Link(calls int, method string, message []byte, missing int) []byte {
 }
 
 // GRPC is Link for gRPC.
-func GRPC(calls int, method string, message []byte, missing int) []byte {
-	return Streams(calls, method, append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message)+missing)), message...), missing == 0)
+func GRPC(calls int, method string, message []byte, missing int, extra ...byte) []byte {
+	return Streams(calls, method, append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message)+missing)), message...), missing == 0, extra...)
 }
 
 // Streams returns an HTTP/2 connection with equal calls of gRPC, whose streams end after body if end is set. Their window is 0, so
-// the server can send errors, but no responses.
-func Streams(calls int, method string, body []byte, end bool) []byte {
+// the server can send errors, but no responses. Their headers end with extra; see Fields.
+func Streams(calls int, method string, body []byte, end bool, extra ...byte) []byte {
 	const (
 		data, headers, settings = 0, 1, 4
 		endStream, endHeaders   = 1, 4
@@ -83,6 +83,7 @@ func Streams(calls int, method string, body []byte, end bool) []byte {
 	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", method}, {":authority", "localhost"}, {"content-type", "application/grpc"}} {
 		fields = fmt.Appendf(fields, "\x00%c%s%c%s", len(f[0]), f[0], len(f[1]), f[1])
 	}
+	fields = append(fields, extra...)
 	frame(settings, 0, 0, []byte{0, initialWindowSize, 0, 0, 0, 0})
 	for stream := 1; stream < 2*calls; stream += 2 {
 		frame(headers, endHeaders, stream, fields)
@@ -94,6 +95,16 @@ func Streams(calls int, method string, body []byte, end bool) []byte {
 		}
 	}
 	return out
+}
+
+// Fields returns n equal HTTP/2 header fields with values of size bytes. All but the first take one byte, and gRPC decodes each
+// into a copy.
+func Fields(n, size int) []byte {
+	out := append([]byte("\x40\x05a-bin"), byte(min(size, 127)))
+	if size >= 127 {
+		out = binary.AppendUvarint(out, uint64(size-127))
+	}
+	return slices.Concat(out, bytes.Repeat([]byte("A"), size), bytes.Repeat([]byte{0xbe}, n-1))
 }
 
 // UnfinishedHeaders returns an HTTP/2 connection whose first call has 700 header fields, mostly of one byte, and promises more.
@@ -108,4 +119,9 @@ func Handshake(kib int) []byte {
 	record := make([]byte, 5+1024)
 	copy(record, "\x16\x03\x01\x04\x00\x01\x00\xff\xff")
 	return bytes.Repeat(record, kib)
+}
+
+// UnknownField returns a protobuf field with n bytes that no message has.
+func UnknownField(n int) []byte {
+	return append(binary.AppendUvarint([]byte{0xfa, 0x7f}, uint64(n)), make([]byte, n)...)
 }

@@ -1,0 +1,48 @@
+package budget
+
+// strangersPart returns what all accounts without an owner may keep together. Its minimum lets many clients connect at once.
+func (p *Pool) strangersPart() int64 { return max(p.node.share/4, 4<<20) }
+
+// Keep is Charge for what a call has for as long as it is open, such as its headers. That has no timeout, because polls and watches
+// may wait. If the accounts without an owner keep too much, those that have done so for longest are closed.
+func (a *Account) Keep(n int) Hold {
+	if a == nil || n <= 0 {
+		return Hold{}
+	}
+	h := Hold{kept: true}
+	a.Charge(&h, n)
+	if p := a.pool; p.keptByStrangers.Load() > p.strangersPart() {
+		p.evictStrangers()
+	}
+	return h
+}
+
+// addKept changes what the account keeps. Its caller holds the lock.
+func (a *Account) addKept(n int64) {
+	if a.kept == 0 {
+		a.keptSince = a.pool.now.Load()
+	}
+	a.kept += n
+	if a.owner == "" {
+		a.pool.keptByStrangers.Add(n)
+	}
+}
+
+// evictStrangers brings strangers back within their part. Like makeRoom, it frees more than necessary.
+func (p *Pool) evictStrangers() {
+	p.evicting.Lock()
+	defer p.evicting.Unlock()
+	limit := p.strangersPart()
+	if p.keptByStrangers.Load() <= limit {
+		return
+	}
+	all, _ := p.stragglers()
+	for _, s := range all {
+		if p.keptByStrangers.Load() <= limit/8*7 {
+			return
+		}
+		if s.owner == "" && s.keeps {
+			s.account.evict(causeMemory)
+		}
+	}
+}
