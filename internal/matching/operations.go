@@ -152,8 +152,15 @@ func (e *Engine) setDeleting(id routing.Partition, on bool) {
 	}
 }
 
-// purgeChunk is how many tasks one write removes or revives.
-const purgeChunk = 1000
+// firstChunk and purgeChunk bound how many tasks one write removes or redrives. Finding a task can cost a round trip
+// to the master. Chunks start small and grow, so that a call with a short deadline makes progress each time it is repeated.
+const (
+	firstChunk = 16
+	purgeChunk = 1000
+)
+
+// nextChunk returns the size of the next chunk of a call that has changed done tasks.
+func nextChunk(done int64) int { return int(min(firstChunk+done, purgeChunk)) }
 
 // PurgePartition implements v1.MatchingServiceServer.
 func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionRequest) (*v1.PurgePartitionResponse, error) {
@@ -198,11 +205,13 @@ func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionReque
 			return c, err
 		}
 		c.before = cmp.Or(before, m.NextSeq)
-		c.tasks, err = rows.WaitingTasks(v, m, c.before, purgeChunk)
+		c.tasks, err = rows.WaitingTasks(v, m, c.before, nextChunk(resp.Purged))
 		return c, err
 	})
 	if err == nil && req.GetIncludeDead() {
-		err = purge(func(v *storage.View, o *runner) (chunk, error) { return deadChunk(v, o, 0, before, purgeChunk) })
+		err = purge(func(v *storage.View, o *runner) (chunk, error) {
+			return deadChunk(v, o, 0, before, nextChunk(resp.Purged))
+		})
 	}
 	if err != nil {
 		return nil, failedAfter(resp.GetPurged(), err)
@@ -353,7 +362,9 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 	// added meanwhile is not before before.
 	var from, before uint64
 	for {
-		found, err := redrive(func(v *storage.View, o *runner) (chunk, error) { return deadChunk(v, o, from, before, purgeChunk) })
+		found, err := redrive(func(v *storage.View, o *runner) (chunk, error) {
+			return deadChunk(v, o, from, before, nextChunk(resp.Redriven))
+		})
 		if err != nil || len(found.tasks) == 0 {
 			return resp, err
 		}
