@@ -55,7 +55,11 @@ func fairnessOf(c *v1.QueueConfig) partition.Fairness {
 }
 
 func bodySize(t *v1.TaskSpec) int {
-	n := 136 + len(t.GetKind()) + len(t.GetPayload()) + len(t.GetFairnessKey())
+	n := 52 + len(t.GetKind()) + len(t.GetPayload()) + len(t.GetFairnessKey())
+	// Few tasks have options of their own, and the body stays in memory for as long as its task waits.
+	if t.GetMaxAttempts() != 0 || t.GetLeaseTime() != nil || t.GetRetry() != nil {
+		n += 56
+	}
 	for k, v := range t.GetHeaders() {
 		n += 10 + len(k) + len(v)
 	}

@@ -12,6 +12,7 @@
 //
 //	queues.Queues        queues/           splits a request by partition and finds the owners
 //	Engine               tasks.go          accepts the add, and looks up IDs that are not in memory
+//	                     homes.go          passes on IDs whose home is another partition, and asks former homes
 //	                     convert.go        converts tasks to rows, and a queue's settings to a partition's (settingsOf)
 //	runner               runner.go         one goroutine per partition, which passes events in and takes work out
 //	partition.Partition  partition/        decides; its package comment lists the events

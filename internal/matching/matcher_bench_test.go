@@ -81,6 +81,7 @@ func (s *benchStore) Scan(space storage.Space, from, to []byte, _ bool, fn func(
 type benchQueue struct {
 	*fixture
 	partitions int
+	placement  routing.Placement
 	counts     *v1.PartitionCounts
 	seq        atomic.Uint64
 	ahead      chan struct{} // bounds tasks that were added and are not done, if not nil
@@ -104,14 +105,15 @@ func newBenchQueue(b testing.TB, n int, keep bool) *benchQueue {
 		_, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: int32(i)}, Request: pollRequest("q", 1, 0)})
 		require.NoError(b, err)
 	}
-	return &benchQueue{fixture: f, partitions: n, counts: f.present(routing.Root("default", "q")).partitionCounts()}
+	root := f.present(routing.Root("default", "q"))
+	return &benchQueue{fixture: f, partitions: n, counts: root.partitionCounts(), placement: root.homes.Load().Placement}
 }
 
 // add adds tasks to a partition and waits for the answer.
 func (q *benchQueue) add(ctx context.Context, partition, n int) {
 	req := &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: make([]*v1.TaskSpec, n)}
 	for i := range req.Tasks {
-		req.Tasks[i] = &v1.TaskSpec{Id: q.newID(time.Now()), Kind: "kind", Payload: benchPayload}
+		req.Tasks[i] = &v1.TaskSpec{Id: q.newID(time.Now(), partition), Kind: "kind", Payload: benchPayload}
 	}
 	if _, err := q.PartitionAddTasks(ctx, &v1.PartitionAddTasksRequest{Header: q.header(partition), Request: req}); err != nil {
 		panic(err)
@@ -125,12 +127,17 @@ func (q *benchQueue) header(partition int) *v1.PartitionHeader {
 
 var benchPayload = make([]byte, 64)
 
-// newID makes an id in the order of time, which it tells.
-func (q *benchQueue) newID(now time.Time) string {
+// newID returns an id that starts with the time and whose home is the partition. Clients send a task straight to
+// its home; any other id would measure the detour of a client with outdated counts.
+func (q *benchQueue) newID(now time.Time, partition int) string {
 	var id routing.TaskID
 	binary.BigEndian.PutUint64(id[:], uint64(now.UnixNano()))
-	binary.BigEndian.PutUint64(id[8:], q.seq.Add(1))
-	return id.String()
+	for {
+		binary.BigEndian.PutUint64(id[8:], q.seq.Add(1))
+		if q.placement.Home(id) == int32(partition) {
+			return id.String()
+		}
+	}
 }
 
 // work polls a partition, and completes what it gets, until got returns false.
@@ -210,7 +217,7 @@ func (q *benchQueue) addAll(n, producers int) {
 	wg.Wait()
 }
 
-// workAll works n tasks off.
+// workAll processes n tasks.
 func (q *benchQueue) workAll(n, pollers int) {
 	var left atomic.Int64
 	left.Store(int64(n))

@@ -154,13 +154,18 @@ func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 	n := len(p.Granted)
 	now := o.engine.now()
 	jumps := now - o.engine.monotonic() // of the wall clock
-	resp := &v1.PollTasksResponse{ServerTime: queues.Timestamp(now)}
+	var answer struct {                 // in one piece of memory
+		v1.PollTasksResponse
+		now timestamppb.Timestamp
+	}
+	resp := &answer.PollTasksResponse
+	resp.ServerTime = &answer.now
+	queues.SetTimestamp(resp.ServerTime, now)
 	if n == 0 {
 		return resp, nil
 	}
 	resp.Tasks = make([]*v1.LeasedTask, n)
 	tasks := make([]timedTask, n)
-	ids := make([]byte, 0, 36*n)
 	tokens := make([]byte, 0, (routing.TokenSize+len(o.id.Sticky))*n)
 	var b rows.Body
 	for i := range p.Granted {
@@ -170,8 +175,7 @@ func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 		}
 		t := &tasks[i].LeasedTask
 		resp.Tasks[i] = t
-		ids = routing.AppendUUID(ids, b.ID)
-		t.Id = string(ids[len(ids)-36:])
+		t.Id = b.ID.String()
 		t.Kind, t.Payload, t.Headers = b.Kind, b.Payload, headerMap(b.Headers)
 		t.PayloadFormat = formatProto(b.Format)
 		t.Attempt, t.MaxAttempts, t.LastError = g.Attempt, g.MaxAttempts, g.LastError

@@ -2,6 +2,7 @@ package matching
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 
@@ -21,13 +22,13 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 		return nil, err
 	}
 	expect(c)
-	parsed := make([]routing.Token, len(c.Items))
+	parsed := slices.Grow(make([]routing.Token, 0, 1), len(c.Items)) // a single one stays on the stack
 	for i := range c.Items {
 		t, ok := routing.ParseToken(tokens(i))
 		if !ok || t.Partition != id.Number || t.Sticky != id.Sticky {
 			t = routing.Token{} // no partition has the uid 0
 		}
-		parsed[i] = t
+		parsed = append(parsed, t)
 		c.Items[i].Seq, c.Items[i].Nonce = t.Seq, t.Nonce
 		c.Items[i].ID, c.Items[i].HasID = t.ID, true
 	}

@@ -52,8 +52,12 @@ func (r *recentIDs) add(id routing.TaskID, now int64) {
 		if earlier(r.floor, r.prevMax) {
 			r.floor = r.prevMax
 		}
-		r.prev, r.prevMax = r.cur, r.curMax
-		r.cur, r.curMax = make(map[routing.TaskID]int64, r.half/4), routing.TaskID{}
+		// The dropped generation's map is used again, because growing a new one would hash every id twice more.
+		if clear(r.prev); r.prev == nil {
+			r.prev = map[routing.TaskID]int64{}
+		}
+		r.prev, r.cur = r.cur, r.prev
+		r.prevMax, r.curMax = r.curMax, routing.TaskID{}
 		r.generation++
 	}
 	r.cur[id] = now

@@ -2,7 +2,7 @@
 // the owner of the partition. Calls that concern the whole queue go to all partitions. The package
 // runs in every frontend, and in processes that connect to the matching nodes directly.
 //
-//	AddTasks                     by the task's ID, or where there is room (routing/placement.go)
+//	AddTasks                     to the home of the task's ID (placement.go; the rule is in routing/placement.go)
 //	PollTasks                    where this client has the fewest polls, or by backlog (choose.go)
 //	CompleteTasks and the like   to the partition that the lease token names (tasks.go)
 //	DescribeQueue, PurgeQueue …  to all partitions, with merged answers (partitions.go, describe.go)

@@ -1,6 +1,6 @@
 // Package routing names partitions and decides which node owns each (owner.go). Placement.Home (placement.go)
-// decides which partition gets a task; clients and owners both apply it. choose.go and weights.go have the
-// arithmetic for spreading tasks and polls. Rings, counts, backlogs, time
+// decides which partition gets a task; clients and owners both apply it, and queues/placement.go stores it.
+// choose.go and weights.go have the arithmetic for spreading tasks and polls. Rings, counts, backlogs, time
 // and randomness are parameters, and nothing here waits or makes calls.
 //
 // The owner of a partition follows from its key on the ring of matching nodes (Owner).

@@ -20,7 +20,7 @@ func AppendUUID(b []byte, id TaskID) []byte {
 	return b
 }
 
-func (id TaskID) String() string { return string(AppendUUID(nil, id)) }
+func (id TaskID) String() string { return string(AppendUUID(make([]byte, 0, 36), id)) }
 
 // TaskBits are the 64 random bits that choose the partition of a task, made from its id:
 // so a repeated add meets the partition that may have the task already, and a task is
