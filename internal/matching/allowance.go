@@ -54,7 +54,7 @@ func (e *Engine) reread(ctx context.Context, o *runner) {
 		e.log.Debug("cannot reload queue settings", "queue", o.id.Queue, "err", err)
 		return
 	}
-	o.configure(q)
+	o.follow(ctx, q)
 }
 
 // maxWant is the most that a partition asks for at once.

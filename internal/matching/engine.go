@@ -169,7 +169,8 @@ func New(o Options) (*Engine, error) {
 	e.polls.init(rand.Uint64())
 	e.forwards, e.endForwards = context.WithCancel(context.Background())
 	m := depth.New(depth.Options{
-		Router: e.router, Logger: e.log, Queues: o.MetricQueues, Chosen: func() bool { return e.owns(counted) }, Load: e.LoadPartitions,
+		Router: e.router, Logger: e.log, Queues: o.MetricQueues, Chosen: func() bool { return e.owns(counted) },
+		Load: e.LoadPartitions, Reclaim: e.ReclaimPartitions,
 	})
 	if o.Registerer != nil {
 		if err := o.Registerer.Register(m); err != nil {

@@ -53,7 +53,7 @@ func (e *Engine) learnPlacement(ctx context.Context, o *runner, version int64) e
 	if err != nil {
 		return err
 	}
-	if o.configure(q); o.homes.Load().version < version {
+	if o.follow(ctx, q); o.homes.Load().version < version {
 		return queues.StaleCounts(queues.CountsOf(q), o.id, "has no placement %d", version)
 	}
 	return nil

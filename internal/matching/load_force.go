@@ -163,7 +163,7 @@ func (e *Engine) refreshRows() {
 				continue
 			}
 			for _, o := range owners {
-				o.configure(q)
+				o.follow(ctx, q)
 			}
 			// A partition that only has waiting polls would never notice the tasks that a restore has brought back.
 			e.confirmAll(ctx, owners)

@@ -60,7 +60,7 @@ func TestMetrics_of_a_partition_go_to_zero_when_it_leaves_the_node(t *testing.T)
 func (f *fixture) monitor(limit int, chosen func() bool) *prometheus.Registry {
 	f.Helper()
 	reg := prometheus.NewRegistry()
-	m := depth.New(depth.Options{Router: f.router, Chosen: chosen, Load: f.LoadPartitions, Queues: limit, Pause: time.Millisecond})
+	m := depth.New(depth.Options{Router: f.router, Chosen: chosen, Load: f.LoadPartitions, Reclaim: f.ReclaimPartitions, Queues: limit, Pause: time.Millisecond})
 	require.NoError(f, reg.Register(m))
 	ctx, stop := context.WithCancel(context.Background())
 	var run sync.WaitGroup

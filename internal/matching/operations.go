@@ -51,7 +51,7 @@ func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartit
 		return nil, err
 	}
 	for _, o := range owners {
-		o.configure(q)
+		o.follow(ctx, q)
 	}
 	return &v1.ConfigurePartitionResponse{}, nil
 }

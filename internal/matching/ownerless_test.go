@@ -13,11 +13,14 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
+// uncounted keeps an engine from counting all tasks in the background.
+func uncounted(o *Options) { o.Owns = func(id routing.Partition) bool { return id != counted } }
+
 func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T) {
 	store := newStore(t, "")
 	var ahead atomic.Int64
 	start := func() *fixture {
-		f := newFixture(t, store, func(o *Options) { o.Owns = func(id routing.Partition) bool { return id != counted } })
+		f := newFixture(t, store, uncounted)
 		f.now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
 		f.monotonic = f.now
 		return f
@@ -55,7 +58,6 @@ func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T
 
 func TestTasks_that_expire_behind_live_ones_go_though_nobody_uses_their_queue(t *testing.T) {
 	store := newStore(t, "")
-	uncounted := func(o *Options) { o.Owns = func(id routing.Partition) bool { return id != counted } }
 	f := newFixture(t, store, uncounted)
 	f.now = func() int64 { return time.Now().Add(-time.Hour).UnixNano() }
 	f.monotonic = f.now

@@ -282,6 +282,8 @@ func (e *Engine) queueToLoad(ctx context.Context, id routing.Partition, why load
 
 // setCounts takes the counts over from a queue's row.
 func (o *runner) setCounts(q *v1.StoredQueue) {
+	r := queues.RevisionOf(q)
+	o.revision.Store(&r)
 	if o.id.Sticky == "" {
 		o.learnCounts(queues.CountsOf(q))
 		o.setHomes(q) // last, so that whoever sees the placement also sees its counts

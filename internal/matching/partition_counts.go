@@ -62,12 +62,31 @@ func (e *Engine) lookUpCounts(ctx context.Context, o *runner, client *v1.Partiti
 	if err != nil {
 		return false
 	}
-	o.configuring.Lock()
-	if q.GetUpdatedAt().AsTime().UnixNano() >= o.configured { // else a newer row was first
-		o.setCounts(q)
-	}
-	o.configuring.Unlock()
+	o.follow(ctx, q)
 	return !queues.SameCounts(mine, o.partitionCounts())
+}
+
+// follow configures the partition from a row that has just been read. If the partition knows a later one, either two
+// reads have overtaken each other, or the row has gone back and has to catch up.
+func (o *runner) follow(ctx context.Context, q *v1.StoredQueue) {
+	r := o.revision.Load()
+	if r == nil || !r.AheadOf(q) {
+		o.configure(q)
+		return
+	}
+	// A former owner may remember a queue that has been deleted since.
+	err := o.engine.confirm(ctx, o)
+	if err == nil {
+		err = o.engine.CatchUp(ctx, o.id, *r)
+	}
+	if err == nil {
+		q, err = o.engine.GetRow(ctx, o.id.Namespace, o.id.Queue)
+	}
+	if err != nil { // The revision stays, so the next read tries again.
+		o.engine.log.Debug("cannot compare a partition with its queue", "partition", o.id.String(), "err", err)
+		return
+	}
+	o.configure(q)
 }
 
 // partitionCounts are the counts that hold for the owner's queue, as far as the

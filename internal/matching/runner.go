@@ -39,6 +39,7 @@ type runner struct {
 	settings    atomic.Pointer[partition.Settings]
 	configured  int64
 	configuring sync.Mutex
+	revision    atomic.Pointer[queues.Revision] // of that row; nil while loading
 
 	mu      sync.Mutex
 	calls   []any // from outside

@@ -256,7 +256,7 @@ func (l *Ledger) report(a *account, r Report, granted uint64) (changed bool) {
 	before := a.Account
 	// Reports can overtake each other, and none of these numbers goes back.
 	a.Used, a.Returned = max(a.Used, r.Used), max(a.Returned, r.Returned)
-	// A partition never knows of more than what is stored here. If it did, that would count too.
+	// A partition knows of more than what is stored here if the root was restored from a backup.
 	a.Granted = max(a.Granted, granted, a.Used+a.Returned)
 	l.held += a.held() - before.held()
 	// refill takes back what there is no room for.

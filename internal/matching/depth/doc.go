@@ -5,7 +5,7 @@
 // more, because each write of a partition contains its counts anyway.
 //
 // Only an owner can tell when a lease ends and what becomes of its task. So partitions that are found with leases and
-// without an owner are loaded.
+// without an owner are loaded. Partitions that their queue has forgotten, as after a restore, are reclaimed.
 //
 //	read.go      the function that reads the partitions and queues of one bucket, in pages
 //	summary.go   adds partitions up to queues, and decides which queues are shown by name

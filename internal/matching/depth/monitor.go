@@ -21,6 +21,9 @@ type Options struct {
 	Chosen func() bool
 	// Load is called after a measurement that found partitions without an owner that have leases or expired tasks. Required.
 	Load func(context.Context, []routing.Partition)
+	// Reclaim is called with the last partition of each queue whose row does not seem to know it. Buckets are read at
+	// different times, so it has to look again. Required.
+	Reclaim func(context.Context, []routing.Partition)
 	// Queues is how many queues are shown by name. The others, those with the fewest tasks, are summed up.
 	Queues int
 	// Pause is the time between two measurements, shorter at first. Default 30 seconds.
@@ -81,6 +84,9 @@ func (m *Monitor) Run(ctx context.Context) {
 		}
 		began := time.Now()
 		if c, err := m.measure(ctx, began); err == nil {
+			if ids := c.stranded(); len(ids) > 0 {
+				m.o.Reclaim(ctx, ids)
+			}
 			m.last.Store(&measurement{c.summary(m.o.Queues), began})
 			if len(c.ownerless) > 0 {
 				m.o.Load(ctx, c.ownerless)
@@ -88,6 +94,8 @@ func (m *Monitor) Run(ctx context.Context) {
 		} else if ctx.Err() == nil {
 			// The last measurement stays, and the metrics show that it is old.
 			m.o.Logger.Debug("cannot count the tasks of all queues", "err", err)
+			// The missing buckets may come back from a backup, which should be noticed soon.
+			pause.Reset()
 		}
 		for end := time.Now().Add(pause.Next()); m.o.Chosen(); {
 			if left := time.Until(end); left <= 0 || !backoff.Sleep(ctx, min(left, lookAgain)) {

@@ -13,17 +13,19 @@ import (
 //
 //	arguments   version 1 | wall clock in unix nanoseconds 8 | highest cost 4 | start
 //	result      version 1 | cost 4 | length of next 2 | next | items
-//	item        length of key 2 | key | flags 1, for a queue
+//	item        length of key 2 | key | flags 1 | polled partitions 2 | known partitions 2, for a queue
 //	            length of key 2 | key | flags 1 | ready 8 | delayed 8 | leased 8 | dead 8 | oldest 8, for a partition
 //
 // start is where the page begins: a space and a key, or nothing for the beginning of the bucket. next is where the next
-// page does, or nothing if this is the last one. The cost is about how many rows were read. Partitions without tasks are
-// left out. The two kinds of items differ in their keys, which are those of the rows: only a queue's has a NUL.
+// page does, or nothing if this is the last one. The cost is about how many rows were read. Partitions without tasks or
+// recent ids are left out.
+//
+// The two kinds of items differ in their keys, which are those of the rows: only a queue's has a NUL.
 const fnRead = "matching.depth"
 
 // readVersion is that of arguments and result. Nodes of another version are refused; they are there only during an
 // upgrade.
-const readVersion = 2
+const readVersion = 3
 
 const (
 	flagPaused     = 1 // of a queue
@@ -109,6 +111,8 @@ func (p *pager) queues(from []byte) error {
 			flags = flagPaused
 		}
 		p.items = append(appendKey(p.items, key), flags)
+		p.items = binary.BigEndian.AppendUint16(p.items, uint16(queues.CountsOf(q).GetRead()))
+		p.items = binary.BigEndian.AppendUint16(p.items, uint16(queues.KnownPartitions(q)))
 		return true
 	})
 	if err == nil {
@@ -145,6 +149,8 @@ func (p *pager) partitions(from []byte) error {
 			}
 			if m.Counts.Tasks() > 0 {
 				batch = append(batch, found{append([]byte(nil), key...), m})
+			} else if m.Young(p.wall) {
+				p.partition(key, rows.Tally{})
 			}
 			return true
 		})
@@ -159,16 +165,21 @@ func (p *pager) partitions(from []byte) error {
 			if err != nil {
 				return err
 			}
-			p.cost += t.Cost
-			var flags byte
-			if t.NeedsOwner || t.Overdue {
-				flags = flagNeedsOwner
-			}
-			p.items = append(appendKey(p.items, batch[i].key), flags)
-			for _, n := range [...]int64{t.Ready, t.Delayed, t.Leased, t.Dead, t.Oldest} {
-				p.items = binary.BigEndian.AppendUint64(p.items, uint64(n))
-			}
+			p.partition(batch[i].key, t)
 		}
 	}
 	return nil
+}
+
+// partition adds the item of a partition.
+func (p *pager) partition(key []byte, t rows.Tally) {
+	p.cost += t.Cost
+	var flags byte
+	if t.NeedsOwner || t.Overdue {
+		flags = flagNeedsOwner
+	}
+	p.items = append(appendKey(p.items, key), flags)
+	for _, n := range [...]int64{t.Ready, t.Delayed, t.Leased, t.Dead, t.Oldest} {
+		p.items = binary.BigEndian.AppendUint64(p.items, uint64(n))
+	}
 }

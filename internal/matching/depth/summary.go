@@ -20,6 +20,9 @@ type queue struct {
 	exists, paused               bool
 	ready, delayed, leased, dead int64
 	oldest                       int64 // when the oldest ready task became ready, in unix nanoseconds; 0 if there is none
+	// polled and known are how many partitions may have tasks and ids according to the row. withTasks and withIDs are how
+	// many do, counted up to the last one.
+	polled, known, withTasks, withIDs int32
 }
 
 func (q *queue) tasks() int64 { return q.ready + q.delayed + q.leased + q.dead }
@@ -41,7 +44,7 @@ type census struct {
 	ownerless []routing.Partition // those that need an owner
 }
 
-// maxOwnerless bounds how many partitions one measurement has loaded. The next one finds the others.
+// maxOwnerless bounds how many partitions one measurement has loaded, and how many reclaimed. The next one finds the others.
 const maxOwnerless = 1000
 
 // page adds a result of fnRead. It returns what that has cost, and where the bucket's next page begins: empty if there is
@@ -58,6 +61,7 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 		if namespace, name, ok := strings.Cut(string(key), "\x00"); ok {
 			q := c.of(namespace, name)
 			q.exists, q.paused = true, r.Byte()&flagPaused != 0
+			q.polled, q.known = int32(r.U16()), int32(r.U16())
 			continue
 		}
 		needsOwner := r.Byte()&flagNeedsOwner != 0
@@ -70,7 +74,12 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 		if id.Sticky != "" {
 			continue
 		}
-		c.of(id.Namespace, id.Queue).add(&part)
+		q := c.of(id.Namespace, id.Queue)
+		q.add(&part)
+		q.withIDs = max(q.withIDs, id.Number+1)
+		if part.tasks() > 0 {
+			q.withTasks = max(q.withTasks, id.Number+1)
+		}
 		if needsOwner && len(c.ownerless) < maxOwnerless {
 			c.ownerless = append(c.ownerless, id)
 		}
@@ -79,6 +88,21 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 		return 0, nil, rows.Corrupt("result of " + fnRead)
 	}
 	return cost, next, nil
+}
+
+// stranded returns the last partition of each queue that has more of them than its row knows.
+func (c *census) stranded() (ids []routing.Partition) {
+	for _, q := range c.queues {
+		switch root := routing.Root(q.namespace, q.name); {
+		case len(ids) == maxOwnerless:
+			return ids
+		case q.exists && q.withIDs > q.known:
+			ids = append(ids, root.Sibling(q.withIDs-1))
+		case q.withTasks > q.polled:
+			ids = append(ids, root.Sibling(q.withTasks-1))
+		}
+	}
+	return ids
 }
 
 // of returns the queue, which it adds if it is new.

@@ -176,6 +176,18 @@ func DecodeCounts(row []byte) (Counts, error) {
 	return s.counts(), nil
 }
 
+// Widen returns a stored state with a new version, in which at least read partitions are polled until they are found empty.
+func Widen(row []byte, read int32, version int64) ([]byte, error) {
+	var s state
+	if err := s.decode(row); err != nil {
+		return nil, err
+	}
+	s.version, s.read = version, max(s.read, read)
+	s.backlog.setBelow(s.read)
+	s.levels = append(s.levels, make([]byte, int(s.read)-len(s.levels))...)
+	return s.append(nil), s.check()
+}
+
 func (s *state) counts() Counts {
 	if !s.managed() {
 		return Counts{}
