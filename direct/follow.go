@@ -15,8 +15,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -86,7 +86,7 @@ func (f *follower) run(ctx context.Context) {
 			}
 		}
 		f.refresh(ctx)
-		backoff.Sleep(ctx, askEvery)
+		pace.Sleep(ctx, askEvery)
 	}
 }
 

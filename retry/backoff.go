@@ -27,6 +27,19 @@ type Backoff struct {
 	Jitter float64
 }
 
+// Doubling returns a backoff without jitter that starts at first and doubles up to longest.
+func Doubling(first, longest time.Duration) Backoff {
+	return Backoff{Initial: first, Max: longest, Multiplier: 2}
+}
+
+// After returns the pause that follows previous, without jitter, for callers that keep the last
+// pause instead of the number of attempts. It is at least Initial, and at most Max.
+func (b Backoff) After(previous time.Duration) time.Duration {
+	first := b.Base(1)
+	b.Initial = previous
+	return max(first, b.Base(2))
+}
+
 // Delay returns the pause after the given attempt has failed, starting at 1.
 // Smaller numbers count as 1. random is a uniform number in [0, 1) that
 // determines the jitter; 0 gives the longest pause.

@@ -104,3 +104,11 @@ func BenchmarkDelay(b *testing.B) {
 		backoff.Delay(i&7, 0.5)
 	}
 }
+
+func TestAfter_continuesFromTheLastPause(t *testing.T) {
+	for previous, want := range map[time.Duration]time.Duration{-1: 3, 0: 3, 3: 6, 6: 10, Unlimited: 10} {
+		if got := Doubling(3, 10).After(previous); got != want {
+			t.Errorf("after %v: %v, want %v", previous, got, want)
+		}
+	}
+}

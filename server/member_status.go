@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Status implements core. A node of a cluster takes calls when it knows the cluster and the
@@ -180,7 +180,7 @@ const majorityCheckEvery = 100 * time.Millisecond
 // with them. Their callers would otherwise hear nothing until their deadlines.
 func (n *member) watchMajorities(ctx context.Context) {
 	var told []string
-	for backoff.Sleep(ctx, majorityCheckEvery) {
+	for pace.Sleep(ctx, majorityCheckEvery) {
 		if silent := n.router.SilentMembers(); !slices.Equal(silent, told) {
 			n.peers.SetSilent(silent)
 			told = silent

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // A replica set is removed while its nodes are down or cut off, so only the others know. If its buckets were
@@ -52,7 +52,7 @@ func (n *member) watchRemoval(ctx context.Context, asked func()) {
 			}
 		}
 		asked()
-		if !backoff.Sleep(ctx, stalePause) {
+		if !pace.Sleep(ctx, stalePause) {
 			return
 		}
 		var again <-chan time.Time
@@ -80,7 +80,7 @@ func (n *member) checkGeneration(ctx context.Context, latest uint64) bool {
 			break
 		}
 		// A starting member stays fenced until it has applied enough of its log to tell.
-		if !backoff.Sleep(ctx, stalePause) {
+		if !pace.Sleep(ctx, stalePause) {
 			return false
 		}
 	}

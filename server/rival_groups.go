@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // After "switchyard recover", the former members of a replica set may still be running, or come back. Nodes
@@ -49,7 +49,7 @@ func (n *member) checkRivals(ctx context.Context) error {
 		if !slices.ContainsFunc(neighbours, undecided) || time.Now().After(end) {
 			return nil
 		}
-		if !backoff.Sleep(ctx, rivalPause/10) {
+		if !pace.Sleep(ctx, rivalPause/10) {
 			return ctx.Err()
 		}
 	}

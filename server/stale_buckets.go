@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // stalePause is the time between two attempts to drop the stale buckets of a recovered replica set.
@@ -23,7 +23,7 @@ func (n *member) dropStaleBuckets(ctx context.Context) {
 			others = nil
 		}
 		err := n.storage.DropStaleBuckets(ctx, others)
-		if err == nil || !backoff.Sleep(ctx, stalePause) {
+		if err == nil || !pace.Sleep(ctx, stalePause) {
 			return
 		}
 		if time.Since(logged) > time.Minute || err.Error() != last {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -95,7 +95,7 @@ func (c *Client) look() error {
 
 // askUntilTold asks until a node of a cluster answers.
 func (c *Client) askUntilTold(ctx context.Context) (*v1.DescribeStoreResponse, error) {
-	for pause := backoff.New(firstPause, lastPause); ; {
+	for pause := pace.Doubling(firstPause, lastPause); ; {
 		told, err := c.ask(ctx)
 		if err == nil && told.GetClusterId() == "" {
 			return nil, newError(InvalidOptions, "the node is a single node; set its cluster.id and bootstrap the cluster")

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // retryPause is between two tries of what passes.
@@ -179,7 +179,7 @@ func (s *Service) onMember(ctx context.Context, set, id string, fn func(context.
 		if !errors.Is(err, shard.UnreachableReplica) && !errors.Is(err, shard.NoSuchReplicaSet) {
 			return err
 		}
-		if !backoff.Sleep(wait, retryPause) {
+		if !pace.Sleep(wait, retryPause) {
 			return err
 		}
 	}
@@ -224,7 +224,7 @@ func (s *Service) make(ctx context.Context, p Planned, names setNames) error {
 		}
 		unsure = unsure || errors.Is(err, shard.OutcomeUnknown)
 		// Somebody else has become master meanwhile.
-		if !backoff.Sleep(ctx, retryPause) {
+		if !pace.Sleep(ctx, retryPause) {
 			return err
 		}
 	}

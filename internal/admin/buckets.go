@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -288,7 +288,7 @@ func (m *sending) sendList(ctx context.Context, part []shard.BucketID) (map[shar
 		if len(again) == 0 {
 			break
 		}
-		if !backoff.Sleep(ctx, sendPause) {
+		if !pace.Sleep(ctx, sendPause) {
 			return failed, nil
 		}
 		p := m.s.look(ctx)

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Kinds and severities of findings.
@@ -82,7 +82,7 @@ func (s *Service) checkStore(ctx context.Context, req *v1.CheckStoreRequest, tel
 	// A connection to a node that has just started again may not be there yet, and the advice for a member that is gone
 	// is a grave one.
 	if slices.ContainsFunc(info.ReplicaSets, func(s router.ReplicaSetInfo) bool { return len(s.Answering()) < len(s.Members) }) {
-		if !backoff.Sleep(ctx, askAgain) {
+		if !pace.Sleep(ctx, askAgain) {
 			return ctx.Err()
 		}
 		info = s.router.Info(ctx)
@@ -265,7 +265,7 @@ func (c *check) owners(ctx context.Context) (*places, error) {
 		if suspects = still; len(suspects) == 0 || n == ownerLooks || n >= ownerLooksStill && p.resting(suspects) {
 			break
 		}
-		if !backoff.Sleep(ctx, ownerPause) {
+		if !pace.Sleep(ctx, ownerPause) {
 			return nil, ctx.Err()
 		}
 	}

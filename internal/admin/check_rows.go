@@ -8,9 +8,9 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -87,7 +87,7 @@ func (c *check) compareOn(ctx context.Context, set string, from []byte) (resp *v
 		if err == nil || ctx.Err() != nil || errors.Is(err, shard.InvalidArguments) {
 			return resp, err
 		}
-		backoff.Sleep(ctx, deepPause)
+		pace.Sleep(ctx, deepPause)
 	}
 	return nil, err
 }

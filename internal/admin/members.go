@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // AddReplica implements v1.ClusterService.
@@ -154,7 +154,7 @@ func (s *Service) ChangeMaster(ctx context.Context, req *v1.ChangeMasterRequest)
 			if resp.Master != "" {
 				break
 			}
-			if !backoff.Sleep(ctx, retryPause) {
+			if !pace.Sleep(ctx, retryPause) {
 				return resp, nil // it was handed over; who has it is not known in time
 			}
 		}

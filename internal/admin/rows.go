@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -208,7 +208,7 @@ func (j *comparison) compare(ctx context.Context, id string) []*v1.StoreFinding 
 	var wrong []shard.BucketID
 	suspect := map[shard.BucketID]bool{}
 	var last error
-	pause := backoff.New(comparePause, longestCompare)
+	pause := pace.Doubling(comparePause, longestCompare)
 	nothing := func() {}
 	for try := 0; len(open) > 0 && try < compareTries && ctx.Err() == nil; try++ {
 		if try > 0 {

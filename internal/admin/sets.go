@@ -9,9 +9,9 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // checkSet returns NO_SUCH_REPLICASET when the router does not know a replica set.
@@ -38,7 +38,7 @@ func retry(ctx context.Context, do func() error) error {
 		if !errors.Is(err, shard.OutcomeUnknown) {
 			return err
 		}
-		if !backoff.Sleep(ctx, retryPause) {
+		if !pace.Sleep(ctx, retryPause) {
 			return err
 		}
 	}

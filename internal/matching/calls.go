@@ -12,6 +12,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // neighbourCallPause is how long a poll for calls waits after its parent could not be reached.
@@ -155,10 +156,7 @@ func (e *Engine) PartitionPollCalls(ctx context.Context, preq *v1.PartitionPollC
 				return &v1.PartitionPollCallsResponse{Response: nonNil(resp)}, nil
 			}
 			if err != nil { // the parent cannot be reached: a moment later, perhaps
-				select {
-				case <-time.After(min(neighbourCallPause, time.Until(end))):
-				case <-ctx.Done():
-				}
+				pace.Sleep(ctx, min(neighbourCallPause, time.Until(end)))
 			}
 			continue
 		}

@@ -13,13 +13,13 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // One partition's part of the calls that concern a whole queue.
@@ -177,7 +177,7 @@ func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionReque
 	}
 	var before uint64 // tasks added later stay
 	purge := func(find findTasks) error {
-		pause := backoff.New(firstRetry, lastRetry)
+		pause := pace.Doubling(firstRetry, lastRetry)
 		for {
 			var r *partition.Remove
 			found, err := e.withTasks(ctx, id, find, func(tasks []rows.StoredTask, look uint64) partition.AnyRequest {

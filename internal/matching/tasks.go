@@ -10,13 +10,13 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // firstRetry and lastRetry bound the pauses between tries that depend on another node.
@@ -86,7 +86,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	var passed []*v1.AddTasksResponse_Result // of items whose home is another partition
 	var counts *v1.PartitionCounts
 	var unsure error // of an earlier try, which may have got through
-	for pause := backoff.New(firstRetry, lastRetry); ; {
+	for pause := pace.Doubling(firstRetry, lastRetry); ; {
 		counts, err = e.enter(ctx, preq.GetHeader(), id, opWrite, func(o *runner) error {
 			var err error
 			passed, err = e.addAtHome(ctx, o, preq, a, passed)

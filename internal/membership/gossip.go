@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/switchyard-dev/switchyard/internal/logthrottle"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Options configure gossip.
@@ -285,9 +286,7 @@ func resolve(ctx context.Context, address string, logger *slog.Logger) (ip strin
 		if !told {
 			logger.Warn("gossip is waiting for a host name to resolve", "host", host, "err", err)
 		}
-		select {
-		case <-time.After(500 * time.Millisecond):
-		case <-ctx.Done():
+		if !pace.Sleep(ctx, 500*time.Millisecond) {
 			return "", 0, fmt.Errorf("membership: the host of address %q has no IP address: %w", address, err)
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/backoff"
+	"github.com/switchyard-dev/switchyard/retry"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -35,7 +35,8 @@ type vanished struct {
 // keepJoining looks for nodes that should be in view and are not, until ctx is over. What
 // the first round meets goes to first.
 func (g *gossip) keepJoining(ctx context.Context, first chan<- error) {
-	pause := min(firstPause, g.rejoin)
+	backoff := retry.Doubling(firstPause, g.rejoin)
+	pause := backoff.Base(1)
 	for round := 0; ; round++ {
 		err := g.joinOnce()
 		var refused *RefusedError
@@ -53,10 +54,10 @@ func (g *gossip) keepJoining(ctx context.Context, first chan<- error) {
 		default:
 			g.m.log.Warn("cluster: some nodes cannot be reached or reject this one; retrying", "err", err, "in", pause)
 		}
-		if !backoff.Sleep(ctx, pause/2+rand.N(pause/2+1)) {
+		if !pace.Sleep(ctx, pace.Jitter(pause)) {
 			return
 		}
-		pause = min(2*pause, g.rejoin)
+		pause = backoff.After(pause)
 		if _, waits := g.m.Namesake(); waits || refused != nil && refused.Cause == WrongBucketCount {
 			pause = min(pause, refusedPause)
 		}

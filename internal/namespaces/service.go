@@ -14,11 +14,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/quota"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -82,7 +82,7 @@ func (s *Service) Start(r *router.Router, q *queues.Queues) {
 				pause = firstReadEvery
 			}
 			s.dropIdleLedgers()
-			backoff.Sleep(s.ctx, pause)
+			pace.Sleep(s.ctx, pause)
 		}
 	})
 }
@@ -145,7 +145,7 @@ func (s *Service) all() map[string]*tenant {
 // tenant returns nil for a namespace that has not been created.
 func (s *Service) tenant(name string) *tenant {
 	if s.tenants.Load() == nil && s.known.Err() == nil {
-		backoff.Sleep(s.known, firstReadWait)
+		pace.Sleep(s.known, firstReadWait)
 		s.setKnown()
 	}
 	return s.all()[name]

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/quota"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -132,7 +132,7 @@ func (t *tenant) keepReporting() {
 	ctx := t.service.ctx
 	for ctx.Err() == nil && t.stillUsed() {
 		if !t.report(ctx) {
-			backoff.Sleep(ctx, quota.AskAgain)
+			pace.Sleep(ctx, quota.AskAgain)
 		}
 		select {
 		case <-t.short:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // http2Start is how the preface of an HTTP/2 connection begins. No request of HTTP/1 starts
@@ -130,7 +131,7 @@ func (p *Port) accept() {
 	defer p.http2.Close()
 	defer p.link.Close()
 	defer p.http1.Close()
-	pause := time.Duration(0)
+	pauses := pace.Doubling(5*time.Millisecond, time.Second)
 	for {
 		nc, err := p.opts.Listener.Accept()
 		if err != nil {
@@ -138,7 +139,7 @@ func (p *Port) accept() {
 				return
 			}
 			// Out of file descriptors, most likely: wait until some are free again.
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+			pause := pauses.Next()
 			p.opts.Logger.Warn("cannot accept a connection", "err", err, "retry_in", pause)
 			select {
 			case <-time.After(pause):
@@ -147,7 +148,7 @@ func (p *Port) accept() {
 				return
 			}
 		}
-		pause = 0
+		pauses.Reset()
 		if c := p.admit(nc); c != nil {
 			go p.greet(c)
 		} else {

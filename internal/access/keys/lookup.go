@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/backoff"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -82,7 +82,7 @@ func (l *lookups) serve(ctx context.Context, read func() error) {
 		l.mu.Unlock()
 		r.err = read()
 		close(r.done)
-		if !backoff.Sleep(ctx, readPause) {
+		if !pace.Sleep(ctx, readPause) {
 			return
 		}
 		if r.err != nil {

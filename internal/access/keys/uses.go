@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -37,9 +38,7 @@ func (s *Service) Used(id string, from netip.Addr) {
 
 func (s *Service) keepStoringUses(ctx context.Context) {
 	for {
-		select {
-		case <-time.After(storeUsesEvery):
-		case <-ctx.Done():
+		if !pace.Sleep(ctx, storeUsesEvery) {
 			return
 		}
 		if err := s.StoreUses(ctx); err != nil {

@@ -3,6 +3,8 @@ package allowance
 import (
 	"math"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 // Holder is a partition's side of its allowance. All times are in nanoseconds of the partition's monotonic clock.
@@ -117,7 +119,7 @@ func (h *Holder) Answered(now int64, a Answer, err error) {
 	h.asking, h.former = false, false
 	if err != nil {
 		h.askAt = now + int64(h.pause)
-		h.pause = min(2*h.pause, maxWait)
+		h.pause = retry.Doubling(firstPause, maxWait).After(h.pause)
 		return
 	}
 	h.pause, h.told = firstPause, h.sent

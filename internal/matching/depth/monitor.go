@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Options configure a Monitor.
@@ -74,12 +74,12 @@ const (
 func (m *Monitor) Run(ctx context.Context) {
 	// A node that has just been chosen may have begun before the store was there, or before the queues were.
 	first := min(lookAgain, m.o.Pause)
-	pause := backoff.New(first, m.o.Pause)
+	pause := pace.Doubling(first, m.o.Pause)
 	for ctx.Err() == nil {
 		if !m.o.Chosen() {
 			m.last.Store(nil)
 			pause.Reset()
-			backoff.Sleep(ctx, first)
+			pace.Sleep(ctx, first)
 			continue
 		}
 		began := time.Now()
@@ -98,7 +98,7 @@ func (m *Monitor) Run(ctx context.Context) {
 			pause.Reset()
 		}
 		for end := time.Now().Add(pause.Next()); m.o.Chosen(); {
-			if left := time.Until(end); left <= 0 || !backoff.Sleep(ctx, min(left, lookAgain)) {
+			if left := time.Until(end); left <= 0 || !pace.Sleep(ctx, min(left, lookAgain)) {
 				break
 			}
 		}
@@ -122,7 +122,7 @@ func (m *Monitor) measure(ctx context.Context, now time.Time) (*census, error) {
 				return nil, err
 			}
 			if cost += more; cost >= costOfTurn {
-				backoff.Sleep(ctx, time.Duration(cost)*time.Second/costPerSecond)
+				pace.Sleep(ctx, time.Duration(cost)*time.Second/costPerSecond)
 				cost = 0
 			}
 			if start = next; len(start) == 0 {

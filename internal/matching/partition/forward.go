@@ -7,6 +7,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 // How a partition works with its neighbours in the tree of a queue.
@@ -390,13 +391,17 @@ func (c *Partition) back(b PollReturned) {
 	c.answerNow(p, nil)
 }
 
+func nextNeighbourPause(last int64) int64 {
+	return int64(retry.Doubling(time.Duration(neighbourPause), time.Duration(maxNeighbourPause)).After(time.Duration(last)))
+}
+
 // forwardedBack decides when the next poll may be forwarded.
 func (c *Partition) forwardedBack(b PollReturned) {
 	f := &c.fwd
 	f.near, f.delayWritesUntil = b.Local, 0
 	switch {
 	case b.Err != nil:
-		f.forwardAt, f.forwardWait = c.now+f.forwardWait, min(2*f.forwardWait, maxNeighbourPause)
+		f.forwardAt, f.forwardWait = c.now+f.forwardWait, nextNeighbourPause(f.forwardWait)
 	case b.Tasks > 0 || b.Stale || f.cancelled:
 		// The parent had tasks, or was not given the time to find any, so there is no reason for a pause.
 		f.forwardWait = neighbourPause
@@ -417,7 +422,7 @@ func (c *Partition) offerEnded(r OfferReturned) {
 	switch {
 	case r.Err != nil:
 		// Calls to a parent that cannot be reached. This pause doubles.
-		f.offerAt, f.offerWait = c.now+f.offerWait, min(2*f.offerWait, maxNeighbourPause)
+		f.offerAt, f.offerWait = c.now+f.offerWait, nextNeighbourPause(f.offerWait)
 		return
 	case !r.Local && r.Taken && f.offerServed:
 		// Two calls over the network for each of many tasks. Offers are held to OfferRate, which allows bursts of a

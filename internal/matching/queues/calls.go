@@ -9,8 +9,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // The calls of CallService: which partition each goes to.
@@ -87,7 +87,7 @@ func (q *Queues) AnswerCalls(ctx context.Context, req *v1.AnswerCallsRequest) (*
 // CallAt is at for calls: they are tried again only when it is sure that no worker has
 // them.
 func (q *Queues) CallAt(ctx context.Context, id routing.Partition, fn func(v1.MatchingServiceServer) error) error {
-	for pause := backoff.New(firstPause, lastPause); ; {
+	for pause := pace.Doubling(firstPause, lastPause); ; {
 		peer, _, err := q.peers.Owner(id)
 		if err == nil {
 			if err = fn(peer); reason.Of(err) != reason.PartitionMoved {

@@ -16,8 +16,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // What has to ask several partitions.
@@ -39,7 +39,7 @@ func (q *Queues) callOwner(ctx context.Context, id routing.Partition, fn func(v1
 	var unsure error // of a try that may have taken effect
 	defer func() { err = orUnsure(err, unsure) }()
 	var giveUp time.Time
-	for pause := backoff.New(firstPause, lastPause); ; {
+	for pause := pace.Doubling(firstPause, lastPause); ; {
 		var peer v1.MatchingServiceServer
 		var local bool
 		if peer, local, err = q.peers.Owner(id); err == nil {

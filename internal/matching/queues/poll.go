@@ -8,8 +8,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // PollTasks leases tasks; see TaskService. While the queue's backlogs are known, a poll may
@@ -30,7 +30,7 @@ const deletedTime = 2 * time.Second
 // deletedBefore reports whether a poll has ended ahead of time because its queue was deleted. Partitions end their polls
 // in the same way whenever they leave memory, so only the queue's row can tell.
 func (q *Queues) deletedBefore(ctx context.Context, req *v1.PollTasksRequest, until time.Time) bool {
-	for pause := backoff.New(firstPause, lastPause); time.Now().Before(until); {
+	for pause := pace.Doubling(firstPause, lastPause); time.Now().Before(until); {
 		read, cancel := context.WithTimeout(ctx, deletedTime)
 		row, err := q.GetRow(read, req.GetNamespace(), req.GetQueue())
 		cancel()

@@ -8,8 +8,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // The calls of TaskService: which partition each goes to.
@@ -49,7 +49,7 @@ func (q *Queues) withCounts(ctx context.Context, namespace, queue string, create
 			return err
 		}
 		if tries > 0 {
-			if !backoff.Sleep(ctx, time.Duration(tries)*CountsPause/2) {
+			if !pace.Sleep(ctx, time.Duration(tries)*CountsPause/2) {
 				return err
 			}
 		}

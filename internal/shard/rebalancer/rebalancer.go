@@ -8,8 +8,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/retry"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Store is what a rebalancer asks and tells. All methods may be called from any goroutine.
@@ -130,7 +131,7 @@ func (r *Rebalancer) Run(ctx context.Context) error {
 		case <-changed:
 		}
 		timer.Stop()
-		if !backoff.Sleep(ctx, settle) {
+		if !pace.Sleep(ctx, settle) {
 			return ctx.Err()
 		}
 	}
@@ -155,7 +156,6 @@ func (r *Rebalancer) here() (bool, string) {
 
 // backoff returns the wait after a failure.
 func (r *Rebalancer) backoff() time.Duration {
-	d := min(firstBackoff<<min(r.failures, 10), lastBackoff)
 	r.failures++
-	return d
+	return retry.Doubling(firstBackoff, lastBackoff).Base(r.failures)
 }

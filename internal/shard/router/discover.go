@@ -5,15 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -216,14 +215,14 @@ func (r *Router) followTopology(changed <-chan struct{}) {
 // watch keeps a discovery stream to a member, and opens it again when it breaks.
 func (r *Router) watch(ctx context.Context, s *replicaSet, m *member) {
 	defer r.wg.Done()
-	pause := firstRewatch
+	pause := pace.Jittered(firstRewatch, lastRewatch)
 	for {
 		err := m.conn.watch(ctx, func(resp *v1.DiscoverResponse) error {
 			if err := r.agrees(s, resp); err != nil {
 				return err
 			}
 			// The member works, so the next interruption is probably short.
-			pause = firstRewatch
+			pause.Reset()
 			r.hear(s, m, resp)
 			r.lookPastFence(resp)
 			return nil
@@ -234,7 +233,7 @@ func (r *Router) watch(ctx context.Context, s *replicaSet, m *member) {
 		// Only the first failure is logged, not each attempt while the member is down.
 		if up, _ := m.isUp(); up {
 			r.opts.Logger.Warn("a member of a replica set does not answer", "replicaset", s.name, "member", m.ID, "address", m.Address, "err", err)
-		} else if errors.Is(err, shard.InvalidConfig) && pause == firstRewatch {
+		} else if errors.Is(err, shard.InvalidConfig) && pause.First() {
 			r.opts.Logger.Error("a member of a replica set cannot be used", "replicaset", s.name, "member", m.ID, "address", m.Address, "err", err)
 		}
 		s.lost(m, err)
@@ -243,10 +242,9 @@ func (r *Router) watch(ctx context.Context, s *replicaSet, m *member) {
 		}
 		// When a node restarts, all routers lose it at the same moment. Random pauses keep them
 		// from returning at the same moment, too.
-		if !backoff.Sleep(ctx, pause/2+rand.N(pause/2)) {
+		if !pause.Sleep(ctx) {
 			return
 		}
-		pause = min(2*pause, lastRewatch)
 	}
 }
 

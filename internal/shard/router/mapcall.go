@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -256,7 +256,7 @@ func (m *mapCall) extend(ctx context.Context) (stop func()) {
 	var wg sync.WaitGroup
 	for s := range m.referred {
 		wg.Go(func() {
-			for backoff.Sleep(ctx, m.r.refTime/3) {
+			for pace.Sleep(ctx, m.r.refTime/3) {
 				// If this fails, the next one may succeed in time. If the master has changed, its
 				// successor has refused the call already, or will.
 				_ = m.r.onMaster(ctx, s, true, func(ctx context.Context, c v1.StorageServiceClient) error {

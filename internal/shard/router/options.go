@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // ReplicaSet is a replica set of one member in this process. *storage.Storage is one.
@@ -19,8 +19,8 @@ type ReplicaSet = storagerpc.Storage
 const maxPauses = 64
 
 // pause returns the pauses between the attempts of one call.
-func (r *Router) pause() *backoff.Pause {
-	return backoff.New(r.opts.RetryPause, maxPauses*r.opts.RetryPause)
+func (r *Router) pause() pace.Pause {
+	return pace.Doubling(r.opts.RetryPause, maxPauses*r.opts.RetryPause)
 }
 
 // Options of New. The zero value of a field is its default.

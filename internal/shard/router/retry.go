@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // completeRounds is how many times all replica sets must deny having a bucket before the router
@@ -150,7 +150,7 @@ func (r *Router) wait(ctx context.Context, t *try, b shard.BucketID, pause time.
 		return
 	}
 	// Random pauses keep callers that failed together from returning together.
-	pause = pause/2 + rand.N(pause/2+1)
+	pause = pace.Jitter(pause)
 	if t.set != nil {
 		if left := t.set.untilMajorityCheck(); left > 0 {
 			pause = min(pause, left)

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // splitPoll is how often StartSplit checks whether moves have ended.
@@ -227,7 +227,7 @@ func (r *Router) FinishSplit(ctx context.Context, count uint32, despite bool) er
 	// Nodes that were restarted with the new bucket_count may have left connections behind, which take a moment to be
 	// found dead. The operator has nothing to do about them.
 	for end := time.Now().Add(oldCallersTime); slices.ContainsFunc(statuses, func(st SplitStatus) bool { return st.Status.GetOldCallers() > 0 }) && time.Now().Before(end); {
-		if !backoff.Sleep(ctx, lostPause) {
+		if !pace.Sleep(ctx, lostPause) {
 			return ctx.Err()
 		}
 		statuses = r.SplitStatus(ctx)

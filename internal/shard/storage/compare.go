@@ -11,6 +11,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -45,7 +46,7 @@ func (s *Storage) runCompare(ctx context.Context) {
 	var from []byte
 	began := time.Now()
 	for next := min(compareFirst, s.opts.CompareEvery); ; {
-		pause(ctx, next)
+		pace.Sleep(ctx, next)
 		if ctx.Err() != nil {
 			return
 		}
@@ -82,7 +83,7 @@ func (s *Storage) runCompare(ctx context.Context) {
 // the master. An alert thus ends soon after the member with wrong rows has been filled.
 func (s *Storage) runCompareAgain(ctx context.Context) {
 	for {
-		pause(ctx, s.opts.CompareAgain)
+		pace.Sleep(ctx, s.opts.CompareAgain)
 		if ctx.Err() != nil {
 			return
 		}

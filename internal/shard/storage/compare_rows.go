@@ -14,6 +14,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Members of a replica set have the same rows after the same command. To check this, the master
@@ -184,7 +185,7 @@ func (x *looks) sum(ctx context.Context, r engine.Reader, at lookAt) (*v1.SumRow
 			// The pause follows from the average rate since the beginning, so short delays are
 			// made up for.
 			if at.rate > 0 {
-				pause(ctx, time.Until(began.Add(time.Duration(float64(size)/float64(at.rate)*float64(time.Second)))))
+				pace.Sleep(ctx, time.Until(began.Add(time.Duration(float64(size)/float64(at.rate)*float64(time.Second)))))
 			}
 		}
 		return ctx.Err() == nil
@@ -194,19 +195,6 @@ func (x *looks) sum(ctx context.Context, r engine.Reader, at lookAt) (*v1.SumRow
 		err = ctx.Err()
 	}
 	return resp, err
-}
-
-// pause waits for a time, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // SumRows waits until this member has finished a look, and returns its result.

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Limits for the speed of copying.
@@ -136,7 +138,7 @@ func (p *pacer) wait(ctx context.Context, size int, rate int64) {
 	}
 	p.next = at.Add(max(p.pause, time.Duration(size)*time.Second/time.Duration(rate)))
 	p.mu.Unlock()
-	pause(ctx, at.Sub(now))
+	pace.Sleep(ctx, at.Sub(now))
 }
 
 // arrived records how long a message took, and adjusts the pause.

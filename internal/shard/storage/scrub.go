@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // VerifyFiles verifies a part of this member's files; see engine.Verifier.
@@ -19,7 +20,7 @@ func (s *Storage) VerifyFiles(ctx context.Context, from, rate uint64) (engine.Ve
 // and repairs what it finds.
 func (s *Storage) runScrub(ctx context.Context) {
 	for next := min(compareFirst, s.opts.CompareEvery); ; {
-		if pause(ctx, next); ctx.Err() != nil {
+		if pace.Sleep(ctx, next); ctx.Err() != nil {
 			return
 		}
 		began := time.Now()

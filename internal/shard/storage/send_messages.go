@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // message makes a message about moves.
@@ -48,7 +49,7 @@ func (s *Storage) deliver(ctx context.Context, req *v1.TransferRequest, timeout 
 		if failed != nil {
 			failed(err)
 		}
-		if pause(ctx, retryPause); ctx.Err() != nil {
+		if pace.Sleep(ctx, retryPause); ctx.Err() != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // maxBucketCount is the largest bucket_count.
@@ -169,7 +170,7 @@ func (s *Storage) splitPause(ctx context.Context, took time.Duration) {
 	if s.eng.Status().InFlight < splitCrowd {
 		return
 	}
-	pause(ctx, min(took, longestSplitPause))
+	pace.Sleep(ctx, min(took, longestSplitPause))
 }
 
 // toTell returns the first bucket of which readers do not know yet that it is split, or 0.

@@ -10,8 +10,6 @@ var Switchyard = Rules{
 	Layers: map[string]int{
 		"api":           0,
 		"internal/link": 0,
-		// Pauses between attempts.
-		"internal/backoff": 0,
 		// Texts without credentials.
 		"internal/redact": 0,
 		// Logs that clients cannot flood.
@@ -26,6 +24,8 @@ var Switchyard = Rules{
 		"internal/shard": 1,
 		"balance":        1,
 		"retry":          1,
+		// The waiting that package retry leaves to its callers.
+		"retry/pace": 1,
 
 		// What puts the pure packages into gRPC, net/http and Prometheus.
 		"balance/grpcbalance": 2,
@@ -151,6 +151,7 @@ var Switchyard = Rules{
 		"internal/measure/loadgen": {"."},
 		"server":                   {"store"},
 		"retry/grpcretry":          {"balance/grpcbalance"},
+		"retry/pace":               {"retry"},
 		"cmd":                      {"cmd"},
 	},
 	Pure: []string{"internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},

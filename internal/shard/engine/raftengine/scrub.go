@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -44,7 +44,7 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 	pace := func(bytes int) error {
 		if read += bytes; rate > 0 {
 			if ahead := time.Duration(float64(read)/float64(rate)*float64(time.Second)) - time.Since(began); ahead >= scrubPause {
-				backoff.Sleep(ctx, ahead)
+				pace.Sleep(ctx, ahead)
 			}
 		}
 		return ctx.Err()

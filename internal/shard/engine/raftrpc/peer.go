@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // missesBeforeRedial is how many heartbeats in a row must time out before the
@@ -246,9 +247,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 		if err == nil || !unreachable(err) || ctx.Err() != nil {
 			return err
 		}
-		select {
-		case <-time.After(reachPause):
-		case <-ctx.Done():
+		if !pace.Sleep(ctx, reachPause) {
 			return err
 		}
 	}

@@ -11,12 +11,12 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/backoff"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Options of New. The zero value of a field that is not required is its default.
@@ -121,7 +121,7 @@ func (s *store) runRemember(ctx context.Context) {
 		case <-t.C:
 		}
 		t.Stop()
-		if !backoff.Sleep(ctx, rememberSettle) {
+		if !pace.Sleep(ctx, rememberSettle) {
 			return
 		}
 	}

@@ -1,4 +1,4 @@
-package backoff
+package pace
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 func TestPause_growsUntilItsLongestAndBeginsAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := New(time.Second, 5*time.Second)
+		p := Doubling(time.Second, 5*time.Second)
 		var took []time.Duration
 		for i := range 6 {
 			if i == 5 {
@@ -37,4 +37,24 @@ func TestSleep_endsWithTheContext(t *testing.T) {
 			t.Errorf("it slept for %v", time.Since(start))
 		}
 	})
+}
+
+func TestJittered_keepsAtLeastHalfOfEachPause(t *testing.T) {
+	p := Jittered(time.Second, time.Second)
+	seen := map[time.Duration]bool{}
+	for range 100 {
+		d := p.Next()
+		if seen[d] = true; d < time.Second/2 || d > time.Second {
+			t.Fatalf("a pause of %v", d)
+		}
+	}
+	if len(seen) == 1 {
+		t.Error("all pauses are equal")
+	}
+}
+
+func TestPause_doesNotAllocate(t *testing.T) {
+	if n := testing.AllocsPerRun(100, func() { p := Jittered(1, 9); p.Next() }); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
 }
