@@ -107,7 +107,7 @@ func unauthenticated(why string) error {
 // identify returns who makes a call.
 func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 	from := originOf(ctx)
-	id, err := g.recognize(ctx, from)
+	id, err := g.recognize(ctx, from, true)
 	if audit.Refusal(err) {
 		// The key may just have been created at another node. Workers give up when their key is
 		// refused, so a node that cannot be sure must not say so.
@@ -115,7 +115,7 @@ func (g gate) identify(ctx context.Context) (*access.Identity, error) {
 			if !g.keys.LookFor(ctx, keyID) {
 				return nil, errKeyUnconfirmed
 			}
-			id, err = g.recognize(ctx, from)
+			id, err = g.recognize(ctx, from, true)
 		}
 	}
 	if err == nil {
@@ -147,9 +147,13 @@ func claimedKey(ctx context.Context) string {
 	return id
 }
 
+func (g gate) isToken(secret string) bool {
+	return g.tokens != nil && secret != "" && !strings.HasPrefix(secret, access.KeyPrefix)
+}
+
 // recognize identifies a caller by the keys that the node knows. A key or token takes precedence
-// over a certificate, which may be that of a proxy.
-func (g gate) recognize(ctx context.Context, from *origin) (*access.Identity, error) {
+// over a certificate, which may be that of a proxy. Only with fetch does it ask the issuer of a token for new keys.
+func (g gate) recognize(ctx context.Context, from *origin, fetch bool) (*access.Identity, error) {
 	if g.keys == nil {
 		return access.Everybody, nil
 	}
@@ -169,8 +173,10 @@ func (g gate) recognize(ctx context.Context, from *origin) (*access.Identity, er
 		return g.byCertificate(from)
 	case secret == "":
 		return nil, unauthenticated("the authorization header must be: Bearer KEY")
-	case g.tokens != nil && !strings.HasPrefix(secret, access.KeyPrefix):
+	case g.isToken(secret) && fetch:
 		return g.tokens.Identify(ctx, secret)
+	case g.isToken(secret):
+		return g.tokens.IdentifyNow(ctx, secret)
 	}
 	complete := g.keys.HasRead()
 	d, err := g.directory(ctx)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -27,12 +28,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 const (
 	streamWindow  = 4 << 20  // bytes of one call that may be under way unread
 	connWindow    = 32 << 20 // the same of all calls of a connection
-	writeBuffer   = 64 << 10
+	writeBuffer   = port.HTTP2WriteBuffer
 	readBuffer    = 64 << 10
 	maxStreams    = 1 << 16 // calls in progress on one connection; most of them polls
 	pingAfter     = 30 * time.Second
@@ -61,7 +63,7 @@ func newGRPCServer(f *frontend.Frontend, cluster v1.ClusterServiceServer, gate g
 		// A worker's machine that vanished is found out, and its polls end.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery, PermitWithoutStream: true}),
-		grpc.ChainStreamInterceptor(recoverStream(logger), meterStreaming(f.Limits()), gate.stream),
+		grpc.ChainStreamInterceptor(recoverStream(logger), meterStreaming(f.Limits(), gate), gate.stream),
 		grpc.UnknownServiceHandler(unknownMethod),
 		grpc.WaitForHandlers(true),
 	)
@@ -133,6 +135,13 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 			}
 			countWaste(ctx, err, in.size)
 		}()
+		defer in.release()
+		unknown := (needed || frontends) && !r.gate.knows(ctx)
+		if unknown && r.gate.mayWait(ctx) {
+			if err := in.read(nil, dec); err != nil {
+				return nil, err
+			}
+		}
 		if needed {
 			ended, err := r.gate.admit(ctx, name, right)
 			if err != nil {
@@ -140,19 +149,12 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 			}
 			interceptor = auditedUnary(ended) // The servers have none of their own.
 		}
-		if frontends {
+		if frontends && unknown {
 			if err := r.gate.screen(ctx, path.Base(name)); err != nil {
 				return nil, err
 			}
 		}
-		defer in.work.Release()
-		return handler(srv, ctx, func(m any) error {
-			in.message = m
-			if err := dec(in); err != nil {
-				return err
-			}
-			return in.err
-		}, interceptor)
+		return handler(srv, ctx, func(m any) error { return in.read(m, dec) }, interceptor)
 	}
 }
 
@@ -166,6 +168,33 @@ type received struct {
 	prefix  [5]byte     // of a gRPC message; it is here to save an allocation
 	size    int         // of the encoded request, once it is known
 	err     error
+	parked  *parked
+}
+
+// parked is a request that waits until its caller has been looked up. Left with gRPC, it would be buffered without being counted.
+type parked struct {
+	data []byte
+	hold budget.Hold
+}
+
+// read gets the request from dec and decodes it into m. If m is nil, it parks the request for the next read instead.
+func (in *received) read(m any, dec func(any) error) error {
+	in.message = m
+	if p := in.parked; p != nil {
+		defer p.hold.Release()
+		in.parked = nil
+		in.decode(p.data)
+	} else if err := dec(in); err != nil {
+		return err
+	}
+	return in.err
+}
+
+func (in *received) release() {
+	in.work.Release()
+	if in.parked != nil {
+		in.parked.hold.Release()
+	}
 }
 
 // codec is gRPC's protobuf codec, and fills in received.
@@ -193,11 +222,18 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// decode decodes data if it is within the limits and the budget has room for the result.
+// decode decodes or parks data if it is within the limits and the budget has room for the result.
 func (in *received) decode(data []byte) {
 	c := in.cost
 	if in.size = len(data); in.size > c.limits.RequestBytes {
 		in.err = requestTooLarge(c.limits.RequestBytes)
+		return
+	}
+	if in.message == nil {
+		var hold budget.Hold
+		if hold, in.err = in.account.Receive(streamBytes + in.size); in.err == nil {
+			in.parked = &parked{bytes.Clone(data), hold}
+		}
 		return
 	}
 	if in.work, in.err = admitWork(in.account, c.request.Proto(data, &c.limits), c.response); in.err != nil {
@@ -227,6 +263,7 @@ func recoverStream(logger *slog.Logger) grpc.StreamServerInterceptor {
 				err = panicked(logger, info.FullMethod, p)
 			}
 			countWaste(stream.Context(), err, 0)
+			countError(stream.Context(), err)
 		}()
 		return handler(srv, stream)
 	}

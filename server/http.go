@@ -79,10 +79,7 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", guardHTTP(gateway, o))
-	mux.HandleFunc("/openapi.json", func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		w.Write(api.OpenAPI())
-	})
+	mux.HandleFunc("/openapi.json", serveOpenAPI)
 	handleOperators(mux, o)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeRoutingError(w, r, o.logger, http.StatusNotFound)
@@ -101,6 +98,19 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 			}
 		},
 	}, nil
+}
+
+// serveOpenAPI counts like a refusal, because anybody can ask for this large response with a tiny request.
+func serveOpenAPI(w http.ResponseWriter, r *http.Request) {
+	document := api.OpenAPI()
+	if c, ok := originOf(r.Context()).conn.(*port.Conn); ok {
+		c.Account().Waste(len(document))
+		if c.Pause() != nil {
+			return
+		}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Write(document)
 }
 
 // guardHTTP reads the body whole and within a limit and a deadline before next

@@ -121,6 +121,25 @@ func (g gate) screen(ctx context.Context, method string) error {
 	return err
 }
 
+// knows lets a caller in if that needs no lookup.
+func (g gate) knows(ctx context.Context) bool {
+	if g.keys != nil && !g.keys.HasRead() {
+		return false
+	}
+	from := originOf(ctx)
+	id, err := g.recognize(ctx, from, false)
+	if err == nil {
+		from.trust(id)
+	}
+	return err == nil
+}
+
+// mayWait reports whether the gate may have to ask the store or the issuer about a caller whom it does not know.
+func (g gate) mayWait(ctx context.Context) bool {
+	secret, _ := bearer(ctx)
+	return !g.keys.HasRead() || g.isToken(secret) || claimedKey(ctx) != ""
+}
+
 // admitWork holds the memory for a request and its response, or returns why the request must not be decoded.
 func admitWork(a *budget.Account, w weigh.Weight, response int) (budget.Hold, error) {
 	if err := w.Check(); err != nil {
@@ -157,3 +176,6 @@ func (m linkMeter) Keep(n int) func() {
 	hold := m.Account().Keep(n)
 	return hold.Release
 }
+
+// Waste implements link.Meter.
+func (m linkMeter) Waste(n int) { m.Account().Waste(n) }

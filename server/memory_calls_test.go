@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -80,4 +82,40 @@ func TestLimits_queuesAndKeysCannotBeInflated(t *testing.T) {
 	grant := &v1.Grant{Rights: []v1.Right{v1.Right_RIGHT_ADMIN}, Namespace: strings.Repeat("a", 40_000)}
 	_, err = v1.NewAccessServiceClient(conn).CreateKey(shortly(t), &v1.CreateKeyRequest{Name: "k", Grants: []*v1.Grant{grant}})
 	require.ErrorContains(t, err, "the limit is 32768")
+}
+
+func TestMemory_requestsCountWhileTheirCallerIsLookedUp(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer silent.Close()
+	s := startSmall(t, func(c *Config) {
+		c.Access.OIDC = OIDCConfig{Issuer: "http://" + silent.Addr().String(), Audience: "us"}
+		c.Access.Rules = []AccessRule{{Claim: "sub", Value: "a", Can: []string{"admin"}}}
+	})
+	body := make([]byte, 60_000)
+	for _, data := range [][]byte{
+		hostile.GRPC(1, addMethod, body, 0, hostile.Bearer(hostile.ForgedToken)...),
+		append(hostile.LinkFrames(1, hostile.LinkAuth, []byte("Bearer "+hostile.ForgedToken)), hostile.Link(1, addMethod, body, 0)[len(link.Preface):]...),
+	} {
+		c, again := hostile.Send(t, s.Addr(), data), time.Tick(5*time.Second)
+		await.True(t, "the request counts", func() bool {
+			select {
+			case <-again: // The lookup ends by itself, so a slow machine may have missed it.
+				c.Close()
+				c = hostile.Send(t, s.Addr(), data)
+			default:
+			}
+			return memoryMetric(t, s, "memory_bytes", "transfer") > float64(len(body))
+		})
+		c.Close()
+		awaitNoMemory(t, s)
+	}
+}
+
+func TestLink_aHugeCredentialEndsTheConnection(t *testing.T) {
+	s := start(t, newTinyCore(), nil)
+	data := append(hostile.LinkFrames(1, hostile.LinkAuth, make([]byte, 40_000)), hostile.LinkFrames(1, hostile.LinkPing, nil)[len(link.Preface):]...)
+	_, err := io.ReadFull(hostile.Send(t, s.Addr(), data), make([]byte, len(link.Preface)+1))
+	require.Error(t, err)
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
 }

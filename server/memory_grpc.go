@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -10,11 +11,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/budget"
+	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // gRPC buffers a whole request before it shows it to anybody, and queues responses without a limit. So the server reads requests
@@ -62,6 +65,7 @@ func meterUnary(handler grpc.MethodHandler) grpc.StreamHandler {
 		ctx := stream.Context()
 		resp, err := handler(srv, ctx, func(in any) error { return receive(stream, in.(*received)) }, nil)
 		if err != nil {
+			countError(ctx, err)
 			return err
 		}
 		return send(stream, resp)
@@ -69,7 +73,7 @@ func meterUnary(handler grpc.MethodHandler) grpc.StreamHandler {
 }
 
 // meterStreaming does the same for calls with many responses.
-func meterStreaming(limits api.Limits) grpc.StreamServerInterceptor {
+func meterStreaming(limits api.Limits, g gate) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		if info.IsClientStream { // Only reflection, which is for operators, and unknown methods, which read nothing.
 			return handler(srv, stream)
@@ -86,7 +90,12 @@ func meterStreaming(limits api.Limits) grpc.StreamServerInterceptor {
 				"this connection already has %d streaming calls, which is its limit; end one, or use another connection", limit)
 		}
 		s := &meteredStream{stream, received{cost: costOf(info.FullMethod, limits), account: from.account}}
-		defer s.in.work.Release()
+		defer s.in.release()
+		if ctx := stream.Context(); !isHealth(info.FullMethod) && !g.knows(ctx) && g.mayWait(ctx) {
+			if err := s.RecvMsg(nil); err != nil {
+				return err
+			}
+		}
 		return handler(srv, s)
 	}
 }
@@ -99,11 +108,7 @@ type meteredStream struct {
 
 // RecvMsg implements grpc.ServerStream.
 func (s *meteredStream) RecvMsg(m any) error {
-	s.in.message = m
-	if err := receive(s.ServerStream, &s.in); err != nil {
-		return err
-	}
-	return s.in.err
+	return s.in.read(m, func(any) error { return receive(s.ServerStream, &s.in) })
 }
 
 // SendMsg implements grpc.ServerStream.
@@ -146,6 +151,9 @@ func receive(stream grpc.ServerStream, in *received) error {
 	}
 	if err := raw.ReadMessageHeader(in.prefix[:1]); !errors.Is(err, io.EOF) {
 		return framingError(err)
+	}
+	if in.message == nil {
+		body.Release() // Parking counts it again.
 	}
 	in.decode(*data)
 	return nil
@@ -195,4 +203,14 @@ func send(stream grpc.ServerStream, resp any) (err error) {
 		r.release()
 	}
 	return err
+}
+
+// errorCopies covers an error's message and details in the encodings of gRPC's trailers.
+const errorCopies = 3
+
+// countError counts the error of a call, if any, until it has been written. A cancelled call gets none.
+func countError(ctx context.Context, err error) {
+	if c, ok := originOf(ctx).conn.(*port.Conn); ok && err != nil && ctx.Err() == nil {
+		c.Failed(errorCopies * proto.Size(status.Convert(err).Proto()))
+	}
 }

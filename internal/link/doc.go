@@ -22,6 +22,7 @@
 //	5 ping      answered by
 //	6 pong      with the same call number
 //	7 goaway    the server takes no more calls on this connection
+//	8 auth      rest: the authorization of the client's later requests
 //
 // Messages are protobuf, methods are named as in gRPC ("/package.Service/Method"),
 // and errors are gRPC statuses, so generated clients and servers work unchanged: a

@@ -43,12 +43,17 @@ const (
 	// longest method.
 	requestHead = 4 + 1
 	maxMethod   = 255
-	// maxSpare is the largest buffer that is kept for the next frames.
-	maxSpare = 1 << 20
+	// maxSpare is the largest buffer that a connection keeps for its next frames. No budget counts it, so larger ones are
+	// borrowed from a pool, up to maxPooled.
+	maxSpare  = 16 << 10
+	maxPooled = 1 << 20
 	// maxUnsent is how much may wait for a peer that does not read before the
 	// connection is given up.
 	maxUnsent = 256 << 20
 )
+
+// pool has more sizes than gRPC's own, which takes 1 MiB for a frame of 33 KiB.
+var pool, _ = mem.NewBinaryTieredBufferPool(8, 12, 14, 15, 16, 17, 18, 19, 20) // fails only for sizes beyond an int
 
 var errSlowPeer = errors.New("link: the peer is not reading")
 
@@ -71,6 +76,7 @@ type conn struct {
 
 	mu      sync.Mutex
 	unsent  []byte   // what waits for the goroutine that is writing
+	lent    *[]byte  // the buffer of unsent, if it is from the pool
 	full    [][]byte // what waits before unsent
 	waiting int      // bytes in both
 	spare   []byte
@@ -114,7 +120,6 @@ func (c *conn) readHead() (f frame, length int, err error) {
 }
 
 func (c *conn) readBody(f frame, n int) (frame, error) {
-	pool := mem.DefaultBufferPool()
 	b := pool.Get(n)
 	if _, err := io.ReadFull(c.in, *b); err != nil {
 		pool.Put(b)
@@ -127,12 +132,25 @@ func (c *conn) readBody(f frame, n int) (frame, error) {
 
 func (c *conn) noteRead() { c.lastRead.Store(time.Now().UnixNano()) }
 
-// trim drops the buffers that a connection keeps for its next frames, so that an idle one takes little memory.
-func (c *conn) trim() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.writing {
-		c.unsent, c.spare = nil, nil
+// grow makes room for n more bytes in unsent. Its caller holds the lock.
+func (c *conn) grow(n int) {
+	if len(c.unsent) > 0 && len(c.unsent)+n > maxPooled {
+		// One buffer that kept growing would be copied again and again, and leave several times its size as garbage.
+		c.full, c.unsent, c.lent = append(c.full, c.unsent), nil, nil
+		n = max(n, maxPooled)
+	}
+	old := c.lent
+	switch size := len(c.unsent) + n; {
+	case size <= maxSpare:
+		c.unsent = append(make([]byte, 0, min(2*size, maxSpare)), c.unsent...)
+	case size <= maxPooled:
+		c.lent = pool.Get(size)
+		c.unsent = append((*c.lent)[:0], c.unsent...)
+	default:
+		c.unsent = make([]byte, 0, size)
+	}
+	if old != nil {
+		pool.Put(old)
 	}
 }
 
@@ -161,9 +179,8 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 		c.Close()
 		return errSlowPeer
 	}
-	if len(c.unsent) > 0 && len(c.unsent)+n > maxSpare {
-		// One buffer that kept growing would be copied again and again, and leave several times its size as garbage.
-		c.full, c.unsent = append(c.full, c.unsent), make([]byte, 0, max(4+n, maxSpare))
+	if len(c.unsent)+4+n > cap(c.unsent) {
+		c.grow(4 + n)
 	}
 	b := binary.BigEndian.AppendUint32(c.unsent, uint32(n))
 	b = append(b, byte(k))
@@ -181,14 +198,17 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 	// fewer system calls than it has frames.
 	c.writing = true
 	for len(c.unsent) > 0 && c.werr == nil {
-		full, out := c.full, c.unsent
-		c.full, c.unsent, c.spare, c.waiting = nil, c.spare[:0], nil, 0
+		full, out, lent := c.full, c.unsent, c.lent
+		c.full, c.unsent, c.lent, c.spare, c.waiting = nil, c.spare[:0], nil, nil, 0
 		c.mu.Unlock()
 		var err error
 		if full == nil {
 			_, err = c.Write(out)
 		} else {
 			_, err = c.meter.WriteAll(append(full, out)...)
+		}
+		if lent != nil {
+			pool.Put(lent)
 		}
 		c.lastWrite.Store(time.Now().UnixNano())
 		c.mu.Lock()

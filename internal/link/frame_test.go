@@ -1,10 +1,12 @@
 package link
 
 import (
+	"io"
 	"net"
 	"runtime"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -31,6 +33,44 @@ func TestSend_framesThatWaitAreCopiedOnceAndKeepTheirOrder(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, call, f.call)
 			f.body.Free()
+		}
+	})
+}
+
+func TestSend_anIdleConnectionKeepsNoLargeBuffer(t *testing.T) {
+	near, far := net.Pipe()
+	defer near.Close()
+	go func() { _, _ = io.Copy(io.Discard, far) }()
+	c := newConn(near, 0)
+	for _, size := range []int{10, 900_000, 900_000, 16_000, 2 << 20} {
+		require.NoError(t, c.send(kindResponse, 0, make([]byte, size)))
+		require.LessOrEqual(t, cap(c.unsent)+cap(c.spare), 32<<10)
+	}
+}
+
+func TestChatter_onlyFloodsAreExcess(t *testing.T) {
+	var c chatter
+	for _, k := range []kind{kindAuth, kindRequest, kindRequest, kindAuth} {
+		require.False(t, c.excess(k, 0))
+	}
+	require.True(t, c.excess(kindCancel, 0))
+	require.False(t, c.excess(kindPing, int64(time.Second)))
+}
+
+func TestServer_aClientThatDoesNotReadDelaysNoGoaway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewServer(ServerOptions{})
+		var clients []*conn
+		for range 20 {
+			near, far := net.Pipe()
+			s.conns[&serverConn{conn: newConn(near, 0)}] = struct{}{}
+			clients = append(clients, newConn(far, 0))
+		}
+		go s.GracefulStop()
+		for _, c := range clients {
+			f, err := c.readFrame()
+			require.NoError(t, err)
+			require.Equal(t, kindGoaway, f.kind)
 		}
 	})
 }

@@ -132,9 +132,7 @@ func (s *Server) GracefulStop() {
 	idle := s.idle
 	conns := s.list()
 	s.mu.Unlock()
-	for _, c := range conns {
-		_ = c.send(kindGoaway, 0)
-	}
+	inParallel(conns, func(c *serverConn) { _ = c.send(kindGoaway, 0) })
 	<-idle
 	s.Stop()
 }
@@ -146,10 +144,17 @@ func (s *Server) Stop() {
 	s.stopped = true
 	conns := s.list()
 	s.mu.Unlock()
-	for _, c := range conns {
-		c.Close()
-	}
+	inParallel(conns, func(c *serverConn) { c.Close() })
 	s.wg.Wait()
+}
+
+// inParallel keeps a client that does not read from holding up the others. With TLS, even closing a connection writes to it.
+func inParallel(conns []*serverConn, do func(*serverConn)) {
+	var wg sync.WaitGroup
+	for _, c := range conns {
+		wg.Go(func() { do(c) })
+	}
+	wg.Wait()
 }
 
 func (s *Server) list() []*serverConn {
@@ -191,7 +196,8 @@ type serverConn struct {
 
 	// auth is what the client says about itself, in the form of gRPC; nil for nothing.
 	auth      atomic.Pointer[metadata.MD]
-	authBytes int // its length; only for the goroutine that reads
+	authBytes int     // its length; only for the goroutine that reads
+	chatter   chatter // only for that goroutine too
 
 	cmu     sync.Mutex
 	calls   map[uint64]context.CancelFunc
@@ -232,7 +238,6 @@ func (c *serverConn) watch() {
 				c.Close()
 				return
 			}
-			c.trim()
 		}
 	}
 }
@@ -355,10 +360,9 @@ func statusOf(err error) error {
 }
 
 func (c *serverConn) call(ctx context.Context, f frame, m method, message []byte) (resp any, err error) {
-	freed := false
 	free := func() {
-		if !freed {
-			freed = true
+		if message != nil {
+			message = nil // A call that waits must not keep the buffer alive.
 			f.body.Free()
 		}
 	}

@@ -65,3 +65,18 @@ func (s *calls) trust() {
 		s.open[stream] = c
 	}
 }
+
+// HTTP2WriteBuffer must be the size of gRPC's write buffer. gRPC writes less than that only when its queue is empty.
+const HTTP2WriteBuffer = 64 << 10
+
+// Failed counts a gRPC call whose error of n bytes is about to be queued, until the queue is empty. That has no timeout of its
+// own, because nothing is written if the client cancels the call first.
+func (c *Conn) Failed(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n += endedCallCost; c.failed == (budget.Hold{}) {
+		c.failed = c.account.Keep(n)
+	} else {
+		c.account.Charge(&c.failed, n)
+	}
+}

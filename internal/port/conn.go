@@ -32,9 +32,14 @@ type Conn struct {
 	stranger atomic.Bool   // It gives way even while it is at work.
 	trusted  chan struct{} // closed by Trust
 
+	// Only the goroutine that reads uses these.
+	nextTurn time.Time // when a stranger may begin further calls
+	paced    uint      // calls of Pace
+
 	mu     sync.Mutex
 	writes int         // in progress
 	unsent budget.Hold // their bytes, and what waits for them
+	failed budget.Hold // see Failed
 
 	// The port's lock protects these.
 	serial     uint64
@@ -109,7 +114,7 @@ func (c *Conn) read(p []byte) (int, error) {
 		c.first = c.first[n:]
 		return n, nil
 	}
-	c.pause()
+	_ = c.Pause() // The read fails too.
 	n, err := c.Conn.Read(p)
 	// A server that cannot write may be unable to get rid of what it reads: gRPC buffers the
 	// data of a refused call until the refusal has been sent.
@@ -132,9 +137,9 @@ func (c *Conn) readPart(p []byte, take func([]byte) int) (int, error) {
 	return end, err
 }
 
-// pause holds back a client that causes too many refusals. What it sends meanwhile stays in the
-// kernel, and TCP stops it from sending more.
-func (c *Conn) pause() {
+// Pause holds back a client that causes too many refusals. What it sends meanwhile stays in the
+// kernel, and TCP stops it from sending more. It returns an error if the connection is closed.
+func (c *Conn) Pause() error {
 	if d := c.account.Pause(); d > 0 {
 		select {
 		case <-time.After(d):
@@ -142,6 +147,10 @@ func (c *Conn) pause() {
 		case <-c.port.done:
 		}
 	}
+	if c.life.Err() != nil {
+		return net.ErrClosed
+	}
+	return nil
 }
 
 // Write implements net.Conn. Until it returns, p counts against the connection's budget, so a
@@ -158,6 +167,9 @@ func (c *Conn) WriteAll(buffers ...[]byte) (written int, err error) {
 		c.account.Charge(&c.unsent, len(p))
 		if c.frames != nil {
 			c.frames.sent(p, &c.calls)
+			if len(p) < HTTP2WriteBuffer {
+				c.failed.Release()
+			}
 		}
 	}
 	c.mu.Unlock()
@@ -176,11 +188,15 @@ func (c *Conn) WriteAll(buffers ...[]byte) (written int, err error) {
 }
 
 // Queued counts n more bytes against the connection's budget until the write in progress, if
-// there is one, has ended.
+// there is one, has ended, or for as long as failed calls count.
 func (c *Conn) Queued(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.writes > 0 {
+	switch {
+	case c.writes == 0:
+	case c.failed != budget.Hold{}:
+		c.account.Charge(&c.failed, n)
+	default:
 		c.account.Charge(&c.unsent, n)
 	}
 }

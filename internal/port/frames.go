@@ -68,7 +68,6 @@ type frames struct {
 
 	hold    budget.Hold // for an unfinished block
 	allowed int         // the value of blocks at which a stranger has to wait
-	renewal time.Time   // when it may go on
 }
 
 func newFrames() *frames { return &frames{in: framer{left: http2PrefaceBytes}} }
@@ -131,14 +130,10 @@ func (c *Conn) readHTTP2(p []byte) (int, error) {
 	f, limit := c.frames, math.MaxInt
 	if c.Stranger() {
 		if f.blocks == f.allowed {
-			select {
-			case <-time.After(time.Until(f.renewal)):
-			case <-c.trusted:
-			case <-c.life.Done():
-				return 0, net.ErrClosed
+			if err := c.awaitTurn(); err != nil {
+				return 0, err
 			}
-			c.pause()
-			f.allowed, f.renewal = f.blocks+strangerCalls, time.Now().Add(strangerPeriod)
+			f.allowed = f.blocks + strangerCalls
 		}
 		p, limit = p[:min(len(p), strangerRead)], f.allowed
 	} else {

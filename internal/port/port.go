@@ -233,7 +233,7 @@ func (p *Port) forget(c *Conn) {
 // connection on.
 func (p *Port) greet(c *Conn) {
 	defer p.wg.Done()
-	c.pause()
+	_ = c.Pause() // The handshake fails too.
 	to, err := p.protocolOf(c)
 	if err != nil {
 		p.opts.Logger.Debug("a connection ended before its first request", "address", c.address, "err", err)

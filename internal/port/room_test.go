@@ -85,3 +85,16 @@ func TestPort_callsOfStrangersArePaced(t *testing.T) {
 		}
 	}
 }
+
+func TestPort_framesOfStrangersArePaced(t *testing.T) {
+	for stranger, want := range map[bool]time.Duration{true: 2 * strangerPeriod, false: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			c, began := &Conn{life: t.Context()}, time.Now()
+			c.stranger.Store(stranger)
+			for range 3 * strangerCalls {
+				require.NoError(t, c.Pace())
+			}
+			require.Equal(t, want, time.Since(began))
+		})
+	}
+}

@@ -32,8 +32,7 @@ const (
 	maxCached      = 10_000
 	// clockSkew is how far the issuer's clock may be ahead.
 	clockSkew = 30 * time.Second
-	// maxWaiting limits the calls that wait for a fetch. Anybody can make them, and their requests do not count against the
-	// memory budget yet.
+	// maxWaiting limits the calls that wait for a fetch, because anybody can make them.
 	maxWaiting = 64
 )
 
@@ -87,6 +86,15 @@ func New(o Options) *Verifier {
 
 // Identify returns the owner of a token.
 func (v *Verifier) Identify(ctx context.Context, token string) (*access.Identity, error) {
+	return v.identify(ctx, token, true)
+}
+
+// IdentifyNow is like Identify, but fails instead of waiting for the issuer's keys.
+func (v *Verifier) IdentifyNow(ctx context.Context, token string) (*access.Identity, error) {
+	return v.identify(ctx, token, false)
+}
+
+func (v *Verifier) identify(ctx context.Context, token string, wait bool) (*access.Identity, error) {
 	if len(token) > maxTokenBytes {
 		return nil, invalid("it is too long")
 	}
@@ -97,7 +105,7 @@ func (v *Verifier) Identify(ctx context.Context, token string) (*access.Identity
 	if id != nil && time.Now().Before(id.Expires) {
 		return id, nil
 	}
-	id, err := v.verify(ctx, set, token)
+	id, err := v.verify(ctx, set, token, wait)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +118,7 @@ func (v *Verifier) Identify(ctx context.Context, token string) (*access.Identity
 	return id, nil
 }
 
-func (v *Verifier) verify(ctx context.Context, set *keySet, token string) (*access.Identity, error) {
+func (v *Verifier) verify(ctx context.Context, set *keySet, token string, wait bool) (*access.Identity, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
 		return nil, invalid("it is neither an API key nor a JWT that is signed with a private key")
@@ -118,6 +126,9 @@ func (v *Verifier) verify(ctx context.Context, set *keySet, token string) (*acce
 	header := signed.Signatures[0].Header
 	// An issuer may reuse the ID of a key, so a wrong signature can also mean that there is a new one.
 	if _, err := set.named(header.KeyID).VerifySignature(ctx, token); err != nil {
+		if !wait {
+			return nil, errNoKeys
+		}
 		if set = v.next(ctx, set); set == nil || !set.fresh {
 			return nil, errNoKeys
 		}

@@ -216,6 +216,10 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 		{"open calls/polls", 190, hold, func() []byte {
 			return hostile.GRPC(100, v1.TaskService_PollTasks_FullMethodName, hostile.EmptyTasks(0), 0, hostile.Fields(90, 200)...)
 		}},
+		{"chatter/pings", 100, flood, func() []byte { return hostile.LinkFrames(1_000_000, hostile.LinkPing, nil) }},
+		{"chatter/cancels", 100, flood, func() []byte { return hostile.LinkFrames(1_000_000, hostile.LinkCancel, nil) }},
+		{"chatter/unknown methods", 1000, flood, func() []byte { return hostile.Link(5000, "", nil, 0) }},
+		{"chatter/openapi", 100, flood, func() []byte { return bytes.Repeat(hostile.HTTP("GET /openapi.json", nil, 0), 1000) }},
 		{"idle/grpc", 4096, hold, func() []byte { return hostile.GRPC(0, "", nil, 0) }},
 		{"idle/link", 4096, hold, func() []byte { return hostile.Link(0, "", nil, 0) }},
 		{"idle/silent", 4096, hold, func() []byte { return nil }},

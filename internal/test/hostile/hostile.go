@@ -61,6 +61,19 @@ func Link(calls int, method string, message []byte, missing int) []byte {
 	return out
 }
 
+// Kinds of frames of package link.
+const (
+	LinkCancel = 4
+	LinkPing   = 5
+	LinkAuth   = 8
+)
+
+// LinkFrames returns a connection of package link with n equal frames.
+func LinkFrames(n int, kind byte, body []byte) []byte {
+	frame := slices.Concat(binary.BigEndian.AppendUint32(nil, uint32(9+len(body))), []byte{kind}, make([]byte, 8), body)
+	return append([]byte(link.Preface), bytes.Repeat(frame, n)...)
+}
+
 // GRPC is Link for gRPC.
 func GRPC(calls int, method string, message []byte, missing int, extra ...byte) []byte {
 	return Streams(calls, method, append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message)+missing)), message...), missing == 0, extra...)
@@ -106,6 +119,14 @@ func Fields(n, size int) []byte {
 	}
 	return slices.Concat(out, bytes.Repeat([]byte("A"), size), bytes.Repeat([]byte{0xbe}, n-1))
 }
+
+// Bearer returns the HTTP/2 header field for a credential of up to 119 bytes.
+func Bearer(secret string) []byte {
+	return fmt.Appendf(nil, "\x00\x0dauthorization%cBearer %s", 7+len(secret), secret)
+}
+
+// ForgedToken is a JWT that makes a node ask the issuer for new keys.
+const ForgedToken = "eyJhbGciOiJFZERTQSJ9.e30.c2ln"
 
 // UnfinishedHeaders returns an HTTP/2 connection whose first call has 700 header fields, mostly of one byte, and promises more.
 func UnfinishedHeaders() []byte {
