@@ -47,19 +47,33 @@ func ConstantEjectionTime(d time.Duration) EjectionTime {
 	return func(int, uint64) time.Duration { return max(d, 0) }
 }
 
-// JitteredEjectionTime returns start at first. Each further time is twice the
-// previous one, up to limit, and its second half is random.
+// WithJitter lengthens each time by a random share of it, up to the given one,
+// so that clients that ejected a server together do not probe it together.
+// share is limited to between 0 and 1; 0.1 is usual.
+func (e EjectionTime) WithJitter(share float64) EjectionTime {
+	if !(share > 0) {
+		return e
+	}
+	return func(n int, random uint64) time.Duration {
+		d := e(n, random)
+		return max(d, d+time.Duration(float64(d)*min(share, 1)*unit(random))) // The sum can overflow.
+	}
+}
+
+// JitteredEjectionTime returns start plus up to 10 % at first. After that, the
+// times are random between start and twice start, and this range doubles each
+// time. A time that would reach limit is up to 10 % below it instead.
 func JitteredEjectionTime(start, limit time.Duration) EjectionTime {
 	return func(n int, random uint64) time.Duration {
-		if n <= 0 {
-			return max(min(start, limit), 0)
+		const jitter = 0.1
+		d := float64(start) * (1 + jitter*unit(random))
+		if n > 0 {
+			d = math.Ldexp(float64(start), n-1) * (1 + unit(random))
 		}
-		half := float64(start) * math.Pow(2, float64(n-1))
-		d := half + half*unit(random)
-		if half >= float64(limit) || d >= float64(limit) {
-			return limit
+		if d >= float64(limit) {
+			return max(limit-time.Duration(float64(limit)*jitter*unit(random)), 0)
 		}
-		return time.Duration(d)
+		return max(time.Duration(d), 0)
 	}
 }
 

@@ -28,14 +28,18 @@ type Balancer struct {
 
 	dist     atomic.Pointer[distributor]
 	all      atomic.Pointer[[]*Node]
-	nextWake atomic.Int64 // the earliest end of an ejection
+	nextWake atomic.Int64 // the earliest end of an ejection or probation
+	nextPing atomic.Int64
+	several  atomic.Bool // the set has more than one address
 	closed   atomic.Bool
 
 	pending atomic.Pointer[[]Endpoint] // the newest set not applied yet
 	dirty   atomic.Bool                // statuses changed since the last rebuild
+	review  atomic.Bool                // a probation may be over
 
 	mu         sync.Mutex // serialises changes of what follows and of dist
-	nodes      []*Node    // in the order given
+	listed     []Endpoint // the last set that was applied
+	nodes      []*Node    // in the order given, then those on probation
 	byID       map[identity]*Node
 	peer       Peer
 	inWindow   map[*Node]bool
@@ -77,6 +81,7 @@ func New(config Config) (*Balancer, error) {
 		byID:   map[identity]*Node{},
 	}
 	b.nextWake.Store(never)
+	b.nextPing.Store(math.MinInt64)
 	switch p := c.Policy.(type) {
 	case Heap:
 		b.effort = 0
@@ -106,8 +111,6 @@ func (empty) entries() []entry         { return nil }
 
 func (b *Balancer) store(d distributor) { b.dist.Store(&d) }
 
-func (b *Balancer) size() int { return len(*b.all.Load()) }
-
 // Name returns the name from the configuration.
 func (b *Balancer) Name() string { return b.config.Name }
 
@@ -125,6 +128,7 @@ func (b *Balancer) Update(endpoints []Endpoint) error {
 	b.pending.Store(&endpoints)
 	b.locked(func() {
 		if next := b.pending.Swap(nil); next != nil && !b.closed.Load() {
+			b.updates.Add(1)
 			b.apply(*next)
 		}
 	})
@@ -147,7 +151,7 @@ func (b *Balancer) locked(f func()) {
 // apply makes endpoints the current ones. Those that were there before keep their statistics. b.mu must
 // be held.
 func (b *Balancer) apply(endpoints []Endpoint) {
-	b.updates.Add(1)
+	b.listed = endpoints
 	next := make([]*Node, 0, len(endpoints))
 	byID := make(map[identity]*Node, len(endpoints))
 	var added []*Node
@@ -164,12 +168,18 @@ func (b *Balancer) apply(endpoints []Endpoint) {
 			n.weight = e.Weight
 			changed = true
 		}
+		n.probationEnd.Store(never)
 		byID[e.id()] = n
 		next = append(next, n)
 	}
 	var removed []*Node
 	for _, n := range b.nodes {
-		if byID[n.endpoint.id()] == nil {
+		switch id := n.endpoint.id(); {
+		case byID[id] != nil:
+		case b.staysOnProbation(n):
+			byID[id] = n
+			next = append(next, n)
+		default:
 			removed = append(removed, n)
 		}
 	}
@@ -178,12 +188,14 @@ func (b *Balancer) apply(endpoints []Endpoint) {
 	}
 	b.nodes, b.byID = next, byID
 	b.orderNodes()
-	b.all.Store(&next)
-	b.adds.Add(uint64(len(added)))
-	b.removes.Add(uint64(len(removed)))
+	// Pings and Nodes must not find a node before the hook has prepared it.
 	for _, n := range added {
 		b.hook(b.config.OnAdd, n)
 	}
+	b.all.Store(&next)
+	b.several.Store(slices.ContainsFunc(next, func(n *Node) bool { return !n.sameAddress(next[0]) }))
+	b.adds.Add(uint64(len(added)))
+	b.removes.Add(uint64(len(removed)))
 	b.rebuild()
 	// A removed node may still have requests under way. Whoever sets the flag sees whether there are any; if
 	// so, the end of the last one calls drained. Its results move to the totals, which must never decrease.
@@ -261,6 +273,9 @@ func (b *Balancer) rebuild() {
 
 // statusChanged is called after a node's status has changed, without locks.
 func (b *Balancer) statusChanged(n *Node) {
+	if n.onProbation() {
+		defer b.reviewProbation()
+	}
 	switch b.config.Policy.(type) {
 	case P2C:
 		return
@@ -277,19 +292,21 @@ func (b *Balancer) statusChanged(n *Node) {
 	b.settle()
 }
 
-// settle rebuilds if statuses have changed. If somebody else holds the lock, they
-// will do it.
+// settle ends probations and rebuilds if statuses have changed. If somebody else
+// holds the lock, they will do it.
 func (b *Balancer) settle() {
-	for b.dirty.Load() {
+	for b.dirty.Load() || b.review.Load() {
 		if !b.mu.TryLock() {
 			return
 		}
 		func() {
 			defer b.mu.Unlock()
-			if b.dirty.Load() && !b.closed.Load() {
+			if b.review.Swap(false) {
+				b.apply(b.listed)
+			}
+			if b.dirty.Swap(false) && !b.closed.Load() {
 				b.rebuild()
 			}
-			b.dirty.Store(false)
 		}()
 	}
 }
@@ -314,10 +331,13 @@ func (b *Balancer) wakeAt(t time.Duration) {
 	}
 }
 
-// wakeNodes ends the ejections that are over.
+// wakeNodes ends the ejections and probations that are over.
 func (b *Balancer) wakeNodes(now time.Duration) {
 	b.nextWake.Store(never) // what is still to come is planned again below
 	for _, n := range *b.all.Load() {
+		if !b.awaitProbationEnd(n, now) {
+			b.review.Store(true)
+		}
 		until, connect := n.wake(now)
 		if until >= 0 {
 			b.wakeAt(until)
@@ -326,20 +346,24 @@ func (b *Balancer) wakeNodes(now time.Duration) {
 			b.config.Connections.Connect(n)
 		}
 	}
+	b.settle()
 }
 
-// Tick performs work that is due: it ends ejections and releases connections
-// that have been idle for too long. It returns the time until the next call,
-// which is at most a minute.
+// Tick performs work that is due: it ends ejections and probations, starts
+// pings, and releases connections that have been idle for too long. It returns
+// the time until the next call, which is at most a minute.
 //
-// Tick is required if the balancer has Connections. Without them, regular
-// requests are sufficient.
+// Tick is required if the balancer has Connections or Ping. Without them,
+// regular requests are sufficient.
 func (b *Balancer) Tick() time.Duration {
 	now := b.config.Clock()
 	if int64(now) >= b.nextWake.Load() {
 		b.wakeNodes(now)
 	}
 	next := time.Minute
+	if b.config.Ping != nil {
+		next = min(next, b.ping(now))
+	}
 	if a, ok := b.config.Policy.(Aperture); ok && !b.closed.Load() {
 		b.band.sample(b, now, 0)
 		next = min(next, max(b.band.window/4, 100*time.Millisecond))

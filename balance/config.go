@@ -75,8 +75,19 @@ type Config struct {
 	// DefaultFailureAccrual. By default there is none.
 	Accrual NewFailurePolicy
 	// FailFast, if not nil, ejects an endpoint for some time after an
-	// Unreachable outcome. It has no effect while there is only one endpoint.
+	// Unreachable outcome. It has no effect while there is only one address.
 	FailFast *FailFast
+	// Ping, if not nil, avoids endpoints that do not answer pings.
+	Ping *Ping
+	// Probation is how long an endpoint that Update no longer lists stays in
+	// use, as a protection against faulty service discovery. It is removed
+	// earlier if it is no longer Open. The range is 0 to 24 h, and the default
+	// of 0 removes endpoints immediately.
+	Probation time.Duration
+	// ConnectLimit, if not nil, limits how many connections are being opened at
+	// the same time. The code that opens them applies it, as package httpclient
+	// does; the balancer includes it in Stats.
+	ConnectLimit *ConnectLimit
 	// Connections, if not nil, is asked to open and release connections.
 	Connections Connections
 	// Clock and Rand default to SystemClock and SystemRand.
@@ -91,8 +102,9 @@ type Config struct {
 
 	// These hooks are optional. They are never called concurrently, must return
 	// quickly, and must not call the balancer. OnAdd and OnRemove are called
-	// during Update. OnDrained is called when a removed endpoint has finished
-	// its last request, so that its connection can be closed.
+	// during Update, and OnRemove also at the end of a probation. OnDrained is
+	// called when a removed endpoint has finished its last request, so that its
+	// connection can be closed.
 	OnAdd, OnRemove, OnDrained func(*Node)
 }
 
@@ -240,6 +252,9 @@ func (c Config) withDefaults() Config {
 		f := c.FailFast.withDefaults()
 		c.FailFast = &f
 	}
+	if c.Ping != nil {
+		c.Ping = new(c.Ping.withDefaults())
+	}
 	if c.Clock == nil {
 		c.Clock = SystemClock
 	}
@@ -271,6 +286,15 @@ func (c Config) Check() error {
 		return fmt.Errorf("balance: success bias is %v; it must be between 0 and 4", c.SuccessBias)
 	case c.Panic < PanicAlways || c.Panic > PanicAtMajority:
 		return fmt.Errorf("balance: panic mode is %d; it must be between %d and %d", c.Panic, PanicAlways, PanicAtMajority)
+	case c.ConnectLimit != nil && c.ConnectLimit.slots == nil:
+		return errors.New("balance: the connect limit must be created with NewConnectLimit")
+	case c.Probation < 0 || c.Probation > 24*time.Hour:
+		return fmt.Errorf("balance: probation is %v; it must be between 0 and 24h", c.Probation)
+	}
+	if c.Ping != nil {
+		if err := c.Ping.check(); err != nil {
+			return err
+		}
 	}
 	if c.FailFast != nil {
 		if err := c.FailFast.check(); err != nil {

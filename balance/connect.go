@@ -2,6 +2,7 @@ package balance
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -50,16 +51,25 @@ func (b *Balancer) warm(a Aperture) {
 	}
 }
 
+// inAperture returns a function that reports whether a node is in the aperture
+// as it is now. With other policies, all nodes are.
+func (b *Balancer) inAperture() func(*Node) bool {
+	if b.band == nil {
+		return func(*Node) bool { return true }
+	}
+	inside := map[*Node]bool{}
+	for _, e := range (*b.dist.Load()).entries() {
+		inside[e.node] = true
+	}
+	return func(n *Node) bool { return inside[n] }
+}
+
 // expire releases what is outside of the aperture and idle. b.mu must be held.
 func (b *Balancer) expire(a Aperture, now time.Duration) {
-	list := (*b.dist.Load()).entries()
-	inside := make(map[*Node]bool, len(list))
-	for i := range list {
-		inside[list[i].node] = true
-	}
+	inAperture := b.inAperture()
 	for _, n := range b.nodes {
 		used := n.lastUsed.Load()
-		if inside[n] || used == 0 || n.Load() > 0 || now-time.Duration(used) < a.Idle {
+		if inAperture(n) || used == 0 || n.Load() > 0 || now-time.Duration(used) < a.Idle {
 			continue
 		}
 		if n.lastUsed.CompareAndSwap(used, 0) {
@@ -70,60 +80,56 @@ func (b *Balancer) expire(a Aperture, now time.Duration) {
 	}
 }
 
-// Queue limits the number of concurrent operations. Share one Queue among all
-// Connections of a process, so that a rebuilt aperture does not open all of its
-// connections at the same time.
-type Queue struct {
-	mu      sync.Mutex
-	limit   int
-	running int
-	waiting []func(done func())
-}
-
-// NewQueue creates a queue with a limit. If the limit is less than 1, it is 2.
-func NewQueue(limit int) *Queue {
-	if limit < 1 {
-		limit = 2
+// RecordConnect adds an attempt to open a connection to the statistics. Unlike
+// Connected, it has no effect on the health of the node.
+func (n *Node) RecordConnect(took time.Duration, ok bool) {
+	n.b.count.connects.add(took, ok)
+	now := n.b.config.Clock()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch h := &n.health; {
+	case ok:
+		h.failedConnects = 0
+	case h.failedConnects == 0:
+		h.failedConnects, h.unreachableSince = 1, now
+	default:
+		h.failedConnects++
 	}
-	return &Queue{limit: limit}
 }
 
-// Do calls start as soon as the limit allows: immediately, or when another
-// operation calls its done function. start must return quickly, and must ensure
-// that done is called exactly once when the operation has finished.
-func (q *Queue) Do(start func(done func())) {
-	q.mu.Lock()
-	if q.running >= q.limit {
-		q.waiting = append(q.waiting, start)
-		q.mu.Unlock()
-		return
+// SlowConnect is the time after which the adapters stop counting an attempt to
+// connect towards a ConnectLimit, so that a few addresses that do not answer
+// cannot block all others.
+const SlowConnect = time.Second
+
+// ConnectLimit limits how many connections are being opened at the same time.
+// Use NewConnectLimit to create one. It is safe for concurrent use, and
+// balancers can share it.
+type ConnectLimit struct {
+	slots   chan struct{}
+	waiting atomic.Int64
+	waited  atomic.Int64 // nanoseconds
+}
+
+// NewConnectLimit creates a limit of n attempts. If n is less than 1, it counts
+// as 1.
+func NewConnectLimit(n int) *ConnectLimit {
+	return &ConnectLimit{slots: make(chan struct{}, max(n, 1))}
+}
+
+// Acquire waits until an attempt may start, or returns false when cancel is
+// closed. Call release when the attempt has ended; further calls do nothing.
+func (l *ConnectLimit) Acquire(cancel <-chan struct{}) (release func(), ok bool) {
+	began := SystemClock()
+	l.waiting.Add(1)
+	defer func() {
+		l.waiting.Add(-1)
+		l.waited.Add(int64(SystemClock() - began))
+	}()
+	select {
+	case l.slots <- struct{}{}:
+		return sync.OnceFunc(func() { <-l.slots }), true
+	case <-cancel:
+		return nil, false
 	}
-	q.running++
-	q.mu.Unlock()
-	start(q.doneOnce())
-}
-
-func (q *Queue) doneOnce() func() {
-	var once sync.Once
-	return func() { once.Do(q.finished) }
-}
-
-func (q *Queue) finished() {
-	q.mu.Lock()
-	if len(q.waiting) == 0 {
-		q.running--
-		q.mu.Unlock()
-		return
-	}
-	start := q.waiting[0]
-	q.waiting = q.waiting[1:]
-	q.mu.Unlock()
-	start(q.doneOnce())
-}
-
-// Waiting returns the number of operations that have not started.
-func (q *Queue) Waiting() int {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return len(q.waiting)
 }

@@ -94,22 +94,3 @@ func TestConnections_idleOnesOutsideExpireOnce(t *testing.T) {
 		t.Errorf("%d released, %d counted; want 5", len(r.releases), b.Stats().Expired)
 	}
 }
-
-func TestQueue_admitsOneForEachThatEnds(t *testing.T) {
-	q := NewQueue(2)
-	var running []func()
-	for range 4 {
-		q.Do(func(done func()) { running = append(running, done) })
-	}
-	if len(running) != 2 || q.Waiting() != 2 {
-		t.Fatalf("%d run, %d wait", len(running), q.Waiting())
-	}
-	for want := 3; want <= 4; want++ {
-		running[0]()
-		running[0]() // twice is once
-		running = running[1:]
-		if len(running) != 2 || q.Waiting() != 4-want {
-			t.Errorf("after an end: %d run, %d wait", len(running), q.Waiting())
-		}
-	}
-}

@@ -72,3 +72,24 @@ func TestEjection_requestsFromBeforeDoNotEjectAServerThatIsBack(t *testing.T) {
 		t.Error("ejected for what it did before it was restarted")
 	}
 }
+
+func TestEjection_timesHaveJitterFromTheFirstToTheLongest(t *testing.T) {
+	for name, c := range map[string]struct {
+		times    EjectionTime
+		n        int
+		from, to float64 // seconds
+	}{
+		"first":    {DefaultEjectionTime(), 0, 5, 5.5},
+		"longest":  {DefaultEjectionTime(), 5000, 270, 300},
+		"constant": {ConstantEjectionTime(10 * time.Second).WithJitter(0.1), 3, 10, 11},
+	} {
+		random, low, high := seeded(1), c.to, c.from
+		for range 1000 {
+			d := c.times(c.n, random()).Seconds()
+			low, high = min(low, d), max(high, d)
+		}
+		if low < c.from || high > c.to || high-low < 0.9*(c.to-c.from) {
+			t.Errorf("%s: %v to %v s, want %v to %v", name, low, high, c.from, c.to)
+		}
+	}
+}

@@ -53,6 +53,10 @@ type Endpoint struct {
 	Value any
 }
 
+// MaxReplicas is the largest number of replicas per address that the adapters
+// accept.
+const MaxReplicas = 64
+
 type identity struct {
 	address string
 	replica int

@@ -39,6 +39,13 @@ type health struct {
 	attempts    int           // failed connections in a row
 	policy      FailurePolicy // nil: no failure accrual
 
+	pinging bool // a ping is in progress
+	silent  bool // the last ping failed
+
+	// These come from RecordConnect and are used only for statistics.
+	failedConnects   int
+	unreachableSince time.Duration
+
 	// Since when, and after how many successes, the node has been clean: nothing
 	// that a success would change. Then Done does not come here with successes.
 	cleanSince time.Duration
@@ -47,7 +54,7 @@ type health struct {
 
 func (h *health) effective() (s Status, probe bool) {
 	s = h.link
-	if h.life == dead || h.life == probing {
+	if h.life == dead || h.life == probing || h.silent {
 		s = min(s, Busy)
 	}
 	return s, h.life == probeOpen
@@ -60,6 +67,8 @@ type healthCounters struct {
 	markedDead, markedAvailable     atomic.Uint64
 	panicked, rebuilds, busyClasses atomic.Uint64
 	widened, narrowed, expired      atomic.Uint64
+	markedSilent                    atomic.Uint64
+	pings, connects                 operationCounter
 }
 
 // begin is called with a request that found flagProbe: it becomes the probe,
@@ -163,7 +172,7 @@ func (n *Node) failed(unreachable bool, now time.Duration) time.Duration {
 		ejectionTime, fire = h.policy.Failure(now)
 	}
 	noConnection := false
-	if ff := b.config.FailFast; unreachable && ff != nil && b.size() > 1 {
+	if ff := b.config.FailFast; unreachable && ff != nil && b.several.Load() {
 		d := JitteredEjectionTime(ff.Initial, ff.Max)(h.attempts, b.config.Rand())
 		noConnection = !fire || d > ejectionTime
 		ejectionTime, fire = max(ejectionTime, d), true

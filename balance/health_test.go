@@ -45,7 +45,7 @@ func TestEjectionTimes(t *testing.T) {
 		t.Errorf("after the revival: %v, want the first again", d)
 	}
 	random := seeded(2)
-	for n, want := range []float64{5, 7.5, 15, 30, 60, 120, 240, 300, 300} {
+	for n, want := range []float64{5.25, 7.5, 15, 30, 60, 120, 235, 285, 285} {
 		sum := 0.0
 		for range 20_000 {
 			d := DefaultEjectionTime()(n, random()).Seconds()

@@ -76,6 +76,8 @@ type Node struct {
 	clean     atomic.Bool   // successes need not be judged; see health.go
 	drained   atomic.Bool
 
+	probationEnd atomic.Int64 // never, while the node is listed
+
 	b        *Balancer
 	endpoint Endpoint
 	token    uint32    // its place in the random aperture
@@ -94,11 +96,13 @@ func (n *Node) Endpoint() Endpoint { return n.endpoint }
 // Address returns the address of the endpoint.
 func (n *Node) Address() string { return n.endpoint.Address }
 
+func (n *Node) sameAddress(other *Node) bool { return other != nil && n.Address() == other.Address() }
+
 // Value returns the value of the endpoint.
 func (n *Node) Value() any { return n.endpoint.Value }
 
 // Status returns the status of the node: the worst one according to SetStatus,
-// failure accrual and fail-fast.
+// failure accrual, fail-fast and pings.
 func (n *Node) Status() Status { return wordStatus(n.word.Load()) }
 
 // Load returns the number of outstanding requests.

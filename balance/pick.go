@@ -39,7 +39,7 @@ func (b *Balancer) Pick() (Pick, error) {
 }
 
 // PickAvoiding is like Pick, but prefers an open endpoint that is not in avoid.
-// Use it to retry a request.
+// Use it to retry a request. Other replicas of the addresses in avoid come second.
 func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 	if len(avoid) == 0 {
 		return b.Pick()
@@ -54,7 +54,7 @@ func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 		if n == nil {
 			return Pick{}, b.none()
 		}
-		if wordOpen(n.word.Load()) && !slices.Contains(avoid, n) {
+		if wordOpen(n.word.Load()) && !slices.ContainsFunc(avoid, n.sameAddress) {
 			if term, ok := b.acquire(n, now, false); ok {
 				return Pick{n, now, term}, nil
 			}
@@ -65,6 +65,7 @@ func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 	if len(entries) > 0 {
 		var best *entry
 		var bestScore float64
+		var bestIsReplica bool
 		start := int(b.config.Rand()>>32) % len(entries)
 		for i := range entries {
 			e := &entries[(start+i)%len(entries)]
@@ -72,8 +73,9 @@ func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 			if !wordOpen(w) || slices.Contains(avoid, e.node) {
 				continue
 			}
-			if s := b.metric.score(b, e, w, now); best == nil || s < bestScore {
-				best, bestScore = e, s
+			s, replica := b.metric.score(b, e, w, now), slices.ContainsFunc(avoid, e.node.sameAddress)
+			if best == nil || bestIsReplica && !replica || bestIsReplica == replica && s < bestScore {
+				best, bestScore, bestIsReplica = e, s, replica
 			}
 		}
 		if best != nil {

@@ -3,6 +3,7 @@ package balance
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,6 +21,9 @@ type Stats struct {
 	MeanWeight               float64
 	WeightClasses            int
 	Ejected                  int // endpoints currently ejected by failure accrual or fail-fast
+	Unreachable              int // endpoints whose last attempt to connect failed
+	Silent                   int // endpoints whose last ping failed
+	OnProbation              int // endpoints that are in use but no longer listed
 
 	// Counters.
 	Adds, Removes, Updates, Rebuilds       uint64
@@ -31,6 +35,12 @@ type Stats struct {
 	RemovedFor                             time.Duration
 	MarkedUnreachable, MarkedReachable     uint64 // fail-fast
 	Expired, Widened, Narrowed, PeerChange uint64 // aperture
+	MarkedSilent                           uint64 // times that an endpoint stopped answering pings
+	Pings, Connects                        Operations
+
+	// Config.ConnectLimit, for all balancers that share it; zero without one.
+	ConnectLimit, ConnectsWaiting int
+	ConnectsWaited                time.Duration // in total
 
 	// Aperture; zero for other policies.
 	Deterministic    bool
@@ -40,6 +50,29 @@ type Stats struct {
 	Laps             int     // deterministic: units of 1/Peer.Total covered
 	VectorHash       uint64  // the same in all clients that see the same endpoints
 	Peer             Peer
+}
+
+// Operations counts finished pings or attempts to connect.
+type Operations struct {
+	Total, Failed uint64
+	Time          time.Duration // the sum of their durations
+}
+
+type operationCounter struct {
+	total, failed atomic.Uint64
+	time          atomic.Int64
+}
+
+func (c *operationCounter) add(took time.Duration, ok bool) {
+	c.total.Add(1)
+	c.time.Add(int64(max(took, 0)))
+	if !ok {
+		c.failed.Add(1)
+	}
+}
+
+func (c *operationCounter) load() Operations {
+	return Operations{Failed: c.failed.Load(), Total: c.total.Load(), Time: time.Duration(c.time.Load())}
 }
 
 // NodeStats has the current state of an endpoint.
@@ -53,6 +86,12 @@ type NodeStats struct {
 	Failing     float64       // SuccessBias's recent share of failures
 	InAperture  bool          // true for policies that use all endpoints
 	Results     [outcomes]uint64
+
+	Ejected        bool          // by failure accrual or fail-fast
+	Silent         bool          // its last ping failed
+	OnProbation    bool          // it is in use but no longer listed
+	FailedConnects int           // attempts to connect that have failed in a row
+	UnreachableFor time.Duration // since the first of them
 }
 
 // Stats returns the current statistics. It looks at all nodes.
@@ -65,7 +104,12 @@ func (b *Balancer) Stats() Stats {
 		Removals: c.removals.Load(), Revivals: c.revivals.Load(), Probes: c.probes.Load(), RemovedFor: time.Duration(c.removedFor.Load()),
 		MarkedUnreachable: c.markedDead.Load(), MarkedReachable: c.markedAvailable.Load(),
 		Expired: c.expired.Load(), Widened: c.widened.Load(), Narrowed: c.narrowed.Load(), PeerChange: b.peersChanged.Load(),
+		MarkedSilent: c.markedSilent.Load(), Pings: c.pings.load(), Connects: c.connects.load(),
 	}
+	if l := b.config.ConnectLimit; l != nil {
+		s.ConnectLimit, s.ConnectsWaiting, s.ConnectsWaited = cap(l.slots), int(l.waiting.Load()), time.Duration(l.waited.Load())
+	}
+	defer b.settle() // Others leave their work to whoever holds the lock.
 	b.mu.Lock()
 	nodes := b.nodes
 	s.Idle, s.Results = b.past.idle, b.past.results
@@ -96,6 +140,15 @@ func (b *Balancer) Stats() Stats {
 		if n.health.life != alive {
 			s.Ejected++
 		}
+		if n.health.failedConnects > 0 {
+			s.Unreachable++
+		}
+		if n.health.silent {
+			s.Silent++
+		}
+		if n.onProbation() {
+			s.OnProbation++
+		}
 		n.mu.Unlock()
 	}
 	if b.band != nil {
@@ -115,6 +168,7 @@ func (b *Balancer) Stats() Stats {
 // Update.
 func (b *Balancer) NodeStats() []NodeStats {
 	now := b.config.Clock()
+	defer b.settle() // Others leave their work to whoever holds the lock.
 	b.mu.Lock()
 	nodes := b.nodes
 	weights := make([]float64, len(nodes))
@@ -122,16 +176,19 @@ func (b *Balancer) NodeStats() []NodeStats {
 		weights[i] = n.weight
 	}
 	b.mu.Unlock()
-	inside := map[*Node]bool{}
-	for _, e := range (*b.dist.Load()).entries() {
-		inside[e.node] = true
-	}
-	_, aperture := b.config.Policy.(Aperture)
+	inAperture := b.inAperture()
 	out := make([]NodeStats, len(nodes))
 	for i, n := range nodes {
+		n.mu.Lock()
+		h := n.health
+		n.mu.Unlock()
 		out[i] = NodeStats{
 			Address: n.endpoint.Address, Replica: n.endpoint.Replica, Weight: weights[i], Status: n.Status(), Outstanding: n.Load(),
-			Latency: n.latency(now, b.tau), Failing: n.failures(now, b.tau), InAperture: !aperture || inside[n],
+			Latency: n.latency(now, b.tau), Failing: n.failures(now, b.tau), InAperture: inAperture(n),
+			Ejected: h.life != alive, Silent: h.silent, OnProbation: n.onProbation(), FailedConnects: h.failedConnects,
+		}
+		if h.failedConnects > 0 {
+			out[i].UnreachableFor = max(now-h.unreachableSince, 0)
 		}
 		for o := range n.results {
 			out[i].Results[o] = n.results[o].Load()

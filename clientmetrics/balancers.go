@@ -2,6 +2,7 @@ package clientmetrics
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -33,6 +34,10 @@ func total(name, help string, get func(*balance.Stats) uint64) balancerMetric {
 	return balancerMetric{balancerDesc(name+"_total", help), prometheus.CounterValue, func(s *balance.Stats) float64 { return float64(get(s)) }, false}
 }
 
+func totalTime(name, help string, get func(*balance.Stats) time.Duration) balancerMetric {
+	return balancerMetric{balancerDesc(name+"_seconds_total", help), prometheus.CounterValue, func(s *balance.Stats) float64 { return get(s).Seconds() }, false}
+}
+
 func flag(b bool) float64 {
 	if b {
 		return 1
@@ -62,7 +67,7 @@ var balancerMetrics = []balancerMetric{
 	total("probes", "Probes of ejected endpoints, by request or connection.", func(s *balance.Stats) uint64 { return s.Probes }),
 	total("marked_unreachable", "Ejections because no connection could be established.", func(s *balance.Stats) uint64 { return s.MarkedUnreachable }),
 	total("marked_reachable", "Ejections ended because the endpoint could be reached again.", func(s *balance.Stats) uint64 { return s.MarkedReachable }),
-	{balancerDesc("removed_seconds_total", "Total ejection time, added when an ejection starts."), prometheus.CounterValue, func(s *balance.Stats) float64 { return s.RemovedFor.Seconds() }, false},
+	totalTime("removed", "Total ejection time, added when an ejection starts.", func(s *balance.Stats) time.Duration { return s.RemovedFor }),
 	gauge("aperture_logical", "Size of the aperture, in endpoints of average weight.", func(s *balance.Stats) float64 { return float64(s.LogicalAperture) }),
 	gauge("aperture_physical", "Endpoints that are at least partly in the aperture.", func(s *balance.Stats) float64 { return float64(s.PhysicalAperture) }),
 	mean("aperture_deterministic", "1 if the aperture is deterministic.", func(s *balance.Stats) float64 { return flag(s.Deterministic) }),
@@ -72,6 +77,22 @@ var balancerMetrics = []balancerMetric{
 	total("aperture_narrowed", "Times the aperture shrank.", func(s *balance.Stats) uint64 { return s.Narrowed }),
 	total("aperture_expired", "Idle connections closed.", func(s *balance.Stats) uint64 { return s.Expired }),
 	total("peer_changes", "Changes of this client's position among its peers.", func(s *balance.Stats) uint64 { return s.PeerChange }),
+	mean("peer_id", "This client's position among its peers.", func(s *balance.Stats) float64 { return float64(s.Peer.ID) }),
+	mean("peers", "Number of peers, or 0 if it is unknown.", func(s *balance.Stats) float64 { return float64(s.Peer.Total) }),
+	mean("mean_weight", "Mean weight of the endpoints.", func(s *balance.Stats) float64 { return s.MeanWeight }),
+	gauge("on_probation", "Endpoints that are in use but no longer listed.", func(s *balance.Stats) float64 { return float64(s.OnProbation) }),
+	gauge("unreachable", "Endpoints whose last attempt to connect failed.", func(s *balance.Stats) float64 { return float64(s.Unreachable) }),
+	total("connects", "Attempts to connect.", func(s *balance.Stats) uint64 { return s.Connects.Total }),
+	total("connect_failures", "Attempts to connect that failed.", func(s *balance.Stats) uint64 { return s.Connects.Failed }),
+	totalTime("connect", "Total duration of attempts to connect.", func(s *balance.Stats) time.Duration { return s.Connects.Time }),
+	mean("connect_limit", "Attempts to connect that may run at once, or 0 without a limit.", func(s *balance.Stats) float64 { return float64(s.ConnectLimit) }),
+	gauge("connects_waiting", "Attempts that wait for the connect limit; each balancer that shares the limit counts them all.", func(s *balance.Stats) float64 { return float64(s.ConnectsWaiting) }),
+	totalTime("connect_wait", "Total time spent waiting for the connect limit; each balancer that shares the limit counts it all.", func(s *balance.Stats) time.Duration { return s.ConnectsWaited }),
+	total("pings", "Pings.", func(s *balance.Stats) uint64 { return s.Pings.Total }),
+	total("ping_failures", "Pings that failed.", func(s *balance.Stats) uint64 { return s.Pings.Failed }),
+	totalTime("ping", "Total duration of pings.", func(s *balance.Stats) time.Duration { return s.Pings.Time }),
+	gauge("silent", "Endpoints whose last ping failed.", func(s *balance.Stats) float64 { return float64(s.Silent) }),
+	total("marked_silent", "Times that an endpoint stopped answering pings.", func(s *balance.Stats) uint64 { return s.MarkedSilent }),
 }
 
 type endpointMetric struct {
@@ -91,6 +112,8 @@ var endpointMetrics = []endpointMetric{
 	{endpointDesc("weight", "Weight."), func(s *balance.NodeStats) float64 { return s.Weight }},
 	{endpointDesc("latency_seconds", "Peak EWMA of the latency; 0 without history or with another load metric."), func(s *balance.NodeStats) float64 { return s.Latency.Seconds() }},
 	{endpointDesc("in_aperture", "1 if the endpoint may receive requests."), func(s *balance.NodeStats) float64 { return flag(s.InAperture) }},
+	{endpointDesc("failed_connects", "Attempts to connect that have failed in a row."), func(s *balance.NodeStats) float64 { return float64(s.FailedConnects) }},
+	{endpointDesc("unreachable_seconds", "Time for which attempts to connect have been failing."), func(s *balance.NodeStats) float64 { return s.UnreachableFor.Seconds() }},
 }
 
 const outcomes = int(balance.Ignored) + 1

@@ -1,6 +1,7 @@
 package httpclient
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -33,6 +34,12 @@ type Config struct {
 	Service string
 	// Endpoints is the initial set. Update replaces it.
 	Endpoints []Endpoint
+	// Replicas is the number of connection pools for each endpoint, up to 64; 0
+	// means 1. Each has its own load and health. Use it with HTTP/2, where a
+	// pool normally has a single connection.
+	Replicas int
+	// Ping, if not nil, detects endpoints that have stopped answering.
+	Ping *Ping
 	// WaitForEndpoints is how long a request waits while there are no
 	// endpoints. 0 means that it fails immediately.
 	WaitForEndpoints time.Duration
@@ -60,7 +67,9 @@ type Config struct {
 	Observe func(route string) retry.Observer
 	Route   func(*http.Request) string
 	// Base sends the attempts. The default is a copy of http.DefaultTransport
-	// with 100 idle connections per endpoint and without a proxy.
+	// with 100 idle connections per endpoint and without a proxy. With Replicas
+	// or Balance.ConnectLimit, it must be an *http.Transport, which is cloned
+	// for each pool.
 	Base http.RoundTripper
 	// Rand returns uniform numbers in [0, 1). It can be replaced in tests.
 	Rand func() float64
@@ -87,7 +96,8 @@ type Transport struct {
 	policy   retry.Policy
 	hedger   *retry.Hedger
 	base     http.RoundTripper
-	ownBase  *http.Transport
+	lifetime context.Context // ends with Close
+	stop     context.CancelFunc
 
 	mu      sync.Mutex
 	changed chan struct{} // closed by the next Update
@@ -98,7 +108,7 @@ type Transport struct {
 	}
 }
 
-// target is a node's value: where its requests go.
+// target is where an endpoint's requests go.
 type target struct{ scheme, host string }
 
 // parse reads an endpoint's URL.
@@ -173,7 +183,10 @@ func New(c Config) (*Transport, error) {
 			return nil, err
 		}
 	}
-	list, err := parse(c.Endpoints)
+	if err := errors.Join(t.usePools(&b), t.usePings(&b)); err != nil {
+		return nil, err
+	}
+	list, err := t.parse(c.Endpoints)
 	if err != nil {
 		return nil, err
 	}
@@ -184,29 +197,24 @@ func New(c Config) (*Transport, error) {
 		t.balancer.Close()
 		return nil, err
 	}
-	if t.base == nil {
-		// A program may have replaced http.DefaultTransport with a type of its own.
-		own := &http.Transport{ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second}
-		if d, ok := http.DefaultTransport.(*http.Transport); ok {
-			own = d.Clone()
-		}
-		// A proxy would choose the server itself. And the default of two idle connections per host would
-		// make most requests of a busy client open a new one.
-		own.Proxy, own.MaxIdleConnsPerHost, own.MaxIdleConns = nil, 100, 0
-		t.base, t.ownBase = own, own
+	t.lifetime, t.stop = context.WithCancel(context.Background())
+	if b.Ping != nil || b.Probation > 0 {
+		go t.tick()
 	}
 	t.routes.list = map[string]*retry.Retrier{}
 	return t, nil
 }
 
-func parse(endpoints []Endpoint) ([]balance.Endpoint, error) {
-	list := make([]balance.Endpoint, len(endpoints))
-	for i, e := range endpoints {
+func (t *Transport) parse(endpoints []Endpoint) ([]balance.Endpoint, error) {
+	var list []balance.Endpoint
+	for _, e := range endpoints {
 		at, err := e.parse()
 		if err != nil {
 			return nil, err
 		}
-		list[i] = balance.Endpoint{Address: at.scheme + "://" + at.host, Weight: e.Weight, Value: at}
+		for replica := range max(t.config.Replicas, 1) {
+			list = append(list, balance.Endpoint{Address: at.scheme + "://" + at.host, Replica: replica, Weight: e.Weight, Value: &pool{target: at}})
+		}
 	}
 	return list, nil
 }
@@ -215,7 +223,7 @@ func parse(endpoints []Endpoint) ([]balance.Endpoint, error) {
 // keep their load and history. Requests to removed endpoints can finish. If an
 // endpoint is invalid, the error names it and the set does not change.
 func (t *Transport) Update(endpoints []Endpoint) error {
-	list, err := parse(endpoints)
+	list, err := t.parse(endpoints)
 	if err != nil {
 		return err
 	}
@@ -238,12 +246,16 @@ func (t *Transport) Budget() *retry.Budget { return t.budget }
 // Close closes idle connections and rejects further requests. Requests in
 // progress can finish.
 func (t *Transport) Close() {
+	t.stop()
 	t.balancer.Close()
 	t.CloseIdleConnections()
 }
 
 // CloseIdleConnections is called by http.Client.CloseIdleConnections.
 func (t *Transport) CloseIdleConnections() {
+	for _, n := range t.balancer.Nodes() {
+		n.Value().(*pool).closeIdle()
+	}
 	if c, ok := t.base.(interface{ CloseIdleConnections() }); ok {
 		c.CloseIdleConnections()
 	}

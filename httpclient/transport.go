@@ -400,7 +400,7 @@ func (c *call) body() (body io.ReadCloser, err error) {
 
 // roundTrip sends the request to the endpoint that was picked.
 func (t *Transport) roundTrip(ctx context.Context, c *call, body io.ReadCloser, p balance.Pick) (*http.Response, error) {
-	at := p.Value().(target)
+	at := p.Value().(*pool)
 	r := c.request.WithContext(ctx)
 	u := *r.URL
 	u.Scheme, u.Host = at.scheme, at.host
@@ -416,5 +416,5 @@ func (t *Transport) roundTrip(ctx context.Context, c *call, body io.ReadCloser, 
 		}
 		r.Header.Set(retry.AttemptKey, strconv.Itoa(n))
 	}
-	return t.base.RoundTrip(r)
+	return at.roundTrip(r)
 }

@@ -1,6 +1,7 @@
 package grpcbalance
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -39,10 +40,15 @@ func (b builder) ParseConfig(raw json.RawMessage) (serviceconfig.LoadBalancingCo
 }
 
 func (b builder) Build(cc balancer.ClientConn, opts balancer.BuildOptions) balancer.Balancer {
-	l := &lb{cc: cc, kind: b.kind, target: opts.Target.String(), entries: map[string]*entry{}}
+	l := &lb{cc: cc, kind: b.kind, target: opts.Target.String(), entries: map[entryKey]*entry{}}
 	l.picker = &picker{lb: l}
 	l.register()
 	return l
+}
+
+type entryKey struct {
+	address string
+	replica int
 }
 
 // lb is the balancer of one gRPC connection.
@@ -57,12 +63,13 @@ type lb struct {
 	ready   atomic.Int64          // endpoints with a connection
 	kicking atomic.Bool
 
-	aperture atomic.Bool // the policy connects only to a part
+	aperture atomic.Bool                          // the policy connects only to a part
+	limit    atomic.Pointer[balance.ConnectLimit] // nil without the option maxConnects
 
 	mu      sync.Mutex
 	options *Options
 	ownPeer bool // the service config says the peer
-	entries map[string]*entry
+	entries map[entryKey]*entry
 	lastErr error
 	timer   *time.Timer
 	closed  bool
@@ -85,9 +92,21 @@ func (b *lb) apply(options *Options) error {
 	}
 	c.Registry = Registry()
 	c.OnAdd = func(n *balance.Node) { n.Value().(*entry).node.Store(n) }
+	c.OnRemove = func(n *balance.Node) {
+		n.Value().(*entry).node.CompareAndSwap(n, nil)
+		// A probation can end at any time, also while b.mu is held.
+		if c.Probation > 0 {
+			b.kick()
+		}
+	}
+	if options.maxConnects > 0 {
+		c.ConnectLimit = balance.NewConnectLimit(options.maxConnects)
+	}
+	b.limit.Store(c.ConnectLimit)
 	a, aperture := c.Policy.(balance.Aperture)
 	if aperture {
 		c.Connections = connections{}
+		c.ConnectLimit = cmp.Or(c.ConnectLimit, eagerConnects)
 		b.ownPeer = a.Peer != balance.Peer{}
 		if !b.ownPeer {
 			process.mu.Lock()
@@ -104,6 +123,10 @@ func (b *lb) apply(options *Options) error {
 	b.aperture.Store(aperture)
 	if old := b.core.Swap(core); old != nil {
 		old.Close()
+	}
+	// The new core may need its ticks sooner.
+	if b.timer != nil && b.timer.Stop() {
+		b.timer = nil
 	}
 	return nil
 }
@@ -131,37 +154,32 @@ func (b *lb) UpdateClientConnState(s balancer.ClientConnState) error {
 	}
 	core := b.core.Load()
 
-	found := endpointsOf(s.ResolverState)
-	list := make([]balance.Endpoint, 0, len(found))
-	next := make(map[string]*entry, len(found))
-	for _, e := range found {
-		// An endpoint that was known before keeps its connection and its statistics.
-		key := keyOf(e)
-		x := b.entries[key]
-		if x == nil {
-			x = &entry{lb: b, endpoint: e}
-			if err := x.renew(); err != nil {
-				logger.Errorf("endpoint %s: %v", key, err)
-				continue
+	var list []balance.Endpoint
+	for _, e := range endpointsOf(s.ResolverState) {
+		address, weight := keyOf(e), weightOf(e)
+		for replica := range b.options.replicas {
+			// An endpoint that was known before keeps its connection and its statistics.
+			key := entryKey{address, replica}
+			x := b.entries[key]
+			if x == nil {
+				x = &entry{lb: b, endpoint: e}
+				if err := x.renew(); err != nil {
+					logger.Errorf("endpoint %s: %v", address, err)
+					continue
+				}
+				b.entries[key] = x
 			}
+			list = append(list, balance.Endpoint{Address: address, Replica: replica, Weight: weight, Value: x})
 		}
-		next[key] = x
-		list = append(list, balance.Endpoint{Address: key, Weight: weightOf(e), Value: x})
 	}
 	if err := core.Update(list); err != nil {
 		return err
 	}
-	for key, x := range b.entries {
-		if next[key] != x {
-			x.drop()
-		}
-	}
-	old := b.entries
-	b.entries = next
+	b.dropRemoved()
 	// With an aperture, only the endpoints in use are connected, and the core asks for them.
-	for key, x := range next {
+	for _, x := range b.entries {
 		x.setStatus()
-		if !b.aperture.Load() && old[key] == nil {
+		if !b.aperture.Load() {
 			x.connect()
 		}
 	}
@@ -176,10 +194,20 @@ func (b *lb) UpdateClientConnState(s balancer.ClientConnState) error {
 	return nil
 }
 
+// dropRemoved drops the entries that the core has removed. b.mu must be held.
+func (b *lb) dropRemoved() {
+	for key, x := range b.entries {
+		if x.node.Load() == nil {
+			x.drop()
+			delete(b.entries, key)
+		}
+	}
+}
+
 // tick plans the core's next Tick. b.mu must be held.
 func (b *lb) tick() {
-	if b.timer != nil || !b.aperture.Load() {
-		return // other policies do what is due in Pick
+	if c := &b.options.config; b.timer != nil || !b.aperture.Load() && c.Ping == nil && c.Probation == 0 {
+		return // Pick does everything else that is due.
 	}
 	b.timer = time.AfterFunc(b.core.Load().Tick(), func() {
 		b.mu.Lock()
@@ -210,8 +238,10 @@ func (b *lb) ExitIdle() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, x := range b.entries {
-		if !b.aperture.Load() || x.wanted.Load() {
+		if !b.aperture.Load() {
 			x.connect()
+		} else if x.wanted.Load() {
+			x.warm()
 		}
 	}
 }
@@ -234,7 +264,7 @@ func (b *lb) Close() {
 	for _, x := range b.entries {
 		x.drop()
 	}
-	b.entries = map[string]*entry{}
+	b.entries = map[entryKey]*entry{}
 }
 
 var errNoEndpoints = errors.New("the resolver found no endpoints")
@@ -249,7 +279,7 @@ func (b *lb) publish() {
 			ready++
 		case x.failed:
 			failed++
-		case x.state == connectivity.Connecting:
+		case x.conn.Load().phase.Load() != phaseIdle:
 			connecting++
 		default:
 			idle++
@@ -281,7 +311,7 @@ func (b *lb) publish() {
 const kickDelay = 5 * time.Millisecond
 
 // kick lets waiting requests pick again in a moment, for when a request found
-// nothing that is connected though something is.
+// nothing that is connected though something is, or a probation has ended.
 func (b *lb) kick() {
 	if !b.kicking.CompareAndSwap(false, true) {
 		return
@@ -291,6 +321,7 @@ func (b *lb) kick() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if !b.closed {
+			b.dropRemoved()
 			b.publish()
 		}
 	})

@@ -1,6 +1,7 @@
 package grpcbalance
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -11,11 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/balance"
 )
 
-// slowConnect is how long an endpoint of an aperture may be connecting before it
-// counts as busy and another takes its place.
-const slowConnect = time.Second
-
-// entry is one endpoint with its connection.
+// entry is one replica of an endpoint with its connection.
 type entry struct {
 	lb       *lb
 	endpoint resolver.Endpoint
@@ -26,22 +23,14 @@ type entry struct {
 	// Under lb.mu.
 	state  connectivity.State
 	failed bool // the last attempt to connect failed; until one succeeds
-	slow   bool // connecting for longer than slowConnect
+	slow   bool // connecting for longer than balance.SlowConnect
 	gone   bool
-}
-
-// nodeConn is a connection of an endpoint. An endpoint that an aperture has released
-// gets a new one.
-type nodeConn struct {
-	sc    balancer.SubConn
-	ready atomic.Bool
-	idle  atomic.Bool
+	began  time.Time // of the last attempt to connect
 }
 
 // renew gives the entry a new, idle connection. lb.mu must be held.
 func (e *entry) renew() error {
-	l := &nodeConn{}
-	l.idle.Store(true)
+	l := &nodeConn{settled: make(chan struct{}, 1), closed: make(chan struct{})}
 	//lint:ignore SA1019 Only its way to take several addresses will change; there is no other.
 	sc, err := e.lb.cc.NewSubConn(e.endpoint.Addresses, balancer.NewSubConnOptions{
 		HealthCheckEnabled: true,
@@ -53,8 +42,7 @@ func (e *entry) renew() error {
 	l.sc = sc
 	e.state = connectivity.Idle
 	if old := e.conn.Swap(l); old != nil {
-		old.ready.Store(false)
-		old.sc.Shutdown()
+		old.shutdown()
 	}
 	return nil
 }
@@ -63,17 +51,14 @@ func (e *entry) renew() error {
 // held.
 func (e *entry) drop() {
 	e.gone = true
-	l := e.conn.Load()
-	l.ready.Store(false)
-	l.sc.Shutdown()
+	e.conn.Load().shutdown()
 }
 
 // connect starts connecting if the connection is idle.
-func (e *entry) connect() {
-	if l := e.conn.Load(); l.idle.CompareAndSwap(true, false) {
-		l.sc.Connect()
-	}
-}
+func (e *entry) connect() { e.conn.Load().connect(e.lb.limit.Load()) }
+
+// warm is connect for a connection of an aperture that no request needs yet.
+func (e *entry) warm() { e.conn.Load().connect(cmp.Or(e.lb.limit.Load(), eagerConnects)) }
 
 // changed is called by gRPC, one call at a time, when the connection changes.
 func (e *entry) changed(l *nodeConn, s balancer.SubConnState) {
@@ -83,10 +68,13 @@ func (e *entry) changed(l *nodeConn, s balancer.SubConnState) {
 	if b.closed || e.gone || e.conn.Load() != l || s.ConnectivityState == connectivity.Shutdown {
 		return
 	}
+	if n := e.node.Load(); n != nil && e.state == connectivity.Connecting {
+		n.RecordConnect(time.Since(e.began), s.ConnectivityState == connectivity.Ready)
+		l.settle()
+	}
 	e.state = s.ConnectivityState
 	e.slow = false
 	l.ready.Store(e.state == connectivity.Ready)
-	l.idle.Store(e.state == connectivity.Idle)
 	switch e.state {
 	case connectivity.Ready:
 		e.failed = false
@@ -95,6 +83,7 @@ func (e *entry) changed(l *nodeConn, s balancer.SubConnState) {
 		b.lastErr = s.ConnectionError
 		b.cc.ResolveNow(resolver.ResolveNowOptions{})
 	case connectivity.Idle:
+		l.phase.Store(phaseIdle)
 		if !e.failed {
 			// The server went away: perhaps the resolver knows of others.
 			b.cc.ResolveNow(resolver.ResolveNowOptions{})
@@ -103,8 +92,9 @@ func (e *entry) changed(l *nodeConn, s balancer.SubConnState) {
 			e.connect()
 		}
 	case connectivity.Connecting:
+		e.began = time.Now()
 		if b.aperture.Load() {
-			time.AfterFunc(slowConnect, func() { e.tooSlow(l) })
+			time.AfterFunc(balance.SlowConnect, func() { e.tooSlow(l) })
 		}
 	}
 	e.setStatus()
@@ -142,7 +132,7 @@ type connections struct{}
 func (connections) Connect(n *balance.Node) {
 	e := n.Value().(*entry)
 	e.wanted.Store(true)
-	e.connect()
+	e.warm()
 }
 
 // Release implements balance.Connections.
@@ -160,10 +150,15 @@ func (e *entry) release() {
 	if b.closed || e.gone || e.wanted.Load() || e.state == connectivity.Idle {
 		return
 	}
+	e.disconnect()
+}
+
+// disconnect replaces the connection with an idle one. lb.mu must be held.
+func (e *entry) disconnect() {
 	if err := e.renew(); err != nil {
 		logger.Errorf("endpoint %s: %v", keyOf(e.endpoint), err)
 		return
 	}
 	e.setStatus()
-	b.publish()
+	e.lb.publish()
 }

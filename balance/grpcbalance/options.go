@@ -29,6 +29,13 @@ var logger = grpclog.Component("switchyard_balance")
 //	                {"consecutive": 5, "successRate": 0.8, "window": "30s",
 //	                 "minRequests": 5, "ejectionTime": "5s", "maxEjectionTime": "300s"};
 //	                "consecutive": 0 or "successRate": 0 switches off that half
+//	replicas        connections to each endpoint, 1 (default) to 64
+//	probation       duration for which a healthy endpoint stays in use after the
+//	                resolver has removed it; by default none
+//	maxConnects     attempts to connect at the same time, 1 to 10000; by default
+//	                only an aperture's early connections are limited
+//	ping            {} or any of {"interval": "5s", "timeout": "4s"}; by default
+//	                there are no pings
 //
 // For all but switchyard_heap and switchyard_round_robin:
 //
@@ -51,8 +58,9 @@ var logger = grpclog.Component("switchyard_balance")
 type Options struct {
 	serviceconfig.LoadBalancingConfig
 
-	text   string // to see whether two are the same
-	config balance.Config
+	text                  string // to see whether two are the same
+	config                balance.Config
+	replicas, maxConnects int
 }
 
 // kind is one of the policies.
@@ -78,6 +86,17 @@ func into[T any](target *T, what string) field {
 	return func(raw json.RawMessage) error {
 		if string(raw) == "null" || json.Unmarshal(raw, target) != nil {
 			return fmt.Errorf("is %s; it must be %s", raw, what)
+		}
+		return nil
+	}
+}
+
+// count reads a whole number from 1 to most.
+func count(target *int, most int) field {
+	return func(raw json.RawMessage) error {
+		*target = 0 // Unmarshal ignores null.
+		if json.Unmarshal(raw, target) != nil || *target < 1 || *target > most {
+			return fmt.Errorf("is %s; it must be a whole number from 1 to %d", raw, most)
 		}
 		return nil
 	}
@@ -207,12 +226,20 @@ func (k kind) parse(raw json.RawMessage) (*Options, error) {
 	if len(raw) == 0 {
 		raw = json.RawMessage("{}")
 	}
-	c := balance.Config{Load: k.load}
+	o := &Options{text: string(raw), config: balance.Config{Load: k.load}, replicas: 1}
+	c := &o.config
 	accrual := defaultAccrual()
 	fields := map[string]field{
 		"name":           into(&c.Name, "a text"),
 		"panic":          panicMode(&c.Panic),
 		"failureAccrual": accrual.parse,
+		"replicas":       count(&o.replicas, balance.MaxReplicas),
+		"maxConnects":    count(&o.maxConnects, 10_000),
+		"probation":      duration(&c.Probation),
+		"ping": func(raw json.RawMessage) error {
+			c.Ping = &balance.Ping{Send: sendPing}
+			return parseObject(raw, "ping.", map[string]field{"interval": duration(&c.Ping.Interval), "timeout": duration(&c.Ping.Timeout)})
+		},
 	}
 	if k.load == balance.PeakEWMA {
 		fields["decay"] = duration(&c.Decay)
@@ -262,5 +289,5 @@ func (k kind) parse(raw json.RawMessage) (*Options, error) {
 	if err := c.Check(); err != nil {
 		return nil, fmt.Errorf("%s: %s", k.name, strings.TrimPrefix(err.Error(), "balance: "))
 	}
-	return &Options{text: string(raw), config: c}, nil
+	return o, nil
 }

@@ -3,6 +3,7 @@ package grpcbalance
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"google.golang.org/grpc/balancer"
 
@@ -82,11 +83,33 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	return balancer.PickResult{}, balancer.ErrNoSubConnAvailable
 }
 
+// request is a call in progress. A closure would cost an allocation per pick,
+// so requests are reused, which is safe because gRPC reports each end once.
+type request struct {
+	pick    balance.Pick
+	attempt *retry.Attempt
+	done    func(balancer.DoneInfo) // the method finish
+}
+
+var requests sync.Pool
+
+// done returns the function with which gRPC reports the end of a call.
 func done(pick balance.Pick, attempt *retry.Attempt) func(balancer.DoneInfo) {
-	return func(info balancer.DoneInfo) {
-		if attempt != nil && info.Err != nil && !info.BytesSent {
-			attempt.NotSent()
-		}
-		pick.Done(outcomeOf(info))
+	r, ok := requests.Get().(*request)
+	if !ok {
+		r = &request{}
+		r.done = r.finish
 	}
+	r.pick, r.attempt = pick, attempt
+	return r.done
+}
+
+func (r *request) finish(info balancer.DoneInfo) {
+	pick, attempt := r.pick, r.attempt
+	*r = request{done: r.done}
+	requests.Put(r)
+	if attempt != nil && info.Err != nil && !info.BytesSent {
+		attempt.NotSent()
+	}
+	pick.Done(outcomeOf(info))
 }

@@ -29,6 +29,7 @@ var Switchyard = Rules{
 
 		// What puts the pure packages into gRPC, net/http and Prometheus.
 		"balance/grpcbalance": 2,
+		"balance/statuspage":  2,
 		"retry/grpcretry":     2,
 		"httpclient":          2,
 		"clientmetrics":       2,
