@@ -3,14 +3,14 @@ package store
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"math"
 	"net"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -21,9 +21,6 @@ import (
 
 // DefaultTimeout is the default of Options.Timeout.
 const DefaultTimeout = 30 * time.Second
-
-// mapReads bounds the reads of one MapRead that run at once.
-const mapReads = 32
 
 // Options are the options of Dial.
 type Options struct {
@@ -38,6 +35,13 @@ type Options struct {
 	// Timeout limits Dial and each call if their context has no deadline. The
 	// default is DefaultTimeout.
 	Timeout time.Duration
+	// Zone is the zone of this process, as in the setting node.zone. Reads with
+	// [PreferReplica] and [PreferMaster] go to the nearest replica that answers.
+	Zone string
+	// ZoneWeights are the distances from this process to zones, 0 or more, in any
+	// unit. If Zone is not listed it has 0. Other zones that are not listed are
+	// the farthest.
+	ZoneWeights map[string]int
 	// Logger logs when nodes join and leave. By default, nothing is logged.
 	Logger *slog.Logger
 }
@@ -54,6 +58,12 @@ func (o *Options) check() error {
 	if o.Timeout < 0 {
 		return newError(InvalidOptions, "the timeout %v is negative", o.Timeout)
 	}
+	o.ZoneWeights = maps.Clone(o.ZoneWeights)
+	for zone, weight := range o.ZoneWeights {
+		if weight < 0 {
+			return newError(InvalidOptions, "the weight %d of zone %q is negative", weight, zone)
+		}
+	}
 	if o.Timeout == 0 {
 		o.Timeout = DefaultTimeout
 	}
@@ -61,6 +71,13 @@ func (o *Options) check() error {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return nil
+}
+
+func (o *Options) distance(from, to string) int {
+	if weight, ok := o.ZoneWeights[to]; ok || from == to {
+		return weight
+	}
+	return math.MaxInt
 }
 
 // Client calls functions on the nodes that have the data. It follows changes of
@@ -83,10 +100,11 @@ type Client struct {
 	wanted  chan struct{} // somebody waits for the next look
 	sure    bool          // the bucket_count is that of a node that knew all buckets; only follow uses it
 
-	mu     sync.Mutex
-	closed bool
-	route  *route
-	looked chan struct{} // closed after the next look at the cluster
+	mu            sync.Mutex
+	closed        bool
+	undiscovering bool // see SetDiscovery
+	route         *route
+	looked        chan struct{} // closed after the next look at the cluster
 }
 
 // route is a router and the calls that go through it. A router has one bucket_count for its whole life.
@@ -131,6 +149,7 @@ func (c *Client) newRoute(buckets uint32) (*route, error) {
 	r, err := router.New(router.Options{
 		Topology: &c.topology, ClusterID: c.cluster, BucketCount: buckets, CallTimeout: c.options.Timeout,
 		Dial: []grpc.DialOption{c.security}, Secure: true, Logger: c.options.Logger,
+		Zone: c.options.Zone, ZoneDistance: c.options.distance,
 	})
 	return &route{Router: r}, err
 }
@@ -164,104 +183,6 @@ func (c *Client) Bucket(key ShardingKey) (Bucket, error) {
 	return Bucket(shard.BucketOf(hash, c.route.BucketCount())), nil
 }
 
-// Call runs a write function on the bucket of a key and returns its result.
-// When it returns, a majority of the replica set has stored the changes. If the
-// outcome of a write is unknown, it is not retried, and the error is
-// [OutcomeUnknown]. Do not change args after Call has returned because ctx
-// ended.
-func (c *Client) Call(ctx context.Context, key ShardingKey, function string, args []byte) (result []byte, err error) {
-	return c.callKey(ctx, key, true, func(ctx context.Context, r *router.Router, b shard.BucketID) ([]byte, error) {
-		return r.Call(ctx, b, router.CallRW, function, args)
-	})
-}
-
-// CallIdempotent is like Call, for write functions that can take effect more
-// than once without harm. It is retried if the outcome of an attempt is
-// unknown.
-func (c *Client) CallIdempotent(ctx context.Context, key ShardingKey, function string, args []byte) (result []byte, err error) {
-	return c.callKey(ctx, key, true, func(ctx context.Context, r *router.Router, b shard.BucketID) ([]byte, error) {
-		return r.CallIdempotent(ctx, b, function, args)
-	})
-}
-
-// Read runs a read function on the bucket of a key and returns its result. The
-// function sees every write that completed before Read was called.
-func (c *Client) Read(ctx context.Context, key ShardingKey, function string, args []byte) (result []byte, err error) {
-	return c.callKey(ctx, key, false, func(ctx context.Context, r *router.Router, b shard.BucketID) ([]byte, error) {
-		return r.Call(ctx, b, router.CallMR, function, args)
-	})
-}
-
-func (c *Client) callKey(ctx context.Context, key ShardingKey, write bool, call func(context.Context, *router.Router, shard.BucketID) ([]byte, error)) (result []byte, err error) {
-	hash, err := key.Hash()
-	if err != nil {
-		return nil, withCode(err, write)
-	}
-	err = c.do(ctx, func(ctx context.Context, r *router.Router) (err error) {
-		result, err = call(ctx, r, shard.BucketOf(hash, r.BucketCount()))
-		return err
-	})
-	return result, withCode(err, write)
-}
-
-// MapCall runs a write function on every bucket and returns the results by
-// bucket. No bucket moves in the meantime, so the function runs exactly once on
-// each.
-//
-// If the error is a [*MapError], the function failed on some buckets. The
-// results of the others are returned, and their changes are kept. After any
-// other error, the function has not run on any bucket.
-func (c *Client) MapCall(ctx context.Context, function string, args []byte) (map[Bucket][]byte, error) {
-	var results map[shard.BucketID][]byte
-	err := c.do(ctx, func(ctx context.Context, r *router.Router) (err error) {
-		results, err = r.MapCallRW(ctx, nil, function, args)
-		return err
-	})
-	if partly, ok := errors.AsType[*router.MapError](err); ok {
-		return byBucket(results), newMapError(partly)
-	}
-	if err != nil {
-		return nil, withCode(err, true)
-	}
-	return byBucket(results), nil
-}
-
-// MapRead runs a read function on every bucket and returns the results by
-// bucket. Each bucket is read at a different moment, as by Read. MapRead stops
-// at the first error.
-func (c *Client) MapRead(ctx context.Context, function string, args []byte) (map[Bucket][]byte, error) {
-	var results map[Bucket][]byte
-	err := c.do(ctx, func(ctx context.Context, r *router.Router) error {
-		// By bucket_count, which may be another one at the next try.
-		found := make([][]byte, r.BucketCount())
-		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(mapReads)
-		for i := range found {
-			g.Go(func() (err error) {
-				found[i], err = r.Call(ctx, shard.BucketID(i+1), router.CallMR, function, args)
-				return err
-			})
-		}
-		if err := g.Wait(); err != nil {
-			return err
-		}
-		results = make(map[Bucket][]byte, len(found))
-		for i, result := range found {
-			results[Bucket(i+1)] = result
-		}
-		return nil
-	})
-	return results, withCode(err, false)
-}
-
-func byBucket(results map[shard.BucketID][]byte) map[Bucket][]byte {
-	out := make(map[Bucket][]byte, len(results))
-	for b, result := range results {
-		out[Bucket(b)] = result
-	}
-	return out
-}
-
 // within gives a context without a deadline one.
 func (c *Client) within(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
@@ -280,7 +201,7 @@ func (c *Client) do(ctx context.Context, call func(context.Context, *router.Rout
 		c.mu.Lock()
 		if c.closed {
 			c.mu.Unlock()
-			return newError(Closed, "the client is closed")
+			return errClosed
 		}
 		r, looked := c.route, c.looked
 		r.calls.Add(1)
@@ -291,9 +212,7 @@ func (c *Client) do(ctx context.Context, call func(context.Context, *router.Rout
 		stop()
 		r.calls.Done()
 
-		// Not an error that another one wraps: of a MapCall something has been done then.
-		e, ok := err.(*shard.Error)
-		if !ok || e.Code != shard.NoRouteToBucket && e.Code != shard.InvalidConfig {
+		if !outdated(err) {
 			return err
 		}
 		select {
@@ -307,4 +226,40 @@ func (c *Client) do(ctx context.Context, call func(context.Context, *router.Rout
 			return fmt.Errorf("%w: %w", err, ctx.Err())
 		}
 	}
+}
+
+var errClosed = newError(Closed, "the client is closed")
+
+// outdated reports whether nothing was done because the client may have missed a change of the cluster. An
+// error that another one wraps does not count: an earlier attempt may have taken effect then.
+func outdated(err error) bool {
+	e, ok := err.(*shard.Error)
+	return ok && (e.Code == shard.NoRouteToBucket || e.Code == shard.InvalidConfig || e.Code == shard.NoSuchReplicaSet)
+}
+
+// background runs fn with a context that ends with the client, which waits for fn. If the client is closed,
+// fn runs at once with a context that has ended.
+func (c *Client) background(fn func(context.Context)) (stop context.CancelFunc) {
+	ctx, stop := context.WithCancel(c.ctx)
+	c.mu.Lock()
+	closed := c.closed
+	if !closed {
+		c.running.Go(func() {
+			defer stop()
+			fn(ctx)
+		})
+	}
+	c.mu.Unlock()
+	if closed {
+		stop()
+		fn(ctx)
+	}
+	return stop
+}
+
+// current returns the router of now, and a channel that is closed when it may have been replaced.
+func (c *Client) current() (*router.Router, <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.route.Router, c.looked
 }

@@ -26,7 +26,7 @@ const (
 	// OutcomeUnknown means that a write was in progress when its node or
 	// connection was lost, or the call timed out. The write may have taken
 	// effect, may still do so, or may never do so. Read the data to find out,
-	// or use CallIdempotent.
+	// or repeat the call if it had a [RequestID].
 	OutcomeUnknown
 	// Overloaded means that nothing was done, because too many calls are in
 	// flight. Retry later with fewer calls.
@@ -46,11 +46,15 @@ const (
 	InvalidOptions
 	// Closed means that nothing was done, because the client has been closed.
 	Closed
+	// RefLost means that a [Ref] may have ended early, because the master changed
+	// or could not be reached. The bucket may have moved.
+	RefLost
 )
 
 var codeNames = map[Code]string{
 	Unavailable: "unavailable", OutcomeUnknown: "outcome unknown", Overloaded: "overloaded", FunctionNotFound: "function not found",
 	FunctionFailed: "function failed", InvalidArguments: "invalid arguments", InvalidOptions: "invalid options", Closed: "closed",
+	RefLost: "reference lost",
 }
 
 // Error returns the name of the code.
@@ -85,6 +89,7 @@ var codes = map[shard.Code]Code{
 	shard.ArgumentsTooLarge: InvalidArguments,
 	shard.InvalidArguments:  InvalidArguments,
 	shard.InvalidConfig:     InvalidOptions,
+	shard.NoSuchReplicaSet:  InvalidArguments,
 }
 
 // withCode gives an error of a router its code.

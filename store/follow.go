@@ -85,6 +85,7 @@ func (c *Client) look() error {
 	c.mu.Lock()
 	old := c.route
 	c.route = next
+	next.SetDiscovery(!c.undiscovering)
 	c.mu.Unlock()
 	c.running.Go(func() {
 		old.calls.Wait()

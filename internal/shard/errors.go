@@ -62,7 +62,7 @@ const (
 	BucketIsPinned Code = 24
 	// TooManyReceiving: the replica set receives as many buckets as it may.
 	TooManyReceiving Code = 25
-	// StorageIsReferenced: a map-reduce call holds the storage.
+	// StorageIsReferenced: a client keeps the bucket from moving.
 	StorageIsReferenced Code = 26
 	// StorageRefAdd: a reference could not be taken.
 	StorageRefAdd Code = 27
@@ -147,7 +147,7 @@ var codeTable = map[Code]codeInfo{
 	InvalidConfig:         {"INVALID_CFG", reason.Internal, "invalid configuration"},
 	BucketIsPinned:        {"BUCKET_IS_PINNED", reason.Internal, "the bucket is pinned"},
 	TooManyReceiving:      {"TOO_MANY_RECEIVING", reason.Internal, "too many buckets are moving to this replica set"},
-	StorageIsReferenced:   {"STORAGE_IS_REFERENCED", reason.Internal, "a call on all buckets is in progress"},
+	StorageIsReferenced:   {"STORAGE_IS_REFERENCED", reason.Internal, "a client holds a reference to the bucket"},
 	StorageRefAdd:         {"STORAGE_REF_ADD", reason.Internal, "the storage cannot be referenced"},
 	StorageRefUse:         {"STORAGE_REF_USE", reason.Internal, "the reference cannot be used"},
 	StorageRefDelete:      {"STORAGE_REF_DEL", reason.Internal, "the reference cannot be released"},

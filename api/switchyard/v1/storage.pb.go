@@ -1228,7 +1228,9 @@ type StorageInfoResponse struct {
 	Group string `protobuf:"bytes,29,opt,name=group,proto3" json:"group,omitempty"`
 	// The latest generation of each name of a replica set, including its own. The first use of a
 	// name is generation 0, which is left out. All earlier generations were removed.
-	Generations   map[string]uint64 `protobuf:"bytes,30,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Generations map[string]uint64 `protobuf:"bytes,30,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// How far this member was at some moments of the past, oldest first.
+	History       []*AppliedMark `protobuf:"bytes,31,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1473,6 +1475,66 @@ func (x *StorageInfoResponse) GetGenerations() map[string]uint64 {
 	return nil
 }
 
+func (x *StorageInfoResponse) GetHistory() []*AppliedMark {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// AppliedMark says that a member had applied a command some time ago.
+type AppliedMark struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Applied       uint64                 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
+	Age           *durationpb.Duration   `protobuf:"bytes,2,opt,name=age,proto3" json:"age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppliedMark) Reset() {
+	*x = AppliedMark{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppliedMark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppliedMark) ProtoMessage() {}
+
+func (x *AppliedMark) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppliedMark.ProtoReflect.Descriptor instead.
+func (*AppliedMark) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *AppliedMark) GetApplied() uint64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+func (x *AppliedMark) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
 type StorageAlert struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 (yellow), 2 (orange) or 3 (red).
@@ -1486,7 +1548,7 @@ type StorageAlert struct {
 
 func (x *StorageAlert) Reset() {
 	*x = StorageAlert{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[14]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1560,7 @@ func (x *StorageAlert) String() string {
 func (*StorageAlert) ProtoMessage() {}
 
 func (x *StorageAlert) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[14]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1573,7 @@ func (x *StorageAlert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageAlert.ProtoReflect.Descriptor instead.
 func (*StorageAlert) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StorageAlert) GetLevel() uint32 {
@@ -1541,15 +1603,16 @@ type RefRequest struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// How long it holds at most.
 	Timeout *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// What the caller wants to call; empty for all.
-	Buckets       []uint32 `protobuf:"varint,3,rep,packed,name=buckets,proto3" json:"buckets,omitempty"`
+	Bucket  uint32               `protobuf:"varint,4,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	// The reference must exist already, else STORAGE_REF_USE.
+	Extend        bool `protobuf:"varint,5,opt,name=extend,proto3" json:"extend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RefRequest) Reset() {
 	*x = RefRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[15]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1624,7 @@ func (x *RefRequest) String() string {
 func (*RefRequest) ProtoMessage() {}
 
 func (x *RefRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[15]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1637,7 @@ func (x *RefRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefRequest.ProtoReflect.Descriptor instead.
 func (*RefRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RefRequest) GetId() string {
@@ -1591,24 +1654,29 @@ func (x *RefRequest) GetTimeout() *durationpb.Duration {
 	return nil
 }
 
-func (x *RefRequest) GetBuckets() []uint32 {
+func (x *RefRequest) GetBucket() uint32 {
 	if x != nil {
-		return x.Buckets
+		return x.Bucket
 	}
-	return nil
+	return 0
+}
+
+func (x *RefRequest) GetExtend() bool {
+	if x != nil {
+		return x.Extend
+	}
+	return false
 }
 
 type RefResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Those of the buckets asked for that can be written here, as ranges.
-	Buckets       []*BucketRange `protobuf:"bytes,1,rep,name=buckets,proto3" json:"buckets,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RefResponse) Reset() {
 	*x = RefResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[16]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1620,7 +1688,7 @@ func (x *RefResponse) String() string {
 func (*RefResponse) ProtoMessage() {}
 
 func (x *RefResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[16]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1633,14 +1701,7 @@ func (x *RefResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefResponse.ProtoReflect.Descriptor instead.
 func (*RefResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{16}
-}
-
-func (x *RefResponse) GetBuckets() []*BucketRange {
-	if x != nil {
-		return x.Buckets
-	}
-	return nil
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{17}
 }
 
 type UnrefRequest struct {
@@ -1652,7 +1713,7 @@ type UnrefRequest struct {
 
 func (x *UnrefRequest) Reset() {
 	*x = UnrefRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[17]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1725,7 @@ func (x *UnrefRequest) String() string {
 func (*UnrefRequest) ProtoMessage() {}
 
 func (x *UnrefRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[17]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1738,7 @@ func (x *UnrefRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnrefRequest.ProtoReflect.Descriptor instead.
 func (*UnrefRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UnrefRequest) GetId() string {
@@ -1695,7 +1756,7 @@ type UnrefResponse struct {
 
 func (x *UnrefResponse) Reset() {
 	*x = UnrefResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[18]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1768,7 @@ func (x *UnrefResponse) String() string {
 func (*UnrefResponse) ProtoMessage() {}
 
 func (x *UnrefResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[18]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,25 +1781,29 @@ func (x *UnrefResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnrefResponse.ProtoReflect.Descriptor instead.
 func (*UnrefResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{19}
 }
 
 type MapCallRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The Ref under which it runs; empty for reads.
-	Ref      string `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
-	Function string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
-	Args     []byte `protobuf:"bytes,3,opt,name=args,proto3" json:"args,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Function string                 `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
+	Args     []byte                 `protobuf:"bytes,3,opt,name=args,proto3" json:"args,omitempty"`
 	// WRITE, READ or READ_ANY.
-	Kind          StorageCallKind `protobuf:"varint,4,opt,name=kind,proto3,enum=switchyard.v1.StorageCallKind" json:"kind,omitempty"`
-	Buckets       []*BucketRange  `protobuf:"bytes,5,rep,name=buckets,proto3" json:"buckets,omitempty"`
+	Kind StorageCallKind `protobuf:"varint,4,opt,name=kind,proto3,enum=switchyard.v1.StorageCallKind" json:"kind,omitempty"`
+	// In ascending order.
+	Buckets []*BucketRange `protobuf:"bytes,5,rep,name=buckets,proto3" json:"buckets,omitempty"`
+	// Further arguments, by bucket.
+	BucketArgs map[uint32][]byte `protobuf:"bytes,6,rep,name=bucket_args,json=bucketArgs,proto3" json:"bucket_args,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The function is a set function: it runs once over those of the buckets that are here, or over all
+	// that are here if none is named. Its result comes last and has the id 0.
+	Together      bool `protobuf:"varint,7,opt,name=together,proto3" json:"together,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MapCallRequest) Reset() {
 	*x = MapCallRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[19]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1815,7 @@ func (x *MapCallRequest) String() string {
 func (*MapCallRequest) ProtoMessage() {}
 
 func (x *MapCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[19]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,14 +1828,7 @@ func (x *MapCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapCallRequest.ProtoReflect.Descriptor instead.
 func (*MapCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{19}
-}
-
-func (x *MapCallRequest) GetRef() string {
-	if x != nil {
-		return x.Ref
-	}
-	return ""
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MapCallRequest) GetFunction() string {
@@ -1801,6 +1859,20 @@ func (x *MapCallRequest) GetBuckets() []*BucketRange {
 	return nil
 }
 
+func (x *MapCallRequest) GetBucketArgs() map[uint32][]byte {
+	if x != nil {
+		return x.BucketArgs
+	}
+	return nil
+}
+
+func (x *MapCallRequest) GetTogether() bool {
+	if x != nil {
+		return x.Together
+	}
+	return false
+}
+
 type MapCallResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The id of a result is its bucket.
@@ -1811,7 +1883,7 @@ type MapCallResponse struct {
 
 func (x *MapCallResponse) Reset() {
 	*x = MapCallResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[20]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1823,7 +1895,7 @@ func (x *MapCallResponse) String() string {
 func (*MapCallResponse) ProtoMessage() {}
 
 func (x *MapCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[20]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1836,7 +1908,7 @@ func (x *MapCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapCallResponse.ProtoReflect.Descriptor instead.
 func (*MapCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MapCallResponse) GetResults() []*StorageResult {
@@ -1856,7 +1928,7 @@ type SendBucketsRequest struct {
 
 func (x *SendBucketsRequest) Reset() {
 	*x = SendBucketsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[21]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +1940,7 @@ func (x *SendBucketsRequest) String() string {
 func (*SendBucketsRequest) ProtoMessage() {}
 
 func (x *SendBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[21]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +1953,7 @@ func (x *SendBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendBucketsRequest.ProtoReflect.Descriptor instead.
 func (*SendBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SendBucketsRequest) GetBuckets() []uint32 {
@@ -1910,7 +1982,7 @@ type SendBucketsResponse struct {
 
 func (x *SendBucketsResponse) Reset() {
 	*x = SendBucketsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[22]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +1994,7 @@ func (x *SendBucketsResponse) String() string {
 func (*SendBucketsResponse) ProtoMessage() {}
 
 func (x *SendBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[22]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2007,7 @@ func (x *SendBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendBucketsResponse.ProtoReflect.Descriptor instead.
 func (*SendBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SendBucketsResponse) GetFailed() []*StorageResult {
@@ -1961,7 +2033,7 @@ type CancelSendsRequest struct {
 
 func (x *CancelSendsRequest) Reset() {
 	*x = CancelSendsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[23]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2045,7 @@ func (x *CancelSendsRequest) String() string {
 func (*CancelSendsRequest) ProtoMessage() {}
 
 func (x *CancelSendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[23]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2058,7 @@ func (x *CancelSendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelSendsRequest.ProtoReflect.Descriptor instead.
 func (*CancelSendsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelSendsRequest) GetBuckets() []uint32 {
@@ -2004,7 +2076,7 @@ type CancelSendsResponse struct {
 
 func (x *CancelSendsResponse) Reset() {
 	*x = CancelSendsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[24]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2016,7 +2088,7 @@ func (x *CancelSendsResponse) String() string {
 func (*CancelSendsResponse) ProtoMessage() {}
 
 func (x *CancelSendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[24]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2029,7 +2101,7 @@ func (x *CancelSendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelSendsResponse.ProtoReflect.Descriptor instead.
 func (*CancelSendsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{25}
 }
 
 type ChangeBucketsRequest struct {
@@ -2042,7 +2114,7 @@ type ChangeBucketsRequest struct {
 
 func (x *ChangeBucketsRequest) Reset() {
 	*x = ChangeBucketsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[25]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2126,7 @@ func (x *ChangeBucketsRequest) String() string {
 func (*ChangeBucketsRequest) ProtoMessage() {}
 
 func (x *ChangeBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[25]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2139,7 @@ func (x *ChangeBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeBucketsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChangeBucketsRequest) GetBuckets() []uint32 {
@@ -2092,7 +2164,7 @@ type ChangeBucketsResponse struct {
 
 func (x *ChangeBucketsResponse) Reset() {
 	*x = ChangeBucketsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[26]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2176,7 @@ func (x *ChangeBucketsResponse) String() string {
 func (*ChangeBucketsResponse) ProtoMessage() {}
 
 func (x *ChangeBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[26]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2189,7 @@ func (x *ChangeBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeBucketsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{27}
 }
 
 type ListBucketsRequest struct {
@@ -2132,7 +2204,7 @@ type ListBucketsRequest struct {
 
 func (x *ListBucketsRequest) Reset() {
 	*x = ListBucketsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[27]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2216,7 @@ func (x *ListBucketsRequest) String() string {
 func (*ListBucketsRequest) ProtoMessage() {}
 
 func (x *ListBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[27]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2229,7 @@ func (x *ListBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBucketsRequest.ProtoReflect.Descriptor instead.
 func (*ListBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListBucketsRequest) GetStates() []uint32 {
@@ -2183,7 +2255,7 @@ type ListBucketsResponse struct {
 
 func (x *ListBucketsResponse) Reset() {
 	*x = ListBucketsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[28]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2267,7 @@ func (x *ListBucketsResponse) String() string {
 func (*ListBucketsResponse) ProtoMessage() {}
 
 func (x *ListBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[28]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2280,7 @@ func (x *ListBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBucketsResponse.ProtoReflect.Descriptor instead.
 func (*ListBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListBucketsResponse) GetBuckets() []*ListBucketsResponse_Bucket {
@@ -2228,7 +2300,7 @@ type CheckBucketsRequest struct {
 
 func (x *CheckBucketsRequest) Reset() {
 	*x = CheckBucketsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[29]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2312,7 @@ func (x *CheckBucketsRequest) String() string {
 func (*CheckBucketsRequest) ProtoMessage() {}
 
 func (x *CheckBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[29]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2325,7 @@ func (x *CheckBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBucketsRequest.ProtoReflect.Descriptor instead.
 func (*CheckBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CheckBucketsRequest) GetBuckets() []uint32 {
@@ -2274,7 +2346,7 @@ type CheckBucketsResponse struct {
 
 func (x *CheckBucketsResponse) Reset() {
 	*x = CheckBucketsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[30]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2286,7 +2358,7 @@ func (x *CheckBucketsResponse) String() string {
 func (*CheckBucketsResponse) ProtoMessage() {}
 
 func (x *CheckBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[30]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2299,7 +2371,7 @@ func (x *CheckBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBucketsResponse.ProtoReflect.Descriptor instead.
 func (*CheckBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CheckBucketsResponse) GetBuckets() []*CheckBucketsResponse_Bucket {
@@ -2328,7 +2400,7 @@ type CompareRowsRequest struct {
 
 func (x *CompareRowsRequest) Reset() {
 	*x = CompareRowsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[31]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2412,7 @@ func (x *CompareRowsRequest) String() string {
 func (*CompareRowsRequest) ProtoMessage() {}
 
 func (x *CompareRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[31]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2425,7 @@ func (x *CompareRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareRowsRequest.ProtoReflect.Descriptor instead.
 func (*CompareRowsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CompareRowsRequest) GetFrom() []byte {
@@ -2388,7 +2460,7 @@ type CompareRowsResponse struct {
 
 func (x *CompareRowsResponse) Reset() {
 	*x = CompareRowsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[32]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2400,7 +2472,7 @@ func (x *CompareRowsResponse) String() string {
 func (*CompareRowsResponse) ProtoMessage() {}
 
 func (x *CompareRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[32]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2413,7 +2485,7 @@ func (x *CompareRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareRowsResponse.ProtoReflect.Descriptor instead.
 func (*CompareRowsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CompareRowsResponse) GetNext() []byte {
@@ -2471,7 +2543,7 @@ type RowDifference struct {
 
 func (x *RowDifference) Reset() {
 	*x = RowDifference{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[33]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2555,7 @@ func (x *RowDifference) String() string {
 func (*RowDifference) ProtoMessage() {}
 
 func (x *RowDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[33]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2568,7 @@ func (x *RowDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowDifference.ProtoReflect.Descriptor instead.
 func (*RowDifference) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RowDifference) GetBucket() uint32 {
@@ -2530,7 +2602,7 @@ type SumRowsRequest struct {
 
 func (x *SumRowsRequest) Reset() {
 	*x = SumRowsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[34]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2542,7 +2614,7 @@ func (x *SumRowsRequest) String() string {
 func (*SumRowsRequest) ProtoMessage() {}
 
 func (x *SumRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[34]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2555,7 +2627,7 @@ func (x *SumRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SumRowsRequest.ProtoReflect.Descriptor instead.
 func (*SumRowsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SumRowsRequest) GetLook() uint64 {
@@ -2578,7 +2650,7 @@ type SumRowsResponse struct {
 
 func (x *SumRowsResponse) Reset() {
 	*x = SumRowsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[35]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2662,7 @@ func (x *SumRowsResponse) String() string {
 func (*SumRowsResponse) ProtoMessage() {}
 
 func (x *SumRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[35]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2675,7 @@ func (x *SumRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SumRowsResponse.ProtoReflect.Descriptor instead.
 func (*SumRowsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SumRowsResponse) GetParts() []*SumRowsResponse_Part {
@@ -2636,7 +2708,7 @@ type DiscardRowsRequest struct {
 
 func (x *DiscardRowsRequest) Reset() {
 	*x = DiscardRowsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[36]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2720,7 @@ func (x *DiscardRowsRequest) String() string {
 func (*DiscardRowsRequest) ProtoMessage() {}
 
 func (x *DiscardRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[36]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2733,7 @@ func (x *DiscardRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRowsRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRowsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DiscardRowsRequest) GetReason() string {
@@ -2679,7 +2751,7 @@ type DiscardRowsResponse struct {
 
 func (x *DiscardRowsResponse) Reset() {
 	*x = DiscardRowsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[37]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2763,7 @@ func (x *DiscardRowsResponse) String() string {
 func (*DiscardRowsResponse) ProtoMessage() {}
 
 func (x *DiscardRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[37]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2776,7 @@ func (x *DiscardRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRowsResponse.ProtoReflect.Descriptor instead.
 func (*DiscardRowsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{38}
 }
 
 type VerifyFilesRequest struct {
@@ -2717,7 +2789,7 @@ type VerifyFilesRequest struct {
 
 func (x *VerifyFilesRequest) Reset() {
 	*x = VerifyFilesRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2729,7 +2801,7 @@ func (x *VerifyFilesRequest) String() string {
 func (*VerifyFilesRequest) ProtoMessage() {}
 
 func (x *VerifyFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2742,7 +2814,7 @@ func (x *VerifyFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyFilesRequest.ProtoReflect.Descriptor instead.
 func (*VerifyFilesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *VerifyFilesRequest) GetFrom() uint64 {
@@ -2766,7 +2838,7 @@ type VerifyFilesResponse struct {
 
 func (x *VerifyFilesResponse) Reset() {
 	*x = VerifyFilesResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2850,7 @@ func (x *VerifyFilesResponse) String() string {
 func (*VerifyFilesResponse) ProtoMessage() {}
 
 func (x *VerifyFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +2863,7 @@ func (x *VerifyFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyFilesResponse.ProtoReflect.Descriptor instead.
 func (*VerifyFilesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *VerifyFilesResponse) GetNext() uint64 {
@@ -2839,7 +2911,7 @@ type BootstrapStorageRequest struct {
 
 func (x *BootstrapStorageRequest) Reset() {
 	*x = BootstrapStorageRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2851,7 +2923,7 @@ func (x *BootstrapStorageRequest) String() string {
 func (*BootstrapStorageRequest) ProtoMessage() {}
 
 func (x *BootstrapStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2864,7 +2936,7 @@ func (x *BootstrapStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapStorageRequest.ProtoReflect.Descriptor instead.
 func (*BootstrapStorageRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BootstrapStorageRequest) GetClusterId() string {
@@ -2945,7 +3017,7 @@ type BootstrapStorageResponse struct {
 
 func (x *BootstrapStorageResponse) Reset() {
 	*x = BootstrapStorageResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3029,7 @@ func (x *BootstrapStorageResponse) String() string {
 func (*BootstrapStorageResponse) ProtoMessage() {}
 
 func (x *BootstrapStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3042,7 @@ func (x *BootstrapStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapStorageResponse.ProtoReflect.Descriptor instead.
 func (*BootstrapStorageResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{42}
 }
 
 type SetWeightRequest struct {
@@ -2982,7 +3054,7 @@ type SetWeightRequest struct {
 
 func (x *SetWeightRequest) Reset() {
 	*x = SetWeightRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3066,7 @@ func (x *SetWeightRequest) String() string {
 func (*SetWeightRequest) ProtoMessage() {}
 
 func (x *SetWeightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3079,7 @@ func (x *SetWeightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWeightRequest.ProtoReflect.Descriptor instead.
 func (*SetWeightRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetWeightRequest) GetWeight() float64 {
@@ -3025,7 +3097,7 @@ type SetWeightResponse struct {
 
 func (x *SetWeightResponse) Reset() {
 	*x = SetWeightResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3109,7 @@ func (x *SetWeightResponse) String() string {
 func (*SetWeightResponse) ProtoMessage() {}
 
 func (x *SetWeightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3122,7 @@ func (x *SetWeightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWeightResponse.ProtoReflect.Descriptor instead.
 func (*SetWeightResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{44}
 }
 
 type SetLockRequest struct {
@@ -3062,7 +3134,7 @@ type SetLockRequest struct {
 
 func (x *SetLockRequest) Reset() {
 	*x = SetLockRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3146,7 @@ func (x *SetLockRequest) String() string {
 func (*SetLockRequest) ProtoMessage() {}
 
 func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3159,7 @@ func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockRequest.ProtoReflect.Descriptor instead.
 func (*SetLockRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetLockRequest) GetLocked() bool {
@@ -3105,7 +3177,7 @@ type SetLockResponse struct {
 
 func (x *SetLockResponse) Reset() {
 	*x = SetLockResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3189,7 @@ func (x *SetLockResponse) String() string {
 func (*SetLockResponse) ProtoMessage() {}
 
 func (x *SetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3202,7 @@ func (x *SetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockResponse.ProtoReflect.Descriptor instead.
 func (*SetLockResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{46}
 }
 
 type ForgetReplicaSetRequest struct {
@@ -3147,7 +3219,7 @@ type ForgetReplicaSetRequest struct {
 
 func (x *ForgetReplicaSetRequest) Reset() {
 	*x = ForgetReplicaSetRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3231,7 @@ func (x *ForgetReplicaSetRequest) String() string {
 func (*ForgetReplicaSetRequest) ProtoMessage() {}
 
 func (x *ForgetReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3244,7 @@ func (x *ForgetReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ForgetReplicaSetRequest) GetReplicaSet() string {
@@ -3204,7 +3276,7 @@ type ForgetReplicaSetResponse struct {
 
 func (x *ForgetReplicaSetResponse) Reset() {
 	*x = ForgetReplicaSetResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3288,7 @@ func (x *ForgetReplicaSetResponse) String() string {
 func (*ForgetReplicaSetResponse) ProtoMessage() {}
 
 func (x *ForgetReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3301,7 @@ func (x *ForgetReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{48}
 }
 
 type AddMemberRequest struct {
@@ -3241,7 +3313,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3253,7 +3325,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3266,7 +3338,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AddMemberRequest) GetMember() *StorageMember {
@@ -3284,7 +3356,7 @@ type AddMemberResponse struct {
 
 func (x *AddMemberResponse) Reset() {
 	*x = AddMemberResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3368,7 @@ func (x *AddMemberResponse) String() string {
 func (*AddMemberResponse) ProtoMessage() {}
 
 func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3381,7 @@ func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberResponse.ProtoReflect.Descriptor instead.
 func (*AddMemberResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{50}
 }
 
 type RemoveMemberRequest struct {
@@ -3321,7 +3393,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3333,7 +3405,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3346,7 +3418,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -3364,7 +3436,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3448,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3461,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{52}
 }
 
 type HandOverRequest struct {
@@ -3402,7 +3474,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3414,7 +3486,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3427,7 +3499,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HandOverRequest) GetId() string {
@@ -3445,7 +3517,7 @@ type HandOverResponse struct {
 
 func (x *HandOverResponse) Reset() {
 	*x = HandOverResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3529,7 @@ func (x *HandOverResponse) String() string {
 func (*HandOverResponse) ProtoMessage() {}
 
 func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3542,7 @@ func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
 func (*HandOverResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{54}
 }
 
 type RebalancerStatusRequest struct {
@@ -3481,7 +3553,7 @@ type RebalancerStatusRequest struct {
 
 func (x *RebalancerStatusRequest) Reset() {
 	*x = RebalancerStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3493,7 +3565,7 @@ func (x *RebalancerStatusRequest) String() string {
 func (*RebalancerStatusRequest) ProtoMessage() {}
 
 func (x *RebalancerStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3506,7 +3578,7 @@ func (x *RebalancerStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalancerStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalancerStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{55}
 }
 
 type RebalancerStatusResponse struct {
@@ -3535,7 +3607,7 @@ type RebalancerStatusResponse struct {
 
 func (x *RebalancerStatusResponse) Reset() {
 	*x = RebalancerStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3547,7 +3619,7 @@ func (x *RebalancerStatusResponse) String() string {
 func (*RebalancerStatusResponse) ProtoMessage() {}
 
 func (x *RebalancerStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3560,7 +3632,7 @@ func (x *RebalancerStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalancerStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalancerStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RebalancerStatusResponse) GetOn() bool {
@@ -3659,7 +3731,7 @@ type SetRebalancerRequest struct {
 
 func (x *SetRebalancerRequest) Reset() {
 	*x = SetRebalancerRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3671,7 +3743,7 @@ func (x *SetRebalancerRequest) String() string {
 func (*SetRebalancerRequest) ProtoMessage() {}
 
 func (x *SetRebalancerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3684,7 +3756,7 @@ func (x *SetRebalancerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancerRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalancerRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetRebalancerRequest) GetOn() bool {
@@ -3709,7 +3781,7 @@ type SetRebalancerResponse struct {
 
 func (x *SetRebalancerResponse) Reset() {
 	*x = SetRebalancerResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +3793,7 @@ func (x *SetRebalancerResponse) String() string {
 func (*SetRebalancerResponse) ProtoMessage() {}
 
 func (x *SetRebalancerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +3806,7 @@ func (x *SetRebalancerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancerResponse.ProtoReflect.Descriptor instead.
 func (*SetRebalancerResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
 }
 
 type StartSplitRequest struct {
@@ -3748,7 +3820,7 @@ type StartSplitRequest struct {
 
 func (x *StartSplitRequest) Reset() {
 	*x = StartSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3760,7 +3832,7 @@ func (x *StartSplitRequest) String() string {
 func (*StartSplitRequest) ProtoMessage() {}
 
 func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3773,7 +3845,7 @@ func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitRequest.ProtoReflect.Descriptor instead.
 func (*StartSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *StartSplitRequest) GetBucketCount() uint32 {
@@ -3798,7 +3870,7 @@ type StartSplitResponse struct {
 
 func (x *StartSplitResponse) Reset() {
 	*x = StartSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3810,7 +3882,7 @@ func (x *StartSplitResponse) String() string {
 func (*StartSplitResponse) ProtoMessage() {}
 
 func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3823,7 +3895,7 @@ func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitResponse.ProtoReflect.Descriptor instead.
 func (*StartSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
 }
 
 type SplitStatusRequest struct {
@@ -3834,7 +3906,7 @@ type SplitStatusRequest struct {
 
 func (x *SplitStatusRequest) Reset() {
 	*x = SplitStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +3918,7 @@ func (x *SplitStatusRequest) String() string {
 func (*SplitStatusRequest) ProtoMessage() {}
 
 func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +3931,7 @@ func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusRequest.ProtoReflect.Descriptor instead.
 func (*SplitStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
 }
 
 type SplitStatusResponse struct {
@@ -3889,7 +3961,7 @@ type SplitStatusResponse struct {
 
 func (x *SplitStatusResponse) Reset() {
 	*x = SplitStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3901,7 +3973,7 @@ func (x *SplitStatusResponse) String() string {
 func (*SplitStatusResponse) ProtoMessage() {}
 
 func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +3986,7 @@ func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusResponse.ProtoReflect.Descriptor instead.
 func (*SplitStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SplitStatusResponse) GetPhase() string {
@@ -4006,7 +4078,7 @@ type FinishSplitRequest struct {
 
 func (x *FinishSplitRequest) Reset() {
 	*x = FinishSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4018,7 +4090,7 @@ func (x *FinishSplitRequest) String() string {
 func (*FinishSplitRequest) ProtoMessage() {}
 
 func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4031,7 +4103,7 @@ func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitRequest.ProtoReflect.Descriptor instead.
 func (*FinishSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FinishSplitRequest) GetBucketCount() uint32 {
@@ -4056,7 +4128,7 @@ type FinishSplitResponse struct {
 
 func (x *FinishSplitResponse) Reset() {
 	*x = FinishSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4068,7 +4140,7 @@ func (x *FinishSplitResponse) String() string {
 func (*FinishSplitResponse) ProtoMessage() {}
 
 func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4081,7 +4153,7 @@ func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitResponse.ProtoReflect.Descriptor instead.
 func (*FinishSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{64}
 }
 
 type ViewRequest_Open struct {
@@ -4095,7 +4167,7 @@ type ViewRequest_Open struct {
 
 func (x *ViewRequest_Open) Reset() {
 	*x = ViewRequest_Open{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4179,7 @@ func (x *ViewRequest_Open) String() string {
 func (*ViewRequest_Open) ProtoMessage() {}
 
 func (x *ViewRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4151,7 +4223,7 @@ type ViewRequest_Scan struct {
 
 func (x *ViewRequest_Scan) Reset() {
 	*x = ViewRequest_Scan{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4163,7 +4235,7 @@ func (x *ViewRequest_Scan) String() string {
 func (*ViewRequest_Scan) ProtoMessage() {}
 
 func (x *ViewRequest_Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4296,7 @@ type ViewResponse_Value struct {
 
 func (x *ViewResponse_Value) Reset() {
 	*x = ViewResponse_Value{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4236,7 +4308,7 @@ func (x *ViewResponse_Value) String() string {
 func (*ViewResponse_Value) ProtoMessage() {}
 
 func (x *ViewResponse_Value) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4276,7 +4348,7 @@ type ViewResponse_Row struct {
 
 func (x *ViewResponse_Row) Reset() {
 	*x = ViewResponse_Row{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4288,7 +4360,7 @@ func (x *ViewResponse_Row) String() string {
 func (*ViewResponse_Row) ProtoMessage() {}
 
 func (x *ViewResponse_Row) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4332,7 +4404,7 @@ type ListBucketsResponse_Bucket struct {
 
 func (x *ListBucketsResponse_Bucket) Reset() {
 	*x = ListBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4344,7 +4416,7 @@ func (x *ListBucketsResponse_Bucket) String() string {
 func (*ListBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4357,7 +4429,7 @@ func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBucketsResponse_Bucket.ProtoReflect.Descriptor instead.
 func (*ListBucketsResponse_Bucket) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{28, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *ListBucketsResponse_Bucket) GetBucket() uint32 {
@@ -4410,7 +4482,7 @@ type CheckBucketsResponse_Bucket struct {
 
 func (x *CheckBucketsResponse_Bucket) Reset() {
 	*x = CheckBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4494,7 @@ func (x *CheckBucketsResponse_Bucket) String() string {
 func (*CheckBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +4507,7 @@ func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBucketsResponse_Bucket.ProtoReflect.Descriptor instead.
 func (*CheckBucketsResponse_Bucket) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{30, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{31, 0}
 }
 
 func (x *CheckBucketsResponse_Bucket) GetBucket() uint32 {
@@ -4499,7 +4571,7 @@ type SumRowsResponse_Part struct {
 
 func (x *SumRowsResponse_Part) Reset() {
 	*x = SumRowsResponse_Part{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4583,7 @@ func (x *SumRowsResponse_Part) String() string {
 func (*SumRowsResponse_Part) ProtoMessage() {}
 
 func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4596,7 @@ func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SumRowsResponse_Part.ProtoReflect.Descriptor instead.
 func (*SumRowsResponse_Part) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{35, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{36, 0}
 }
 
 func (x *SumRowsResponse_Part) GetBucket() uint32 {
@@ -4655,7 +4727,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"\xef\t\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"\xa5\n" +
+	"\n" +
 	"\x13StorageInfoResponse\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x1d\n" +
@@ -4694,33 +4767,42 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"incomplete\x18\x1c \x01(\bR\n" +
 	"incomplete\x12\x14\n" +
 	"\x05group\x18\x1d \x01(\tR\x05group\x12U\n" +
-	"\vgenerations\x18\x1e \x03(\v23.switchyard.v1.StorageInfoResponse.GenerationsEntryR\vgenerations\x1a:\n" +
+	"\vgenerations\x18\x1e \x03(\v23.switchyard.v1.StorageInfoResponse.GenerationsEntryR\vgenerations\x124\n" +
+	"\ahistory\x18\x1f \x03(\v2\x1a.switchyard.v1.AppliedMarkR\ahistory\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a>\n" +
 	"\x10GenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"L\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"T\n" +
+	"\vAppliedMark\x12\x18\n" +
+	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12+\n" +
+	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\"L\n" +
 	"\fStorageAlert\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\x05R\x04code\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text\"k\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\x87\x01\n" +
 	"\n" +
 	"RefRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x123\n" +
-	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x18\n" +
-	"\abuckets\x18\x03 \x03(\rR\abuckets\"C\n" +
-	"\vRefResponse\x124\n" +
-	"\abuckets\x18\x01 \x03(\v2\x1a.switchyard.v1.BucketRangeR\abuckets\"\x1e\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x16\n" +
+	"\x06bucket\x18\x04 \x01(\rR\x06bucket\x12\x16\n" +
+	"\x06extend\x18\x05 \x01(\bR\x06extendJ\x04\b\x03\x10\x04\"\x13\n" +
+	"\vRefResponseJ\x04\b\x01\x10\x02\"\x1e\n" +
 	"\fUnrefRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x0f\n" +
-	"\rUnrefResponse\"\xbc\x01\n" +
-	"\x0eMapCallRequest\x12\x10\n" +
-	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x1a\n" +
+	"\rUnrefResponse\"\xdb\x02\n" +
+	"\x0eMapCallRequest\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x12\n" +
 	"\x04args\x18\x03 \x01(\fR\x04args\x122\n" +
 	"\x04kind\x18\x04 \x01(\x0e2\x1e.switchyard.v1.StorageCallKindR\x04kind\x124\n" +
-	"\abuckets\x18\x05 \x03(\v2\x1a.switchyard.v1.BucketRangeR\abuckets\"I\n" +
+	"\abuckets\x18\x05 \x03(\v2\x1a.switchyard.v1.BucketRangeR\abuckets\x12N\n" +
+	"\vbucket_args\x18\x06 \x03(\v2-.switchyard.v1.MapCallRequest.BucketArgsEntryR\n" +
+	"bucketArgs\x12\x1a\n" +
+	"\btogether\x18\a \x01(\bR\btogether\x1a=\n" +
+	"\x0fBucketArgsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01J\x04\b\x01\x10\x02\"I\n" +
 	"\x0fMapCallResponse\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.switchyard.v1.StorageResultR\aresults\"P\n" +
 	"\x12SendBucketsRequest\x12\x18\n" +
@@ -4944,7 +5026,7 @@ func file_switchyard_v1_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
 var file_switchyard_v1_storage_proto_goTypes = []any{
 	(StorageCallKind)(0),                // 0: switchyard.v1.StorageCallKind
 	(BucketChange)(0),                   // 1: switchyard.v1.BucketChange
@@ -4963,67 +5045,69 @@ var file_switchyard_v1_storage_proto_goTypes = []any{
 	(*StorageMember)(nil),               // 14: switchyard.v1.StorageMember
 	(*BucketMove)(nil),                  // 15: switchyard.v1.BucketMove
 	(*StorageInfoResponse)(nil),         // 16: switchyard.v1.StorageInfoResponse
-	(*StorageAlert)(nil),                // 17: switchyard.v1.StorageAlert
-	(*RefRequest)(nil),                  // 18: switchyard.v1.RefRequest
-	(*RefResponse)(nil),                 // 19: switchyard.v1.RefResponse
-	(*UnrefRequest)(nil),                // 20: switchyard.v1.UnrefRequest
-	(*UnrefResponse)(nil),               // 21: switchyard.v1.UnrefResponse
-	(*MapCallRequest)(nil),              // 22: switchyard.v1.MapCallRequest
-	(*MapCallResponse)(nil),             // 23: switchyard.v1.MapCallResponse
-	(*SendBucketsRequest)(nil),          // 24: switchyard.v1.SendBucketsRequest
-	(*SendBucketsResponse)(nil),         // 25: switchyard.v1.SendBucketsResponse
-	(*CancelSendsRequest)(nil),          // 26: switchyard.v1.CancelSendsRequest
-	(*CancelSendsResponse)(nil),         // 27: switchyard.v1.CancelSendsResponse
-	(*ChangeBucketsRequest)(nil),        // 28: switchyard.v1.ChangeBucketsRequest
-	(*ChangeBucketsResponse)(nil),       // 29: switchyard.v1.ChangeBucketsResponse
-	(*ListBucketsRequest)(nil),          // 30: switchyard.v1.ListBucketsRequest
-	(*ListBucketsResponse)(nil),         // 31: switchyard.v1.ListBucketsResponse
-	(*CheckBucketsRequest)(nil),         // 32: switchyard.v1.CheckBucketsRequest
-	(*CheckBucketsResponse)(nil),        // 33: switchyard.v1.CheckBucketsResponse
-	(*CompareRowsRequest)(nil),          // 34: switchyard.v1.CompareRowsRequest
-	(*CompareRowsResponse)(nil),         // 35: switchyard.v1.CompareRowsResponse
-	(*RowDifference)(nil),               // 36: switchyard.v1.RowDifference
-	(*SumRowsRequest)(nil),              // 37: switchyard.v1.SumRowsRequest
-	(*SumRowsResponse)(nil),             // 38: switchyard.v1.SumRowsResponse
-	(*DiscardRowsRequest)(nil),          // 39: switchyard.v1.DiscardRowsRequest
-	(*DiscardRowsResponse)(nil),         // 40: switchyard.v1.DiscardRowsResponse
-	(*VerifyFilesRequest)(nil),          // 41: switchyard.v1.VerifyFilesRequest
-	(*VerifyFilesResponse)(nil),         // 42: switchyard.v1.VerifyFilesResponse
-	(*BootstrapStorageRequest)(nil),     // 43: switchyard.v1.BootstrapStorageRequest
-	(*BootstrapStorageResponse)(nil),    // 44: switchyard.v1.BootstrapStorageResponse
-	(*SetWeightRequest)(nil),            // 45: switchyard.v1.SetWeightRequest
-	(*SetWeightResponse)(nil),           // 46: switchyard.v1.SetWeightResponse
-	(*SetLockRequest)(nil),              // 47: switchyard.v1.SetLockRequest
-	(*SetLockResponse)(nil),             // 48: switchyard.v1.SetLockResponse
-	(*ForgetReplicaSetRequest)(nil),     // 49: switchyard.v1.ForgetReplicaSetRequest
-	(*ForgetReplicaSetResponse)(nil),    // 50: switchyard.v1.ForgetReplicaSetResponse
-	(*AddMemberRequest)(nil),            // 51: switchyard.v1.AddMemberRequest
-	(*AddMemberResponse)(nil),           // 52: switchyard.v1.AddMemberResponse
-	(*RemoveMemberRequest)(nil),         // 53: switchyard.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil),        // 54: switchyard.v1.RemoveMemberResponse
-	(*HandOverRequest)(nil),             // 55: switchyard.v1.HandOverRequest
-	(*HandOverResponse)(nil),            // 56: switchyard.v1.HandOverResponse
-	(*RebalancerStatusRequest)(nil),     // 57: switchyard.v1.RebalancerStatusRequest
-	(*RebalancerStatusResponse)(nil),    // 58: switchyard.v1.RebalancerStatusResponse
-	(*SetRebalancerRequest)(nil),        // 59: switchyard.v1.SetRebalancerRequest
-	(*SetRebalancerResponse)(nil),       // 60: switchyard.v1.SetRebalancerResponse
-	(*StartSplitRequest)(nil),           // 61: switchyard.v1.StartSplitRequest
-	(*StartSplitResponse)(nil),          // 62: switchyard.v1.StartSplitResponse
-	(*SplitStatusRequest)(nil),          // 63: switchyard.v1.SplitStatusRequest
-	(*SplitStatusResponse)(nil),         // 64: switchyard.v1.SplitStatusResponse
-	(*FinishSplitRequest)(nil),          // 65: switchyard.v1.FinishSplitRequest
-	(*FinishSplitResponse)(nil),         // 66: switchyard.v1.FinishSplitResponse
-	(*ViewRequest_Open)(nil),            // 67: switchyard.v1.ViewRequest.Open
-	(*ViewRequest_Scan)(nil),            // 68: switchyard.v1.ViewRequest.Scan
-	(*ViewResponse_Value)(nil),          // 69: switchyard.v1.ViewResponse.Value
-	(*ViewResponse_Row)(nil),            // 70: switchyard.v1.ViewResponse.Row
-	nil,                                 // 71: switchyard.v1.StorageInfoResponse.BucketsEntry
-	nil,                                 // 72: switchyard.v1.StorageInfoResponse.GenerationsEntry
-	(*ListBucketsResponse_Bucket)(nil),  // 73: switchyard.v1.ListBucketsResponse.Bucket
-	(*CheckBucketsResponse_Bucket)(nil), // 74: switchyard.v1.CheckBucketsResponse.Bucket
-	(*SumRowsResponse_Part)(nil),        // 75: switchyard.v1.SumRowsResponse.Part
-	nil,                                 // 76: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	(*durationpb.Duration)(nil),         // 77: google.protobuf.Duration
+	(*AppliedMark)(nil),                 // 17: switchyard.v1.AppliedMark
+	(*StorageAlert)(nil),                // 18: switchyard.v1.StorageAlert
+	(*RefRequest)(nil),                  // 19: switchyard.v1.RefRequest
+	(*RefResponse)(nil),                 // 20: switchyard.v1.RefResponse
+	(*UnrefRequest)(nil),                // 21: switchyard.v1.UnrefRequest
+	(*UnrefResponse)(nil),               // 22: switchyard.v1.UnrefResponse
+	(*MapCallRequest)(nil),              // 23: switchyard.v1.MapCallRequest
+	(*MapCallResponse)(nil),             // 24: switchyard.v1.MapCallResponse
+	(*SendBucketsRequest)(nil),          // 25: switchyard.v1.SendBucketsRequest
+	(*SendBucketsResponse)(nil),         // 26: switchyard.v1.SendBucketsResponse
+	(*CancelSendsRequest)(nil),          // 27: switchyard.v1.CancelSendsRequest
+	(*CancelSendsResponse)(nil),         // 28: switchyard.v1.CancelSendsResponse
+	(*ChangeBucketsRequest)(nil),        // 29: switchyard.v1.ChangeBucketsRequest
+	(*ChangeBucketsResponse)(nil),       // 30: switchyard.v1.ChangeBucketsResponse
+	(*ListBucketsRequest)(nil),          // 31: switchyard.v1.ListBucketsRequest
+	(*ListBucketsResponse)(nil),         // 32: switchyard.v1.ListBucketsResponse
+	(*CheckBucketsRequest)(nil),         // 33: switchyard.v1.CheckBucketsRequest
+	(*CheckBucketsResponse)(nil),        // 34: switchyard.v1.CheckBucketsResponse
+	(*CompareRowsRequest)(nil),          // 35: switchyard.v1.CompareRowsRequest
+	(*CompareRowsResponse)(nil),         // 36: switchyard.v1.CompareRowsResponse
+	(*RowDifference)(nil),               // 37: switchyard.v1.RowDifference
+	(*SumRowsRequest)(nil),              // 38: switchyard.v1.SumRowsRequest
+	(*SumRowsResponse)(nil),             // 39: switchyard.v1.SumRowsResponse
+	(*DiscardRowsRequest)(nil),          // 40: switchyard.v1.DiscardRowsRequest
+	(*DiscardRowsResponse)(nil),         // 41: switchyard.v1.DiscardRowsResponse
+	(*VerifyFilesRequest)(nil),          // 42: switchyard.v1.VerifyFilesRequest
+	(*VerifyFilesResponse)(nil),         // 43: switchyard.v1.VerifyFilesResponse
+	(*BootstrapStorageRequest)(nil),     // 44: switchyard.v1.BootstrapStorageRequest
+	(*BootstrapStorageResponse)(nil),    // 45: switchyard.v1.BootstrapStorageResponse
+	(*SetWeightRequest)(nil),            // 46: switchyard.v1.SetWeightRequest
+	(*SetWeightResponse)(nil),           // 47: switchyard.v1.SetWeightResponse
+	(*SetLockRequest)(nil),              // 48: switchyard.v1.SetLockRequest
+	(*SetLockResponse)(nil),             // 49: switchyard.v1.SetLockResponse
+	(*ForgetReplicaSetRequest)(nil),     // 50: switchyard.v1.ForgetReplicaSetRequest
+	(*ForgetReplicaSetResponse)(nil),    // 51: switchyard.v1.ForgetReplicaSetResponse
+	(*AddMemberRequest)(nil),            // 52: switchyard.v1.AddMemberRequest
+	(*AddMemberResponse)(nil),           // 53: switchyard.v1.AddMemberResponse
+	(*RemoveMemberRequest)(nil),         // 54: switchyard.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),        // 55: switchyard.v1.RemoveMemberResponse
+	(*HandOverRequest)(nil),             // 56: switchyard.v1.HandOverRequest
+	(*HandOverResponse)(nil),            // 57: switchyard.v1.HandOverResponse
+	(*RebalancerStatusRequest)(nil),     // 58: switchyard.v1.RebalancerStatusRequest
+	(*RebalancerStatusResponse)(nil),    // 59: switchyard.v1.RebalancerStatusResponse
+	(*SetRebalancerRequest)(nil),        // 60: switchyard.v1.SetRebalancerRequest
+	(*SetRebalancerResponse)(nil),       // 61: switchyard.v1.SetRebalancerResponse
+	(*StartSplitRequest)(nil),           // 62: switchyard.v1.StartSplitRequest
+	(*StartSplitResponse)(nil),          // 63: switchyard.v1.StartSplitResponse
+	(*SplitStatusRequest)(nil),          // 64: switchyard.v1.SplitStatusRequest
+	(*SplitStatusResponse)(nil),         // 65: switchyard.v1.SplitStatusResponse
+	(*FinishSplitRequest)(nil),          // 66: switchyard.v1.FinishSplitRequest
+	(*FinishSplitResponse)(nil),         // 67: switchyard.v1.FinishSplitResponse
+	(*ViewRequest_Open)(nil),            // 68: switchyard.v1.ViewRequest.Open
+	(*ViewRequest_Scan)(nil),            // 69: switchyard.v1.ViewRequest.Scan
+	(*ViewResponse_Value)(nil),          // 70: switchyard.v1.ViewResponse.Value
+	(*ViewResponse_Row)(nil),            // 71: switchyard.v1.ViewResponse.Row
+	nil,                                 // 72: switchyard.v1.StorageInfoResponse.BucketsEntry
+	nil,                                 // 73: switchyard.v1.StorageInfoResponse.GenerationsEntry
+	nil,                                 // 74: switchyard.v1.MapCallRequest.BucketArgsEntry
+	(*ListBucketsResponse_Bucket)(nil),  // 75: switchyard.v1.ListBucketsResponse.Bucket
+	(*CheckBucketsResponse_Bucket)(nil), // 76: switchyard.v1.CheckBucketsResponse.Bucket
+	(*SumRowsResponse_Part)(nil),        // 77: switchyard.v1.SumRowsResponse.Part
+	nil,                                 // 78: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	(*durationpb.Duration)(nil),         // 79: google.protobuf.Duration
 }
 var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
@@ -5031,99 +5115,101 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 2: switchyard.v1.StorageResult.error:type_name -> switchyard.v1.StorageError
 	4,  // 3: switchyard.v1.CallsRequest.calls:type_name -> switchyard.v1.StorageCall
 	5,  // 4: switchyard.v1.CallsResponse.results:type_name -> switchyard.v1.StorageResult
-	67, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
-	68, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
+	68, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
+	69, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
 	3,  // 7: switchyard.v1.ViewResponse.error:type_name -> switchyard.v1.StorageError
-	69, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
-	70, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
+	70, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
+	71, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
 	11, // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
-	77, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
-	77, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
+	79, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
+	79, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
 	14, // 13: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
-	71, // 14: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
+	72, // 14: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
 	15, // 15: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
-	17, // 16: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
-	72, // 17: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
-	77, // 18: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
-	11, // 19: switchyard.v1.RefResponse.buckets:type_name -> switchyard.v1.BucketRange
-	0,  // 20: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
-	11, // 21: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
-	5,  // 22: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
-	5,  // 23: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
-	1,  // 24: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	73, // 25: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
-	74, // 26: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
-	36, // 27: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
-	75, // 28: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
-	11, // 29: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
-	14, // 30: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
-	76, // 31: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	14, // 32: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	77, // 33: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	77, // 34: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
-	2,  // 35: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
-	0,  // 36: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
-	6,  // 37: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
-	8,  // 38: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
-	10, // 39: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
-	13, // 40: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
-	18, // 41: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
-	20, // 42: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
-	22, // 43: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
-	24, // 44: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
-	26, // 45: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
-	28, // 46: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
-	30, // 47: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
-	32, // 48: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
-	34, // 49: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
-	37, // 50: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
-	39, // 51: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	41, // 52: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
-	43, // 53: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	45, // 54: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	47, // 55: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	49, // 56: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	51, // 57: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	53, // 58: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	55, // 59: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	57, // 60: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	59, // 61: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	61, // 62: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	63, // 63: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	65, // 64: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	7,  // 65: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 66: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 67: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	16, // 68: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	19, // 69: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	21, // 70: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	23, // 71: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	25, // 72: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	27, // 73: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	29, // 74: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	31, // 75: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	33, // 76: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	35, // 77: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	38, // 78: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	40, // 79: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	42, // 80: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
-	44, // 81: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	46, // 82: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	48, // 83: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	50, // 84: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	52, // 85: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	54, // 86: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	56, // 87: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	58, // 88: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	60, // 89: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	62, // 90: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	64, // 91: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	66, // 92: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	65, // [65:93] is the sub-list for method output_type
-	37, // [37:65] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	18, // 16: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
+	73, // 17: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
+	17, // 18: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
+	79, // 19: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
+	79, // 20: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	0,  // 21: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
+	11, // 22: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
+	74, // 23: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
+	5,  // 24: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
+	5,  // 25: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
+	1,  // 26: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	75, // 27: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
+	76, // 28: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
+	37, // 29: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
+	77, // 30: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
+	11, // 31: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
+	14, // 32: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
+	78, // 33: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	14, // 34: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
+	79, // 35: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	79, // 36: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	2,  // 37: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
+	0,  // 38: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
+	6,  // 39: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
+	8,  // 40: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
+	10, // 41: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
+	13, // 42: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
+	19, // 43: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
+	21, // 44: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
+	23, // 45: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
+	25, // 46: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
+	27, // 47: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
+	29, // 48: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
+	31, // 49: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
+	33, // 50: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
+	35, // 51: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
+	38, // 52: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
+	40, // 53: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
+	42, // 54: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	44, // 55: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	46, // 56: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	48, // 57: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	50, // 58: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	52, // 59: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	54, // 60: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	56, // 61: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	58, // 62: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	60, // 63: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	62, // 64: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	64, // 65: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	66, // 66: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	7,  // 67: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,  // 68: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12, // 69: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	16, // 70: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	20, // 71: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	22, // 72: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	24, // 73: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	26, // 74: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	28, // 75: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	30, // 76: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	32, // 77: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	34, // 78: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	36, // 79: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	39, // 80: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	41, // 81: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	43, // 82: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	45, // 83: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	47, // 84: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	49, // 85: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	51, // 86: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	53, // 87: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	55, // 88: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	57, // 89: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	59, // 90: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	61, // 91: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	63, // 92: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	65, // 93: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	67, // 94: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	67, // [67:95] is the sub-list for method output_type
+	39, // [39:67] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_storage_proto_init() }
@@ -5137,7 +5223,7 @@ func file_switchyard_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_storage_proto_rawDesc), len(file_switchyard_v1_storage_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   74,
+			NumMessages:   76,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

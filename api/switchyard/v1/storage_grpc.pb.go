@@ -76,12 +76,12 @@ type StorageServiceClient interface {
 	Discover(ctx context.Context, in *DiscoverRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DiscoverResponse], error)
 	// StorageInfo tells the condition of this member and its replica set.
 	StorageInfo(ctx context.Context, in *StorageInfoRequest, opts ...grpc.CallOption) (*StorageInfoResponse, error)
-	// Ref keeps all buckets of the replica set where they are, until Unref or its
-	// timeout. It waits for moves that have begun.
+	// Ref keeps a bucket where it is, until Unref, its timeout or a change of master. It
+	// waits for a move of the bucket that has begun.
 	Ref(ctx context.Context, in *RefRequest, opts ...grpc.CallOption) (*RefResponse, error)
 	// Unref ends a Ref. One that is not known, or over, is refused with STORAGE_REF_DEL.
 	Unref(ctx context.Context, in *UnrefRequest, opts ...grpc.CallOption) (*UnrefResponse, error)
-	// MapCall runs one function on many buckets, under a Ref.
+	// MapCall runs one function on many buckets. Those that are not here are refused one by one.
 	MapCall(ctx context.Context, in *MapCallRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MapCallResponse], error)
 	// SendBuckets moves buckets to another replica set and returns when they are there.
 	SendBuckets(ctx context.Context, in *SendBucketsRequest, opts ...grpc.CallOption) (*SendBucketsResponse, error)
@@ -490,12 +490,12 @@ type StorageServiceServer interface {
 	Discover(*DiscoverRequest, grpc.ServerStreamingServer[DiscoverResponse]) error
 	// StorageInfo tells the condition of this member and its replica set.
 	StorageInfo(context.Context, *StorageInfoRequest) (*StorageInfoResponse, error)
-	// Ref keeps all buckets of the replica set where they are, until Unref or its
-	// timeout. It waits for moves that have begun.
+	// Ref keeps a bucket where it is, until Unref, its timeout or a change of master. It
+	// waits for a move of the bucket that has begun.
 	Ref(context.Context, *RefRequest) (*RefResponse, error)
 	// Unref ends a Ref. One that is not known, or over, is refused with STORAGE_REF_DEL.
 	Unref(context.Context, *UnrefRequest) (*UnrefResponse, error)
-	// MapCall runs one function on many buckets, under a Ref.
+	// MapCall runs one function on many buckets. Those that are not here are refused one by one.
 	MapCall(*MapCallRequest, grpc.ServerStreamingServer[MapCallResponse]) error
 	// SendBuckets moves buckets to another replica set and returns when they are there.
 	SendBuckets(context.Context, *SendBucketsRequest) (*SendBucketsResponse, error)

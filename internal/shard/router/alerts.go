@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// A member that is this many commands behind its master gets an alert.
-	lagYellow = 100_000
-	lagOrange = 1_000_000
+	// A member that is this far behind its master gets an alert.
+	lagYellow = time.Second
+	lagOrange = 5 * time.Second
 	// A move that takes longer than this is considered stuck.
 	stuckMove = time.Minute
 	// An election takes about a second. A replica set that has no master for longer than this
@@ -121,10 +121,12 @@ func (i *inspector) members(f inspection) (answering int) {
 		switch {
 		case m.State == engine.Failed && f.Master != "":
 			i.alert(Orange, shard.UnreachableReplica, f.Name, "the store of member %s has failed; see the log of its node", m.ID)
-		case m.Lag >= lagOrange:
-			i.alert(Orange, shard.HighReplicationLag, f.Name, "member %s is %d commands behind its master", m.ID, m.Lag)
-		case m.Lag >= lagYellow:
-			i.alert(Yellow, shard.HighReplicationLag, f.Name, "member %s is %d commands behind its master", m.ID, m.Lag)
+		case m.LagTime >= lagYellow && f.Belongs(m.ID) && !m.Incomplete: // the others have their alerts
+			level := Yellow
+			if m.LagTime >= lagOrange {
+				level = Orange
+			}
+			i.alert(level, shard.HighReplicationLag, f.Name, "member %s is %v (%d commands) behind its master", m.ID, m.LagTime.Round(100*time.Millisecond), m.Lag)
 		}
 		if m.Warning != "" && f.Belongs(m.ID) { // a node that does not belong has its alert already
 			code := shard.StoreFailed

@@ -18,6 +18,18 @@ type request struct {
 	again bool
 	// view is set for a view, and is called with the rows.
 	view func(*storage.View) error
+	// send is set for other requests, and makes one attempt. stale means that the member need not be the master.
+	send func(ctx context.Context, s *replicaSet, m *member, stale bool) error
+	// set is the replica set of a request without a bucket.
+	set *replicaSet
+}
+
+// target returns the replica set that a request goes to, or nil if that is not known.
+func (r *Router) target(q *request) *replicaSet {
+	if q.set != nil {
+		return q.set
+	}
+	return r.routes[q.bucket].Load()
 }
 
 // Call runs a function on a bucket and returns its result. As long as ctx allows, it finds the

@@ -34,7 +34,6 @@ func testContext(t testing.TB) context.Context {
 // may be behind.
 type seat struct {
 	*storage.Storage
-	*refs
 	id string
 
 	master        atomic.Pointer[string] // nil when there is none
@@ -145,13 +144,13 @@ func (s *seat) ViewAny(ctx context.Context, b shard.BucketID, fn func(*storage.V
 	return s.Storage.View(ctx, b, fn)
 }
 
-// Of references a test wants to count them.
-
-func (s *seat) Ref(ctx context.Context, id string, deadline time.Time) error {
-	return s.refs.Ref(ctx, id, deadline)
+func (s *seat) ReadMap(ctx context.Context, m *storage.Map, stale bool, report storage.Report) error {
+	s.reads.Add(1)
+	if err := s.refuse(0); err != nil && !stale {
+		return err
+	}
+	return s.Storage.ReadMap(ctx, m, stale, report)
 }
-func (s *seat) CheckRef(id string) error                   { return s.refs.CheckRef(id) }
-func (s *seat) Unref(ctx context.Context, id string) error { return s.refs.Unref(ctx, id) }
 
 func (s *seat) ClusterID() string { return s.cluster }
 
@@ -302,7 +301,7 @@ func serveGroup(t testing.TB, store *storage.Storage, as storagerpc.Storage, siz
 	t.Helper()
 	g := &group{name: store.ReplicaSet(), store: store}
 	for i := range size {
-		st := &seat{Storage: store, refs: new(refs), id: g.name + string(rune('1'+i))}
+		st := &seat{Storage: store, id: g.name + string(rune('1'+i))}
 		served := as
 		if served == nil {
 			served = st

@@ -223,7 +223,11 @@ func (r *Router) watch(ctx context.Context, s *replicaSet, m *member) {
 			}
 			// The member works, so the next interruption is probably short.
 			pause.Reset()
-			r.hear(s, m, resp)
+			if r.undiscovering.Load() {
+				r.hearMaster(s, m, resp)
+			} else {
+				r.hear(s, m, resp)
+			}
 			r.lookPastFence(resp)
 			return nil
 		})
@@ -264,17 +268,23 @@ func (r *Router) agrees(s *replicaSet, resp *v1.DiscoverResponse) error {
 
 // hear records what a member reports: who the master is and, from the master, which buckets it has.
 func (r *Router) hear(s *replicaSet, m *member, resp *v1.DiscoverResponse) {
+	if r.hearMaster(s, m, resp) && (resp.GetFull() || len(resp.GetRanges()) > 0) {
+		r.addWaiter(s, resp)
+		r.rerouted.ring()
+	}
+}
+
+// hearMaster is hear without the buckets. It reports whether the member is the master.
+func (r *Router) hearMaster(s *replicaSet, m *member, resp *v1.DiscoverResponse) bool {
 	s.heard(m, resp)
 	// A former master does not know yet that its buckets may have moved. Only the present
 	// one counts.
 	if s.master.Load() != m {
-		return
+		return false
 	}
 	s.metadataIs(resp.GetMetadataSum())
 	s.noRoom.Store(resp.GetNoRoom())
-	if resp.GetFull() || len(resp.GetRanges()) > 0 {
-		r.addWaiter(s, resp)
-	}
+	return true
 }
 
 // lookPastFence asks all replica sets for their buckets if a discovery stream reports a fence. Routes may lead to
@@ -283,11 +293,7 @@ func (r *Router) lookPastFence(resp *v1.DiscoverResponse) {
 	// Only fenced buckets are RECEIVING from nobody.
 	fenced := func(g *v1.BucketRange) bool { return shard.State(g.GetState()) == shard.Receiving && g.GetPeer() == "" }
 	if slices.ContainsFunc(resp.GetRanges(), fenced) {
-		r.wg.Go(func() {
-			// The first round may have begun before the fence.
-			r.discoverAll(r.ctx)
-			r.discoverAll(r.ctx)
-		})
+		r.wg.Go(func() { _ = r.Discover(r.ctx) }) // replica sets that are silent report when they return
 	}
 }
 
@@ -371,6 +377,7 @@ func (r *Router) moved(b shard.BucketID, s *replicaSet, destination string) {
 	// The route may have been corrected in the meantime, and the new one must not be lost.
 	if r.routes[b].CompareAndSwap(s, to) {
 		r.seqs[b].Add(1)
+		r.rerouted.ring()
 	}
 }
 

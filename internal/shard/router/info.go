@@ -169,6 +169,8 @@ type MemberInfo struct {
 	Incomplete bool
 	// Lag is how many commands it is behind the master.
 	Lag uint64
+	// LagTime is for how long, at least, the master has had a command that this member lacks.
+	LagTime time.Duration
 	// Warning is a problem of its engine that an operator should look at, or empty.
 	Warning string
 	// Alerts are the other problems that it reports.
@@ -251,11 +253,13 @@ func inspect(ctx context.Context, s *replicaSet) inspection {
 	out := inspection{ReplicaSetInfo: ReplicaSetInfo{Name: s.name, Members: make([]MemberInfo, len(members))}, whole: s.local != nil}
 	infos := make([]*v1.StorageInfoResponse, len(members))
 	ranges := make([][]*v1.BucketRange, len(members))
+	start, took := time.Now(), make([]time.Duration, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		out.Members[i].Member = m.Member
 		wg.Go(func() {
 			infos[i], ranges[i], out.Members[i].Err = m.inspect(ctx)
+			took[i] = time.Since(start)
 		})
 	}
 	wg.Wait()
@@ -316,6 +320,8 @@ func inspect(ctx context.Context, s *replicaSet) inspection {
 			// of its master.
 			if m := &out.Members[i]; m.Err == nil && m.Applied < info.GetApplied() {
 				m.Lag = info.GetApplied() - m.Applied
+				// A master that replies late must not make its replicas look slow.
+				m.LagTime = max(behind(info.GetHistory(), m.Applied)-took[best], 0)
 			}
 		}
 	}
@@ -343,13 +349,18 @@ func WhatForgotten(id string) string {
 		"see \"Data that nobody may use\" in docs/operations.md"
 }
 
-// inspect asks one member.
-func (m *member) inspect(ctx context.Context) (info *v1.StorageInfoResponse, ranges []*v1.BucketRange, err error) {
+// info asks a member for its condition.
+func (m *member) info(ctx context.Context) (info *v1.StorageInfoResponse, err error) {
 	err = m.conn.admin(ctx, func(ctx context.Context, c v1.StorageServiceClient) (err error) {
 		info, err = c.StorageInfo(ctx, &v1.StorageInfoRequest{})
 		return err
 	})
-	if err != nil {
+	return info, err
+}
+
+// inspect asks one member.
+func (m *member) inspect(ctx context.Context) (info *v1.StorageInfoResponse, ranges []*v1.BucketRange, err error) {
+	if info, err = m.info(ctx); err != nil {
 		return nil, nil, err
 	}
 	// Only the master's buckets count. A replica may still show one that has moved.

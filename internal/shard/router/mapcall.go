@@ -1,8 +1,8 @@
 package router
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,60 +10,112 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-const (
-	// mapReads limits how many reads of one MapCallRO run at once.
-	mapReads = 32
-	// unrefTime limits the release of references, which also end by themselves.
-	unrefTime = 2 * time.Second
-	// refTime is how long a reference lasts if it is not extended. A running call extends it. If the
-	// caller dies, moves do not have to wait for its deadline.
-	refTime = time.Minute
-)
+// Map is a call on many buckets.
+type Map struct {
+	Mode     Mode
+	Function string
+	Args     []byte
+	// Buckets is nil for all.
+	Buckets []shard.BucketID
+	// BucketArgs are further arguments for single buckets.
+	BucketArgs map[shard.BucketID][]byte
+	// Together means that the function is a set function, which runs once over many buckets.
+	Together bool
+}
 
-// MapCallRO runs a read function on each of the buckets, nil for all, and returns the results by
-// bucket. Each bucket is read as of its own moment. The first error ends the call and is returned.
+// Part is the result of one run of a function.
+type Part struct {
+	ReplicaSet string
+	// Buckets are those that it ran on, in ascending order.
+	Buckets []shard.BucketID
+	Result  []byte
+}
+
+// Map runs a function so that it covers each bucket exactly once, with one request per replica set. It neither
+// waits for moves nor holds them up: a replica set refuses the buckets that it does not have, and further
+// requests follow those. The parts are in the order of their first buckets.
+//
+// A read ends at its first error. A write goes on, and returns a *MapError together with the parts that have
+// succeeded; after any other error it has not run anywhere.
+func (r *Router) Map(ctx context.Context, m Map) ([]Part, error) {
+	buckets, err := r.buckets(m.Buckets)
+	if err := cmp.Or(err, r.checkCall(1, m.Mode), m.check(), ctx.Err()); err != nil {
+		return nil, err
+	}
+	ctx, cancel := r.within(ctx)
+	defer cancel()
+	c := &mapCall{Map: m, r: r, start: time.Now(), cancel: cancel, failed: map[shard.BucketID]error{}}
+	c.spread(ctx, buckets, m.Mode, r.pause())
+	c.running.Wait()
+	slices.SortFunc(c.parts, func(a, b Part) int { return cmp.Compare(a.Buckets[0], b.Buckets[0]) })
+	if c.first == nil {
+		return c.parts, nil
+	}
+	if m.Mode != CallRW {
+		return nil, c.first
+	}
+	return c.parts, &MapError{Failed: c.failed, Of: len(buckets)}
+}
+
+// MapCallRO is Map for a read function, with the results by bucket.
 func (r *Router) MapCallRO(ctx context.Context, buckets []shard.BucketID, fn string, args []byte) (map[shard.BucketID][]byte, error) {
-	buckets, err := r.buckets(buckets)
-	if err != nil {
+	return byBucket(r.Map(ctx, Map{Mode: CallRO, Function: fn, Args: args, Buckets: buckets}))
+}
+
+// MapCallRW is Map for a write function, with the results by bucket.
+func (r *Router) MapCallRW(ctx context.Context, buckets []shard.BucketID, fn string, args []byte) (map[shard.BucketID][]byte, error) {
+	return byBucket(r.Map(ctx, Map{Mode: CallRW, Function: fn, Args: args, Buckets: buckets}))
+}
+
+func byBucket(parts []Part, err error) (map[shard.BucketID][]byte, error) {
+	results := make(map[shard.BucketID][]byte, len(parts))
+	for _, p := range parts {
+		results[p.Buckets[0]] = p.Result
+	}
+	return results, err
+}
+
+// CallSet runs a set function on one replica set, over the buckets that it has. It waits and repeats like Call.
+func (r *Router) CallSet(ctx context.Context, name string, mode Mode, fn string, args []byte) ([]byte, error) {
+	m := Map{Mode: mode, Function: fn, Args: args, Together: true}
+	if err := cmp.Or(r.checkCall(1, mode), m.check(), ctx.Err()); err != nil {
 		return nil, err
 	}
-	var mu sync.Mutex
-	results := make(map[shard.BucketID][]byte, len(buckets))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(mapReads)
-	for _, b := range buckets {
-		// g.Go blocks while mapReads reads are running. After an error, starting the others would
-		// be in vain.
-		if ctx.Err() != nil {
-			break
-		}
-		g.Go(func() error {
-			result, err := r.Call(ctx, b, CallRO, fn, args)
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			results[b] = result
-			mu.Unlock()
-			return nil
-		})
+	s := r.set(name)
+	if s == nil {
+		return nil, &shard.Error{Code: shard.NoSuchReplicaSet, ReplicaSet: name}
 	}
-	if err := g.Wait(); err != nil {
-		return nil, err
+	ctx, cancel := r.within(ctx)
+	defer cancel()
+	x := mapExchange{call: &m}
+	_, err := r.do(ctx, &request{set: s, mode: mode, send: x.send})
+	return x.outcomes[0].result, err
+}
+
+// within returns a context that can be cancelled and has a deadline.
+func (r *Router) within(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return context.WithCancel(ctx)
 	}
-	// If ctx ended before all reads had begun, no read has failed, but results are missing.
-	if err := context.Cause(ctx); err != nil && len(results) < len(buckets) {
-		return nil, err
+	return context.WithTimeout(ctx, r.opts.CallTimeout)
+}
+
+// check refuses what could not be sent.
+func (m *Map) check() error {
+	size := len(m.Args)
+	for _, args := range m.BucketArgs {
+		size += len(args)
 	}
-	return results, nil
+	if size > storagerpc.MaxArgs {
+		return &shard.Error{Code: shard.ArgumentsTooLarge, Reason: fmt.Sprintf("the arguments have %d bytes together, the limit is %d", size, storagerpc.MaxArgs)}
+	}
+	return nil
 }
 
 // buckets returns the buckets in order and without repetitions; nil stands for all.
@@ -85,7 +137,7 @@ func (r *Router) buckets(buckets []shard.BucketID) ([]shard.BucketID, error) {
 	return buckets, nil
 }
 
-// MapError says on which buckets a MapCallRW failed.
+// MapError says on which buckets a Map that writes has failed.
 type MapError struct {
 	// Failed has the error of each bucket that failed. With OUTCOME_UNKNOWN, the function may have
 	// taken effect there; with any other error it has not.
@@ -122,261 +174,143 @@ func (e *MapError) Unwrap() []error {
 	return all
 }
 
-// MapCallRW runs a write function on each of the buckets, nil for all, and returns the results by
-// bucket. No bucket moves meanwhile: the call first takes a reference on the replica sets. This
-// waits for moves that have begun and prevents new ones until the call has ended or its deadline
-// has passed.
-//
-// If the error is not a *MapError, the function has not run anywhere, because a replica set could
-// not be referenced. A *MapError comes with the results of the buckets on which the function has
-// run, and nothing is undone there.
-func (r *Router) MapCallRW(ctx context.Context, buckets []shard.BucketID, fn string, args []byte) (map[shard.BucketID][]byte, error) {
-	buckets, err := r.buckets(buckets)
-	if err != nil {
-		return nil, err
-	}
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.opts.CallTimeout)
-		defer cancel()
-	}
-	m := mapCall{r: r, id: rand.Text(), fn: fn, args: args, buckets: buckets, owner: map[shard.BucketID]*replicaSet{}, referred: map[*replicaSet]bool{}}
-	// References are released even if only some could be taken. Otherwise they would prevent moves
-	// until the deadline.
-	defer m.unref(ctx)
-	if err := m.refer(ctx); err != nil {
-		return nil, err
-	}
-	defer m.extend(ctx)()
-	return m.run(ctx)
+// mapCall is one call of Router.Map. At any time, each bucket is in the hands of one goroutine.
+type mapCall struct {
+	Map
+	r       *Router
+	start   time.Time
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	mu     sync.Mutex
+	parts  []Part
+	failed map[shard.BucketID]error
+	first  error
 }
 
-// mapCall is one MapCallRW.
-type mapCall struct {
-	r       *Router
-	id      string
-	fn      string
-	args    []byte
+// spread sends buckets to the replica sets that are thought to have them.
+func (c *mapCall) spread(ctx context.Context, buckets []shard.BucketID, mode Mode, pause pace.Pause) {
+	if slices.ContainsFunc(buckets, func(b shard.BucketID) bool { return c.r.routes[b].Load() == nil && c.r.look(b) == nil }) {
+		c.r.discoverAll(ctx)
+	}
+	groups := map[*replicaSet][]shard.BucketID{}
+	for _, b := range buckets {
+		s := c.r.routes[b].Load()
+		groups[s] = append(groups[s], b)
+	}
+	for _, group := range groups {
+		c.running.Go(func() { c.run(ctx, group, mode, pause) })
+	}
+}
+
+// run sends buckets to the replica set of the first one, and follows those that it refuses.
+func (c *mapCall) run(ctx context.Context, buckets []shard.BucketID, mode Mode, pause pace.Pause) {
+	x := mapExchange{call: &c.Map, buckets: buckets}
+	_, err := c.r.do(ctx, &request{bucket: buckets[0], mode: mode, send: x.send})
+	refused := c.settle(&x, err)
+	if len(refused) == 0 {
+		return
+	}
+	if x.stale {
+		mode = CallRO // the replica may only be behind, which says nothing about routes
+	} else {
+		for _, b := range refused {
+			_ = c.r.learn(b, x.set, x.member, x.outcomes[b].err)
+		}
+	}
+	if pause.Sleep(ctx) {
+		c.spread(ctx, refused, mode, pause)
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, b := range refused {
+		c.fail(b, c.r.late(ctx, &try{err: x.outcomes[b].err}, c.start))
+	}
+}
+
+// settle records the outcomes of an exchange that ended with err, and returns the buckets to try again.
+func (c *mapCall) settle(x *mapExchange, err error) (refused []shard.BucketID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var together []shard.BucketID
+	for i, b := range x.buckets {
+		switch o, own := x.outcomes[b]; {
+		case !own && err != nil:
+			c.fail(b, err)
+		case !own:
+			together = append(together, b)
+		case o.err == nil:
+			c.parts = append(c.parts, Part{x.set.name, x.buckets[i : i+1 : i+1], o.result})
+		case passing(o.err):
+			refused = append(refused, b)
+		default:
+			c.fail(b, o.err)
+		}
+	}
+	if len(together) > 0 {
+		c.parts = append(c.parts, Part{x.set.name, together, x.outcomes[0].result})
+	}
+	return refused
+}
+
+// fail records the error of a bucket. c.mu must be held.
+func (c *mapCall) fail(b shard.BucketID, err error) {
+	if c.failed[b] = err; c.first == nil {
+		c.first = err
+	}
+	if c.Mode != CallRW {
+		c.cancel()
+	}
+}
+
+// passing reports whether nothing was done on a bucket, for a reason that a later request may not meet.
+func passing(err error) bool {
+	e, ok := errors.AsType[*shard.Error](err)
+	return ok && slices.Contains([]shard.Code{shard.WrongBucket, shard.TransferIsInProgress, shard.BucketIsLocked,
+		shard.NonMaster, shard.MissingMaster, shard.MasterNotSynced, shard.StorageIsDisabled}, e.Code)
+}
+
+// mapExchange is a request for some buckets, with the reply to its last attempt. Earlier ones do not matter,
+// because a write is only repeated if nothing was done.
+type mapExchange struct {
+	call    *Map
 	buckets []shard.BucketID
 
-	mu       sync.Mutex
-	owner    map[shard.BucketID]*replicaSet
-	referred map[*replicaSet]bool // replica sets that have been asked for a reference
+	set      *replicaSet
+	member   *member
+	stale    bool
+	outcomes map[shard.BucketID]mapOutcome // that of a set function is at 0
 }
 
-// refer takes references until every bucket has an owner that is referenced, so that none of them
-// can move any more.
-func (m *mapCall) refer(ctx context.Context) error {
-	start := time.Now()
-	pause := m.r.pause()
-	for {
-		// Every round asks for all references again, which also extends those that exist.
-		if err := m.referOnce(ctx); err != nil {
-			return err
-		}
-		var missing shard.BucketID
-		for _, b := range m.buckets {
-			if m.owner[b] == nil {
-				missing = b
-				break
-			}
-		}
-		if missing == 0 {
-			return nil
-		}
-		// Either the bucket was changing hands while the replica sets were asked, or no replica
-		// set has it.
-		err := &shard.Error{Code: shard.NoRouteToBucket, Bucket: missing, Reason: "none of the referenced replica sets has it"}
-		if !pause.Sleep(ctx) {
-			return m.r.late(ctx, &try{err: err}, start)
+type mapOutcome struct {
+	result []byte
+	err    error
+}
+
+func (x *mapExchange) send(ctx context.Context, s *replicaSet, m *member, stale bool) error {
+	req := &v1.MapCallRequest{Function: x.call.Function, Args: x.call.Args, Kind: kind(stale), Together: x.call.Together, BucketArgs: map[uint32][]byte{}}
+	write := x.call.Mode == CallRW
+	if write {
+		req.Kind = v1.StorageCallKind_STORAGE_CALL_KIND_WRITE
+	}
+	for _, b := range x.buckets {
+		req.Buckets = storagerpc.AppendRange(req.Buckets, b, 0)
+		if args := x.call.BucketArgs[b]; len(args) > 0 {
+			req.BucketArgs[uint32(b)] = args
 		}
 	}
-}
-
-// referOnce takes references on all replica sets that may have one of the buckets: those that are
-// thought to have them, and all others if that is not certain.
-func (m *mapCall) referOnce(ctx context.Context) error {
-	// The answers of the last time are discarded, since a bucket may have moved before its
-	// destination was referenced.
-	m.owner = map[shard.BucketID]*replicaSet{}
-	sets := map[*replicaSet]bool{}
-	all := len(m.referred) > 0 // not the first time, so a bucket was not where it was expected
-	for _, b := range m.buckets {
-		if s := m.r.routes[b].Load(); s != nil {
-			sets[s] = true
-		} else {
-			all = true
-		}
+	x.set, x.member, x.stale, x.outcomes = s, m, stale, map[shard.BucketID]mapOutcome{}
+	err := m.conn.mapCall(ctx, req, func(b shard.BucketID, result []byte, err error) { x.outcomes[b] = mapOutcome{result, err} })
+	if o, ok := x.outcomes[0]; ok {
+		return o.err
 	}
-	if all {
-		for _, s := range m.r.all() {
-			sets[s] = true
-		}
+	if err == nil || !write {
+		return err
 	}
-	if len(sets) == 0 {
-		return &shard.Error{Code: shard.NoRouteToBucket, Reason: "no replica set is known"}
+	_, refused := err.(*shard.Error)
+	if gone, sent := unreachable(err); len(x.outcomes) == 0 && (refused || gone && !sent) {
+		return err
 	}
-	var ids []uint32 // stays empty for all
-	// A list of all buckets would be much longer than the request needs to be.
-	if len(m.buckets) < int(m.r.count) {
-		for _, b := range m.buckets {
-			ids = append(ids, uint32(b))
-		}
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	for s := range sets {
-		// This is recorded before the request is sent, because a reference may exist even if its
-		// reply is lost.
-		m.referred[s] = true
-		g.Go(func() error {
-			var resp *v1.RefResponse
-			err := m.r.onMaster(ctx, s, true, func(ctx context.Context, c v1.StorageServiceClient) (err error) {
-				resp, err = c.Ref(ctx, m.ref(ctx, ids))
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			return m.own(s, resp.GetBuckets())
-		})
-	}
-	return g.Wait()
-}
-
-// ref returns the request for a reference, or for its extension.
-func (m *mapCall) ref(ctx context.Context, buckets []uint32) *v1.RefRequest {
-	deadline, _ := ctx.Deadline()
-	// A reference blocks moves. Capping its lifetime limits how long a router that has crashed can block them.
-	return &v1.RefRequest{Id: m.id, Timeout: durationpb.New(min(time.Until(deadline), m.r.refTime)), Buckets: buckets}
-}
-
-// extend extends the references until the function that it returns is called.
-func (m *mapCall) extend(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	for s := range m.referred {
-		wg.Go(func() {
-			for pace.Sleep(ctx, m.r.refTime/3) {
-				// If this fails, the next one may succeed in time. If the master has changed, its
-				// successor has refused the call already, or will.
-				_ = m.r.onMaster(ctx, s, true, func(ctx context.Context, c v1.StorageServiceClient) error {
-					_, err := c.Ref(ctx, m.ref(ctx, []uint32{uint32(m.buckets[0])}))
-					return err
-				})
-			}
-		})
-	}
-	return func() {
-		cancel()
-		wg.Wait()
-	}
-}
-
-// own records which buckets a replica set has.
-func (m *mapCall) own(s *replicaSet, ranges []*v1.BucketRange) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, g := range ranges {
-		for b := shard.BucketID(g.GetFirst()); b <= shard.BucketID(g.GetLast()) && uint32(b) <= m.r.count; b++ {
-			// Two owners mean that the store is damaged. Running a write function on either would
-			// make it worse.
-			if other := m.owner[b]; other != nil {
-				return &shard.Error{Code: shard.BucketIsCorrupted, Bucket: b, Reason: fmt.Sprintf("%s and %s both have it", other.name, s.name)}
-			}
-			m.owner[b] = s
-		}
-	}
-	return nil
-}
-
-// unref releases the references, even if ctx has ended.
-func (m *mapCall) unref(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unrefTime)
-	defer cancel()
-	var wg sync.WaitGroup
-	for s := range m.referred {
-		wg.Go(func() {
-			// An error does not matter: the reference has ended, or will at its deadline.
-			_ = m.r.onMaster(ctx, s, false, func(ctx context.Context, c v1.StorageServiceClient) error {
-				_, err := c.Unref(ctx, &v1.UnrefRequest{Id: m.id})
-				return err
-			})
-		})
-	}
-	wg.Wait()
-}
-
-// run calls the function on all buckets, with one request per replica set.
-func (m *mapCall) run(ctx context.Context) (map[shard.BucketID][]byte, error) {
-	ranges := map[*replicaSet][]*v1.BucketRange{}
-	for _, b := range m.buckets {
-		s := m.owner[b]
-		ranges[s] = appendBucket(ranges[s], b)
-	}
-	var mu sync.Mutex
-	results := make(map[shard.BucketID][]byte, len(m.buckets))
-	failed := map[shard.BucketID]error{}
-	var wg sync.WaitGroup
-	for s, g := range ranges {
-		wg.Go(func() {
-			req := &v1.MapCallRequest{Ref: m.id, Function: m.fn, Args: m.args, Kind: v1.StorageCallKind_STORAGE_CALL_KIND_WRITE, Buckets: g}
-			// The references are in the memory of the master that gave them. If there is a new one,
-			// it does not know them and refuses the request before the function has run.
-			member := s.master.Load()
-			var err error
-			if member == nil {
-				err = s.noMaster(0)
-			} else {
-				err = member.conn.mapCall(ctx, req, func(b shard.BucketID, result []byte, err error) {
-					mu.Lock()
-					defer mu.Unlock()
-					if err != nil {
-						failed[b] = err
-					} else {
-						results[b] = result
-					}
-				})
-			}
-			// Every bucket has reported its own outcome.
-			if err == nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			// The request has ended early. Buckets with a result are done; broken says what is
-			// known about the others.
-			for _, x := range g {
-				for b := shard.BucketID(x.GetFirst()); b <= shard.BucketID(x.GetLast()); b++ {
-					if _, ok := results[b]; !ok && failed[b] == nil {
-						failed[b] = m.broken(s, member, b, err)
-					}
-				}
-			}
-		})
-	}
-	wg.Wait()
-	if len(failed) > 0 {
-		return results, &MapError{Failed: failed, Of: len(m.buckets)}
-	}
-	return results, nil
-}
-
-// broken returns the error of a bucket that has no result.
-func (m *mapCall) broken(s *replicaSet, member *member, b shard.BucketID, err error) error {
-	if _, ok := errors.AsType[*shard.Error](err); ok {
-		return err // the request was refused, so nothing was done
-	}
-	if gone, sent := unreachable(err); gone && !sent {
-		return s.unreachableMaster(b, member, err)
-	}
-	// The request may have arrived, so the function may have run even though its result was lost.
-	return s.unknown(b, member, err)
-}
-
-func appendBucket(ranges []*v1.BucketRange, b shard.BucketID) []*v1.BucketRange {
-	if k := len(ranges); k > 0 && ranges[k-1].GetLast() == uint32(b)-1 {
-		ranges[k-1].Last++
-		return ranges
-	}
-	return append(ranges, &v1.BucketRange{First: uint32(b), Last: uint32(b)})
+	return s.unknown(0, m, err)
 }

@@ -1,69 +1,24 @@
 package router
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
-
-// refs is what a storage that moves buckets keeps of references.
-type refs struct {
-	mu   sync.Mutex
-	held map[string]time.Time
-	// taken and given count.
-	taken, given int
-	// onRef, if set, is called when a reference is taken.
-	onRef func()
-}
-
-func (r *refs) Ref(_ context.Context, id string, deadline time.Time) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.held == nil {
-		r.held = map[string]time.Time{}
-	}
-	r.held[id] = deadline
-	r.taken++
-	if f := r.onRef; f != nil {
-		r.onRef = nil
-		f()
-	}
-	return nil
-}
-
-func (r *refs) CheckRef(id string) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if time.Now().Before(r.held[id]) {
-		return nil
-	}
-	return &shard.Error{Code: shard.StorageRefUse}
-}
-
-func (r *refs) Unref(_ context.Context, id string) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if _, ok := r.held[id]; !ok {
-		return &shard.Error{Code: shard.StorageRefDelete}
-	}
-	delete(r.held, id)
-	r.given++
-	return nil
-}
-
-func (r *refs) count() (held, taken, given int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return len(r.held), r.taken, r.given
-}
 
 // bucketRegistry has "bucket", which writes and returns its bucket's number, and "odd", which
 // fails on odd buckets.
@@ -82,7 +37,7 @@ func bucketRegistry() *storage.Registry {
 }
 
 // newHalves serves two replica sets, the first with buckets 1 to 8, the second with 9 to 16.
-func newHalves(t *testing.T, size int) (a, b *group, held [2]*refs) {
+func newHalves(t *testing.T, size int) (a, b *group) {
 	t.Helper()
 	var groups []*group
 	for i, name := range []string{"a", "b"} {
@@ -91,17 +46,13 @@ func newHalves(t *testing.T, size int) (a, b *group, held [2]*refs) {
 			states(t, s, k+shard.BucketID(8*(1-i)), "", shard.Sending, shard.Sent, shard.Garbage, shard.Absent)
 		}
 		g := newGroup(t, s, size)
-		held[i] = new(refs)
-		for _, n := range g.nodes {
-			n.refs = held[i]
-		}
 		groups = append(groups, g)
 	}
-	return groups[0], groups[1], held
+	return groups[0], groups[1]
 }
 
 func TestMapCallRW_runsOnEveryBucketOnce(t *testing.T) {
-	a, b, held := newHalves(t, 1)
+	a, b := newHalves(t, 1)
 	r := newRemoteRouter(t, Options{}, a, b)
 	for _, buckets := range [][]shard.BucketID{nil, {2, 3, 12}, {5}, {9, 9, 9}} {
 		results, err := r.MapCallRW(testContext(t), buckets, "bucket", []byte("v"))
@@ -124,32 +75,10 @@ func TestMapCallRW_runsOnEveryBucketOnce(t *testing.T) {
 			}
 		}
 	}
-	for i, h := range held {
-		if n, taken, given := h.count(); n != 0 || taken == 0 || taken != given {
-			t.Errorf("replica set %d: %d references are left, %d were taken and %d given back", i, n, taken, given)
-		}
-	}
-	if _, taken, _ := held[1].count(); taken != 3 {
-		t.Errorf("the second replica set was referred to %d times; one of four calls was none of its business", taken)
-	}
-}
-
-func TestMapCallRW_findsBucketsThatMovedBeforeItsReferences(t *testing.T) {
-	a, b, held := newHalves(t, 1)
-	r := newRemoteRouter(t, Options{}, a, b)
-	await.True(t, "the place is known", func() bool { name, _ := r.Route(3); return name == "a" })
-	held[0].onRef = func() { move(t, 3, a, b) }
-	results, err := r.MapCallRW(testContext(t), []shard.BucketID{3}, "bucket", nil)
-	if err != nil || string(results[3]) != "3" {
-		t.Errorf("%v, %v", results, err)
-	}
-	if n, _, _ := held[0].count(); n != 0 {
-		t.Error("a reference is left")
-	}
 }
 
 func TestMapCallRW_saysWhereItFailed(t *testing.T) {
-	a, b, _ := newHalves(t, 1)
+	a, b := newHalves(t, 1)
 	r := newRemoteRouter(t, Options{}, a, b)
 	results, err := r.MapCallRW(testContext(t), nil, "odd", nil)
 	var m *MapError
@@ -164,18 +93,10 @@ func TestMapCallRW_saysWhereItFailed(t *testing.T) {
 	if !errors.Is(err, shard.InvalidArguments) || !strings.Contains(err.Error(), "8 of 16") {
 		t.Errorf("the error is %v", err)
 	}
-	// A replica set that cannot be referred to: nothing has run.
-	b.nodes[0].proxy.set("cut")
-	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	results, err = r.MapCallRW(short, nil, "bucket", nil)
-	if err == nil || errors.As(err, &m) || len(results) != 0 {
-		t.Errorf("%d results, %v", len(results), err)
-	}
 }
 
 func TestMapCallRW_aReplicaSetThatIsLostMeanwhile(t *testing.T) {
-	a, b, _ := newHalves(t, 1)
+	a, b := newHalves(t, 1)
 	r := newRemoteRouter(t, Options{}, a, b)
 	hold := make(chan struct{})
 	b.nodes[0].hold.Store(&hold)
@@ -218,7 +139,7 @@ func TestMapCallRW_inOneProcess(t *testing.T) {
 }
 
 func TestMapCallRO_overReplicaSets(t *testing.T) {
-	a, b, _ := newHalves(t, 1)
+	a, b := newHalves(t, 1)
 	r := newRemoteRouter(t, Options{}, a, b)
 	if _, err := r.MapCallRW(testContext(t), nil, "bucket", []byte("v")); err != nil {
 		t.Fatal(err)
@@ -234,37 +155,159 @@ func TestMapCallRO_overReplicaSets(t *testing.T) {
 	}
 }
 
-func TestMapCallRW_keepsItsReferencesAsLongAsItRuns(t *testing.T) {
-	a, b, held := newHalves(t, 1)
-	r := newRemoteRouter(t, Options{}, a, b)
-	r.refTime = 3 * time.Second
-	ctx, cancel := context.WithTimeout(testContext(t), time.Hour)
-	defer cancel()
-	m := mapCall{r: r, id: "x", buckets: []shard.BucketID{1, 9}, owner: map[shard.BucketID]*replicaSet{}, referred: map[*replicaSet]bool{}}
-	if err := m.refer(ctx); err != nil {
-		t.Fatal(err)
-	}
-	stop := m.extend(ctx)
-	await.True(t, "both are extended twice", func() bool {
-		_, first, _ := held[0].count()
-		_, second, _ := held[1].count()
-		return min(first, second) >= 3
-	})
-	stop()
-	m.unref(ctx)
-	for _, h := range held {
-		if n, _, _ := h.count(); n != 0 {
-			t.Error("a reference is left")
-		}
-	}
-}
-
 func TestMapCallRW_withADeadlineFarAway(t *testing.T) {
-	a, b, _ := newHalves(t, 1)
+	a, b := newHalves(t, 1)
 	r := newRemoteRouter(t, Options{}, a, b)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 24*time.Hour)
 	defer cancel()
 	if results, err := r.MapCallRW(ctx, nil, "bucket", nil); err != nil || len(results) != 16 {
 		t.Errorf("%d results, %v", len(results), err)
 	}
+}
+
+// countRegistry has functions that add 1 to a counter in each bucket, and that read it. Their results are the
+// lowest bytes of the counters.
+func countRegistry() *storage.Registry {
+	key := []byte("n")
+	get := func(v *storage.View, _ []byte) ([]byte, error) {
+		old, _, err := v.Get(storage.SpaceKV, key)
+		return append(slices.Clone(old), 0)[:1], err
+	}
+	add := func(tx *storage.Tx, _ []byte) ([]byte, error) {
+		old, _, err := tx.Get(storage.SpaceKV, key)
+		n := []byte{append(slices.Clone(old), 0)[0] + 1}
+		return n, errors.Join(err, tx.Put(storage.SpaceKV, uint32(tx.Bucket())-1, key, n))
+	}
+	reg := storage.NewRegistry()
+	reg.Register("add", add)
+	reg.RegisterRead("get", get)
+	reg.RegisterSet("add all", onEach(add))
+	reg.RegisterSetRead("get all", onEach(get))
+	return reg
+}
+
+func onEach[T any](fn func(T, []byte) ([]byte, error)) func([]T, []byte) ([]byte, error) {
+	return func(buckets []T, args []byte) (all []byte, _ error) {
+		for _, b := range buckets {
+			one, err := fn(b, args)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, one...)
+		}
+		return all, nil
+	}
+}
+
+// countEverywhere makes a map call of each kind, and checks that all 16 counters go from n to n+2.
+func countEverywhere(t *testing.T, r *Router, n byte, before func()) {
+	t.Helper()
+	for _, m := range []Map{{Function: "add"}, {Function: "get", Mode: CallMR}, {Function: "add all", Together: true}, {Function: "get all", Mode: CallMR, Together: true}} {
+		before()
+		if m.Mode == CallRW {
+			n++
+		}
+		parts, err := r.Map(testContext(t), m)
+		var got []byte
+		covered := map[shard.BucketID]bool{}
+		for _, p := range parts {
+			got = append(got, p.Result...)
+			for _, b := range p.Buckets {
+				covered[b] = true
+			}
+		}
+		if err != nil || len(covered) != 16 || !bytes.Equal(got, bytes.Repeat([]byte{n}, 16)) {
+			t.Errorf("%s: %v, %v; want %d everywhere", m.Function, parts, err, n)
+		}
+	}
+}
+
+func sendAway(t *testing.T, from, to *group, buckets ...shard.BucketID) {
+	t.Helper()
+	// A move gives up if the machine is too slow for its handover.
+	await.NoError(t, "the buckets move", func() error {
+		failed, err := from.store.SendBuckets(testContext(t), buckets, to.name)
+		buckets = slices.DeleteFunc(buckets, func(b shard.BucketID) bool { return to.store.BucketRow(b).Owns() })
+		if len(buckets) > 0 {
+			return fmt.Errorf("%v, %v", failed, err)
+		}
+		return nil
+	})
+}
+
+func TestMap_costsOneRequestPerReplicaSet(t *testing.T) {
+	g := newMovers(t, false, countRegistry, "a", "b")
+	sendAway(t, g[0], g[1], 2, 3, 9)
+	var requests atomic.Int64
+	r := newRemoteRouter(t, Options{Silence: testTime, Dial: []grpc.DialOption{grpc.WithChainStreamInterceptor(
+		func(ctx context.Context, d *grpc.StreamDesc, c *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+			if method == v1.StorageService_MapCall_FullMethodName {
+				requests.Add(1)
+			}
+			return open(ctx, d, c, method, o...)
+		})}}, g...)
+	await.NoError(t, "the routes are known", func() error { return r.Discover(t.Context()) })
+	countEverywhere(t, r, 0, func() {})
+	if n := requests.Load(); n != 8 {
+		t.Errorf("four calls on two replica sets took %d requests", n)
+	}
+}
+
+func TestMap_followsBucketsThatHaveLeftWithoutDiscovery(t *testing.T) {
+	g := newMovers(t, false, countRegistry, "a", "b")
+	r := newRemoteRouter(t, Options{}, g...)
+	await.True(t, "the routes are known", func() bool { _, err := r.Route(16); return err == nil })
+	r.SetDiscovery(false)
+	countEverywhere(t, r, 0, func() {
+		sendAway(t, g[0], g[1], 1, 7)
+		if name, _ := r.Route(7); name != g[0].name {
+			t.Errorf("without discovery, the route has changed to %q", name)
+		}
+		slices.Reverse(g)
+	})
+}
+
+func TestMap_neitherStarvesMovesNorIsStarved(t *testing.T) {
+	g := newMovers(t, false, countRegistry, "a", "b")
+	r := newRemoteRouter(t, Options{Silence: testTime}, g...)
+	var stop atomic.Bool
+	var rounds atomic.Int64
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop.Store(true)
+	wg.Go(func() {
+		for n := byte(0); !stop.Load() && !t.Failed(); n += 2 {
+			countEverywhere(t, r, n, func() {})
+			rounds.Add(1)
+		}
+	})
+	for i := 0; (i < 10 || rounds.Load() < 10) && !t.Failed(); i++ {
+		sendAway(t, g[i%2], g[(i+1)%2], 1, 2, 9)
+	}
+}
+
+func TestMap_aReadThatIsStuckHoldsUpNoMove(t *testing.T) {
+	entered, release := make(chan struct{}), make(chan struct{})
+	g := newMovers(t, false, func() *storage.Registry {
+		reg := storage.NewRegistry()
+		reg.RegisterSetRead("stuck", func(views []*storage.View, _ []byte) ([]byte, error) {
+			close(entered)
+			<-release
+			value, _, err := views[0].Get(storage.SpaceKV, []byte("k"))
+			return slices.Clone(value), err
+		})
+		return reg
+	}, "a", "b")
+	r := newRemoteRouter(t, Options{Silence: testTime}, g...)
+	mustPut(t, r, 1, "k", "v")
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer close(release)
+	wg.Go(func() {
+		if result, err := r.CallSet(testContext(t), "a", CallMR, "stuck", nil); err != nil || string(result) != "v" {
+			t.Errorf("%q, %v", result, err)
+		}
+	})
+	<-entered
+	sendAway(t, g[0], g[1], 1)
 }

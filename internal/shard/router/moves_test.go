@@ -166,40 +166,6 @@ func TestMoves_underLoadNoCallFails(t *testing.T) {
 	}
 }
 
-func TestMoves_areHeldBackByCallsOverManyBuckets(t *testing.T) {
-	groups := newMovers(t, false, bucketRegistry, "a", "b")
-	r := newRemoteRouter(t, Options{}, groups...)
-	ctx := testContext(t)
-	var stop atomic.Bool
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for i := 0; !stop.Load(); i++ {
-			failed, err := r.SendBuckets(ctx, []shard.BucketID{1, 2, 3}, groups[(i+1)%2].name)
-			if err != nil {
-				t.Errorf("a move: %v", err)
-				return
-			}
-			for b, err := range failed {
-				// A call that holds the buckets for long is a reason not to move, or they are
-				// where they should be because the last move failed.
-				if !errors.Is(err, shard.StorageIsReferenced) && !errors.Is(err, shard.MoveToSelf) {
-					t.Errorf("bucket %d: %v", b, err)
-					return
-				}
-			}
-		}
-	})
-	for range 20 {
-		results, err := r.MapCallRW(ctx, nil, "bucket", nil)
-		if err != nil || len(results) != 16 {
-			t.Errorf("%d results, %v", len(results), err)
-			break
-		}
-	}
-	stop.Store(true)
-	wg.Wait()
-}
-
 func TestMoves_refusalsHaveNames(t *testing.T) {
 	groups := newMovers(t, false, storage.NewRegistry, "a", "b")
 	r := newRemoteRouter(t, Options{}, groups...)

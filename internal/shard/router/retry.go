@@ -30,9 +30,9 @@ const (
 // do repeats a call until it succeeds or its error is not temporary.
 func (r *Router) do(ctx context.Context, q *request) ([]byte, error) {
 	b := q.bucket
-	t := try{seq: r.seqs[b].Load(), set: r.routes[b].Load(), write: q.mode == CallRW && q.view == nil}
+	t := try{seq: r.seqs[b].Load(), set: r.target(q), write: q.mode == CallRW && q.view == nil}
 	if t.set != nil {
-		if st := t.set.local; st != nil {
+		if st := t.set.local; st != nil && q.send == nil {
 			// This is the usual case on a single node: there is no network, and no
 			// member to choose.
 			switch {
@@ -107,7 +107,7 @@ func (r *Router) retry(ctx context.Context, t try, q *request) (result []byte, e
 		}
 		// The number of the news is read before the attempt. News that arrive during the attempt
 		// then end the next wait at once.
-		t.seq, t.set, t.member = r.seqs[b].Load(), r.routes[b].Load(), nil
+		t.seq, t.set, t.member = r.seqs[b].Load(), r.target(q), nil
 		if t.set == nil {
 			continue
 		}
@@ -137,7 +137,7 @@ func (t *try) sure(err error) error {
 // bucket, the leader tries often and the others rarely.
 func (r *Router) wait(ctx context.Context, t *try, b shard.BucketID, pause time.Duration) {
 	news := r.waits.enter(&t.waiter, b)
-	if !t.waiter.leads {
+	if !t.waiter.leads && b != 0 { // requests without a bucket wait for different things
 		pause = followerPauses * maxPauses * r.opts.RetryPause
 	}
 	var setNews <-chan struct{}
@@ -239,6 +239,8 @@ func (r *Router) askReplicas(ctx context.Context, t *try, q *request) bool {
 func (t *try) ask(ctx context.Context, m *member, q *request, stale bool) {
 	t.member = m
 	switch {
+	case q.send != nil:
+		t.err = q.send(ctx, t.set, m, stale)
 	case q.view != nil:
 		t.err = m.conn.view(ctx, stale, q.bucket, q.view)
 	case q.mode == CallRW:
@@ -309,7 +311,7 @@ func (r *Router) classify(ctx context.Context, t *try, q *request) next {
 			return atOnce
 		}
 		return waitFor
-	case shard.TransferIsInProgress, shard.BucketIsLocked, shard.StorageIsReferenced, shard.MissingMaster, shard.MasterNotSynced,
+	case shard.TransferIsInProgress, shard.BucketIsLocked, shard.MissingMaster, shard.MasterNotSynced,
 		shard.UnreachableMaster, shard.UnreachableReplicaSet, shard.StorageIsDisabled, shard.ReplicaSetInBackoff:
 		// Nothing was done, and the cause is temporary. The discovery streams report its end.
 		return waitFor
@@ -411,5 +413,4 @@ var advice = map[shard.Code]string{
 	shard.UnreachableReplicaSet: "check whether its nodes are running and can be reached from here",
 	shard.NoRouteToBucket:       "check the replica sets that do not answer",
 	shard.StorageIsDisabled:     "the node is stopping or starting",
-	shard.StorageIsReferenced:   "a call on many buckets is in progress",
 }

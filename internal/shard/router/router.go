@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
@@ -31,7 +30,8 @@ type Router struct {
 
 	discovering discoveryRound
 
-	refTime time.Duration // how long a reference of a MapCallRW lasts; tests shorten it
+	undiscovering atomic.Bool // see SetDiscovery
+	rerouted      notifier
 
 	ctx    context.Context // ended by Close
 	cancel context.CancelFunc
@@ -48,7 +48,7 @@ func New(opts Options) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Router{opts: opts, count: count, refTime: refTime, routes: make([]atomic.Pointer[replicaSet], count+1), seqs: make([]atomic.Uint32, count+1), watchers: map[*member]context.CancelFunc{}}
+	r := &Router{opts: opts, count: count, routes: make([]atomic.Pointer[replicaSet], count+1), seqs: make([]atomic.Uint32, count+1), watchers: map[*member]context.CancelFunc{}}
 	r.sets.Store(new([]*replicaSet))
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	for _, st := range opts.ReplicaSets {

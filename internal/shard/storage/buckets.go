@@ -289,6 +289,8 @@ func (s *Storage) applySystem(etx engine.Tx, cmd *engine.Command) ([]byte, error
 			s.looks.begin(etx, cmd)
 		}
 		return nil, nil
+	case fnSetCall:
+		return s.applySetCall(etx, cmd)
 	case fnSplitPhase:
 		return nil, s.applySplitPhase(tx, cmd.Args)
 	case fnSplitStep:

@@ -36,6 +36,9 @@
 //	stale.go                            buckets that had left before the replica set was recovered
 //	split*.go                           doubling the number of buckets
 //	compare*.go, differences.go         comparing the rows of the members
-//	refs.go                             keeping buckets where they are during a call over all of them
+//	refs.go                             keeping a bucket where it is
+//	mapcall.go                          calls on many buckets
+//	requests.go                         applying a write once, however often it is sent
+//	observe.go                          listeners for bucket states, and the history behind replication lag
 //	metadata.go, members.go             the replica set: names, weight, lock, members
 package storage

@@ -86,21 +86,9 @@ func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, 
 		}
 	}()
 	tx := &s.tx
-	tx.tx, tx.r, tx.bucket, tx.time, tx.pair, tx.written = etx, etx, cmd.Bucket, cmd.Time, nil, 0
-	// Most stores have never been doubled, and pay only for this test.
-	if split := s.splits.logged(); split != nil || cmd.View != 0 {
-		if err := s.aimTx(tx, split, cmd); err != nil {
-			return nil, err
-		}
+	if err := s.enter(tx, etx, cmd); err != nil {
+		return nil, err
 	}
-	// This is the only check of the state that counts for a write. It happens at the command's
-	// place in the log, so no seal or handover can come between the check and the write.
-	if err := s.table.load(cmd.Bucket).state().CheckWrite(cmd.Bucket, ""); err != nil {
-		return nil, withDestination(err, s.table.destination(cmd.Bucket))
-	}
-	// If the bucket is being copied, the function's keys are noted as it writes them, and so before
-	// their rows become visible. The copying relies on that order; see send.rounds.
-	tx.capture = s.captures.of(cmd.Bucket)
 	result, err = fn.call(tx, cmd.Args)
 	// The function wanted to delete a range that is too large before its bucket is split. The hint
 	// to split this bucket first exists in memory only, so it does not make members differ.
@@ -108,6 +96,26 @@ func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, 
 		s.splits.unthrottle(tx.pair.lower)
 	}
 	return result, err
+}
+
+// enter directs a transaction to the bucket of a command, if that takes writes.
+func (s *Storage) enter(tx *Tx, etx engine.Tx, cmd *engine.Command) error {
+	tx.tx, tx.r, tx.bucket, tx.time, tx.pair, tx.written = etx, etx, cmd.Bucket, cmd.Time, nil, 0
+	// Most stores have never been doubled, and pay only for this test.
+	if split := s.splits.logged(); split != nil || cmd.View != 0 {
+		if err := s.aimTx(tx, split, cmd); err != nil {
+			return err
+		}
+	}
+	// This is the only check of the state that counts for a write. It happens at the command's
+	// place in the log, so no seal or handover can come between the check and the write.
+	if err := s.table.load(cmd.Bucket).state().CheckWrite(cmd.Bucket, ""); err != nil {
+		return withDestination(err, s.table.destination(cmd.Bucket))
+	}
+	// If the bucket is being copied, the function's keys are noted as it writes them, and so before
+	// their rows become visible. The copying relies on that order; see send.rounds.
+	tx.capture = s.captures.of(cmd.Bucket)
+	return nil
 }
 
 // callSystem carries out a system function. A panic may leave half of a change in memory, so the

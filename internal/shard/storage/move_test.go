@@ -341,35 +341,6 @@ func TestSendBuckets_onwardsAndBack(t *testing.T) {
 	}
 }
 
-func TestRef_holdsMovesBackUntilItIsOver(t *testing.T) {
-	c := newCluster(t, 10, false, "a", "b")
-	ctx, a := testContext(t), c.set("a")
-	if err := a.Ref(ctx, "map", time.Now().Add(time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := a.SendBuckets(ctx, []shard.BucketID{1}, "b"); !errors.Is(err, shard.StorageIsReferenced) {
-		t.Errorf("a move began: %v", err)
-	}
-	if err := a.CheckRef("map"); err != nil {
-		t.Error(err)
-	}
-	if err := a.Unref(ctx, "map"); err != nil {
-		t.Error(err)
-	}
-	if err := a.CheckRef("map"); !errors.Is(err, shard.StorageRefUse) {
-		t.Error(err)
-	}
-	if err := a.Unref(ctx, "map"); !errors.Is(err, shard.StorageRefDelete) {
-		t.Error(err)
-	}
-	// One whose deadline has passed holds nothing.
-	if err := a.Ref(ctx, "late", time.Now().Add(50*time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
-	await.True(t, "the reference ends", func() bool { return a.CheckRef("late") != nil })
-	c.mustSend("a", "b", 1)
-}
-
 func TestEntries_surviveARestart(t *testing.T) {
 	c := newCluster(t, 4, true, "a")
 	ctx, a := testContext(t), c.set("a")

@@ -135,14 +135,6 @@ func (s *Storage) receivePrepare(ctx context.Context, req *v1.TransferRequest) (
 	if n := s.BucketCounts()[shard.Receiving] + len(req.GetItems()); n > s.opts.MaxReceiving {
 		return nil, &shard.Error{Code: shard.TooManyReceiving, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("%d would be in transit; the limit is %d", n, s.opts.MaxReceiving)}
 	}
-	// A call over all buckets must find each of them exactly once, so a new bucket must not appear
-	// while this replica set is referenced. Once the bucket is RECEIVING here, the source holds
-	// such calls back until its move is over.
-	end, err := s.refs.beginMove()
-	if err != nil {
-		return nil, err
-	}
-	defer end()
 	return s.proposeItems(ctx, shard.EventReceive, req)
 }
 

@@ -1,130 +1,204 @@
 package storage
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
-// maxRefTime limits how long a reference lasts, whatever its deadline says. maxRefs limits
-// their number.
 const (
+	// maxRefTime limits how long a reference lasts unless it is extended, and maxRefs their number.
 	maxRefTime = 5 * time.Minute
 	maxRefs    = 10_000
+	// moveWait is how long a move waits for the references of its buckets.
+	moveWait = 2 * time.Second
 )
 
-// refs are references of calls over all buckets. While there is one, no move begins. A move that
-// has already begun continues, and the reference waits for it. While a reference waits, no move
-// begins either; otherwise a steady flow of moves could keep such calls out forever. A reference
-// ends with its deadline at the latest, so a caller that has died does not hold up moves for long.
-type refs struct {
-	mu      sync.Mutex
-	held    map[string]time.Time
-	waiting int
-	moves   int
-	idle    chan struct{} // closed when the last move ends
+// Ref asks for a reference, which keeps a bucket on this replica set.
+type Ref struct {
+	// ID is chosen by the caller, and unique in the cluster.
+	ID string
+	// Bucket is one of Count buckets. If these are doubled, the reference covers both halves.
+	Bucket shard.BucketID
+	Count  uint32
+	// For is how long the reference lasts, five minutes at most.
+	For time.Duration
+	// Extend means that the reference must exist already.
+	Extend bool
 }
 
-func (r *refs) expire(now time.Time) {
-	// There is no timer for references. Each function that needs to know them removes the expired
-	// ones first.
-	for id, deadline := range r.held {
-		if now.After(deadline) {
-			delete(r.held, id)
+// refs lets references and moves of a bucket take turns in the order of their arrival, so that neither can
+// starve the other. It exists only in the memory of the master.
+type refs struct {
+	mu    sync.Mutex
+	held  map[string]*heldRef // including those that wait for their turn
+	moves map[*moveTurn]bool
+}
+
+type heldRef struct {
+	Ref
+	term   uint64
+	expiry *time.Timer // nil while it waits
+	ended  chan struct{}
+}
+
+func (h *heldRef) covers(b shard.BucketID) bool {
+	return shard.BucketOf(uint32(b)-1, h.Count) == h.Bucket
+}
+
+type moveTurn struct {
+	buckets []shard.BucketID
+	ended   chan struct{}
+}
+
+// beginMove waits for the references of the buckets, and holds back new ones until end is called. It returns
+// the buckets that may move, and errors for those that are still referenced after moveWait.
+func (r *refs) beginMove(ctx context.Context, buckets []shard.BucketID) (free []shard.BucketID, failed map[shard.BucketID]error, end func()) {
+	turn := &moveTurn{buckets, make(chan struct{})}
+	r.mu.Lock()
+	if r.moves == nil {
+		r.moves = map[*moveTurn]bool{}
+	}
+	r.moves[turn] = true
+	earlier := slices.Collect(maps.Values(r.held))
+	r.mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
+	failed = map[shard.BucketID]error{}
+	for _, b := range buckets {
+		if slices.ContainsFunc(earlier, func(h *heldRef) bool { return h.covers(b) && !closedInTime(ctx, h.ended) }) {
+			failed[b] = &shard.Error{Code: shard.StorageIsReferenced, Bucket: b, Reason: "retry when the client has released it"}
+		} else {
+			free = append(free, b)
 		}
 	}
-}
-
-// beginMove registers a move until end is called, or refuses it.
-func (r *refs) beginMove() (end func(), err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.expire(time.Now())
-	// Moves do not wait for references: their caller, usually the rebalancer, tries again.
-	if n := len(r.held) + r.waiting; n > 0 {
-		return nil, &shard.Error{Code: shard.StorageIsReferenced, Reason: "calls on all buckets are in progress; retry"}
-	}
-	if r.moves == 0 {
-		r.idle = make(chan struct{})
-	}
-	r.moves++
-	return func() {
+	return free, failed, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.moves--; r.moves == 0 {
-			close(r.idle)
-		}
-	}, nil
+		delete(r.moves, turn)
+		close(turn.ended)
+	}
 }
 
-// Ref takes a reference, or extends it, until the deadline, but for five minutes at most. As long
-// as it lasts, no move to or from this replica set begins. Ref waits for moves that have already
-// begun. STORAGE_REF_ADD: that took too long, or there are too many references.
-func (s *Storage) Ref(ctx context.Context, id string, deadline time.Time) error {
-	if err := s.Fenced(); err != nil {
-		return err
+// closedInTime waits until ch is closed or ctx ends, and reports whether ch is closed.
+func closedInTime(ctx context.Context, ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+	case <-ctx.Done():
 	}
-	r := &s.refs
-	if latest := time.Now().Add(maxRefTime); deadline.After(latest) {
-		deadline = latest
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
 	}
-	// A reference that ends while it is being waited for is useless.
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
+}
+
+// take takes a reference after the moves of its bucket that came earlier. If usable then returns an error,
+// the reference is given up.
+func (r *refs) take(ctx context.Context, ref Ref, term uint64, usable func() error) (err error) {
+	h := &heldRef{Ref: ref, term: term, ended: make(chan struct{})}
+	r.mu.Lock()
+	r.drop(r.held[ref.ID]) // of an attempt whose reply was lost
+	if len(r.held) >= maxRefs {
+		r.mu.Unlock()
+		return &shard.Error{Code: shard.StorageRefAdd, Bucket: ref.Bucket, Reason: fmt.Sprintf("the replica set has %d references; release some", maxRefs)}
+	}
+	if r.held == nil {
+		r.held = map[string]*heldRef{}
+	}
+	r.held[ref.ID] = h
+	earlier := slices.Collect(maps.Keys(r.moves))
+	r.mu.Unlock()
+
+	if slices.ContainsFunc(earlier, func(m *moveTurn) bool { return slices.ContainsFunc(m.buckets, h.covers) && !closedInTime(ctx, m.ended) }) {
+		err = &shard.Error{Code: shard.StorageRefAdd, Bucket: ref.Bucket, Reason: "the bucket is still moving", Err: ctx.Err()}
+	} else {
+		err = usable()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.held == nil {
-		r.held = map[string]time.Time{}
+	if err != nil {
+		r.drop(h)
+		return err
 	}
-	r.expire(time.Now())
-	// Extending a reference must always be possible: its call is already running.
-	if _, ok := r.held[id]; !ok && len(r.held)+r.waiting >= maxRefs {
-		return &shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.opts.ReplicaSet, Reason: "too many references"}
-	}
-	// From here on no new move begins, so the loop ends when the present ones have.
-	r.waiting++
-	defer func() { r.waiting-- }()
-	for r.moves > 0 {
-		idle := r.idle
-		r.mu.Unlock()
-		select {
-		case <-idle:
-			r.mu.Lock()
-		case <-ctx.Done():
-			r.mu.Lock()
-			return &shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.opts.ReplicaSet, Reason: "buckets are still moving", Err: ctx.Err()}
-		}
-	}
-	if err := ctx.Err(); err != nil {
-		return &shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.opts.ReplicaSet, Err: err}
-	}
-	r.held[id] = deadline
+	h.expiry = time.AfterFunc(ref.For, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.drop(h)
+	})
 	return nil
 }
 
-// CheckRef returns nil as long as the reference exists, otherwise STORAGE_REF_USE.
-func (s *Storage) CheckRef(id string) error {
-	s.refs.mu.Lock()
-	defer s.refs.mu.Unlock()
-	return s.findRef(id, shard.StorageRefUse)
-}
-
-// Unref releases a reference; STORAGE_REF_DEL if there is none.
-func (s *Storage) Unref(_ context.Context, id string) error {
-	s.refs.mu.Lock()
-	defer s.refs.mu.Unlock()
-	err := s.findRef(id, shard.StorageRefDelete)
-	delete(s.refs.held, id)
-	return err
-}
-
-// findRef returns nil if there is a reference. The lock of refs must be held.
-func (s *Storage) findRef(id string, code shard.Code) error {
-	s.refs.expire(time.Now())
-	if _, ok := s.refs.held[id]; ok {
-		return nil
+// drop ends a reference, unless it is nil or has ended. r.mu must be held.
+func (r *refs) drop(h *heldRef) {
+	if h == nil || r.held[h.ID] != h {
+		return
 	}
-	return &shard.Error{Code: code, ReplicaSet: s.opts.ReplicaSet, Reason: "there is no reference " + id + ", or it has expired"}
+	if h.expiry != nil {
+		h.expiry.Stop()
+	}
+	delete(r.held, h.ID)
+	close(h.ended)
+}
+
+// keep makes a reference last for d from now, or ends it if d is 0. It reports whether the reference has held
+// until now. One of an earlier term has not, because the masters in between did not know it.
+func (r *refs) keep(id string, term uint64, d time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.held[id]
+	held := h != nil && h.term == term && h.expiry != nil && h.expiry.Stop()
+	if held && d > 0 {
+		h.expiry.Reset(d)
+	} else {
+		r.drop(h)
+	}
+	return held
+}
+
+// Ref takes or extends a reference on the master. It waits for a move of the bucket that has begun.
+// STORAGE_REF_ADD: that took too long, or there are too many references. STORAGE_REF_USE: there is none to extend.
+func (s *Storage) Ref(ctx context.Context, ref Ref) error {
+	if ref.ID == "" || len(ref.ID) > maxNameLength || ref.For <= 0 || ref.For > maxRefTime {
+		return &shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("an ID of at most %d bytes and a timeout of at most %v are required", maxNameLength, maxRefTime)}
+	}
+	if ref.Extend {
+		return s.keepRef(ctx, ref.ID, ref.For, shard.StorageRefUse)
+	}
+	if _, _, err := s.aim(ref.Count, ref.Bucket); err != nil {
+		return err
+	}
+	return s.refs.take(ctx, ref, s.eng.Status().Term, func() error {
+		if err := cmp.Or(s.checkMaster(ctx, ref.Bucket), s.Fenced()); err != nil {
+			return err
+		}
+		row := s.table.row(ref.Bucket)
+		if row.Moving() { // a recovery task has yet to settle the move
+			return &shard.Error{Code: shard.TransferIsInProgress, Bucket: ref.Bucket, Destination: row.Peer}
+		}
+		return row.State.CheckRead(ref.Bucket, row.Peer)
+	})
+}
+
+// Unref releases a reference. STORAGE_REF_DEL: it has not held until now.
+func (s *Storage) Unref(ctx context.Context, id string) error {
+	return s.keepRef(ctx, id, 0, shard.StorageRefDelete)
+}
+
+func (s *Storage) keepRef(ctx context.Context, id string, d time.Duration, lost shard.Code) error {
+	if err := s.checkMaster(ctx, 0); err != nil {
+		return err
+	}
+	if !s.refs.keep(id, s.eng.Status().Term, d) {
+		return &shard.Error{Code: lost, ReplicaSet: s.opts.ReplicaSet, Reason: "it has expired, or the master has changed"}
+	}
+	return nil
 }

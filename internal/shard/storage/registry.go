@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
@@ -42,12 +43,17 @@ type Registry struct {
 	writes map[string]writeFunc
 	reads  map[string]ReadFunc
 
+	// Storages read these without the lock, once the registry is frozen.
+	setWrites map[string]SetWriteFunc
+	setReads  map[string]SetReadFunc
+	listeners []func(shard.BucketID, shard.State)
+
 	internal map[string]bool // see MarkInternal
 }
 
 // NewRegistry returns a registry with the built-in functions.
 func NewRegistry() *Registry {
-	r := &Registry{writes: map[string]writeFunc{}, reads: map[string]ReadFunc{}}
+	r := &Registry{writes: map[string]writeFunc{}, reads: map[string]ReadFunc{}, setWrites: map[string]SetWriteFunc{}, setReads: map[string]SetReadFunc{}}
 	registerKV(r)
 	return r
 }
@@ -75,6 +81,30 @@ func (r *Registry) RegisterRead(name string, fn ReadFunc) {
 	defer r.mu.Unlock()
 	r.check(name, fn == nil)
 	r.reads[name] = fn
+}
+
+// RegisterSet adds a function that writes to many buckets at once; see Register.
+func (r *Registry) RegisterSet(name string, fn SetWriteFunc) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.check(name, fn == nil)
+	r.setWrites[name] = fn
+}
+
+// RegisterSetRead adds a function that reads many buckets at once; see Register.
+func (r *Registry) RegisterSetRead(name string, fn SetReadFunc) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.check(name, fn == nil)
+	r.setReads[name] = fn
+}
+
+// OnBucketState adds a listener for the states of a member's buckets; see Storage.announce.
+func (r *Registry) OnBucketState(fn func(shard.BucketID, shard.State)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.check("OnBucketState", fn == nil)
+	r.listeners = append(r.listeners, fn)
 }
 
 // MarkInternal declares that the functions registered so far, except the built-in kv functions,
@@ -107,7 +137,7 @@ func (r *Registry) check(name string, missing bool) {
 		panic(fmt.Sprintf("storage: invalid function name %q", name))
 	case missing:
 		panic(fmt.Sprintf("storage: function %q is nil", name))
-	case write || read:
+	case write || read || r.setWrites[name] != nil || r.setReads[name] != nil:
 		panic(fmt.Sprintf("storage: function %q is registered twice", name))
 	}
 }

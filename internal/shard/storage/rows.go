@@ -19,6 +19,8 @@ const FirstUserSpace Space = 64
 const (
 	// SpaceBucket is "_bucket", in bucket 0 only.
 	SpaceBucket Space = 1
+	// SpaceRequests holds the results of writes that had a request id; see requests.go.
+	SpaceRequests Space = 7
 	// SpaceKV holds the rows of the kv functions.
 	SpaceKV Space = 8
 )
@@ -66,7 +68,11 @@ type rows struct {
 	r      engine.Reader
 	key    []byte // scratch
 	end    []byte // scratch
+	args   []byte // see BucketArgs
 }
+
+// BucketArgs returns the arguments that a call on many buckets has for this one, or nil.
+func (x *rows) BucketArgs() []byte { return x.args }
 
 // Bucket returns the bucket that the call is on.
 func (x *rows) Bucket() shard.BucketID { return x.bucket }
@@ -119,6 +125,7 @@ type Tx struct {
 	capture *capture // of the bucket, when it is being sent
 	pair    *pair    // what the bucket stands for, when it is being split
 	written int      // bytes of keys and values so far
+	first   *Tx      // of a command on many buckets: the one that counts for all
 }
 
 // maxWritten limits the bytes of rows that one command may write. Without a common limit, a command
@@ -127,7 +134,11 @@ const maxWritten = 256 << 20
 
 // write reserves space for a row.
 func (t *Tx) write(keyLen, valueLen int) (key, value []byte, err error) {
-	if t.written += keyLen + valueLen; t.written > maxWritten {
+	written := &t.written
+	if t.first != nil {
+		written = &t.first.written
+	}
+	if *written += keyLen + valueLen; *written > maxWritten {
 		return nil, nil, &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: t.bucket, Reason: fmt.Sprintf("a function writes more than %d bytes of rows in one call", maxWritten)}
 	}
 	key, value = t.tx.Put(keyLen, valueLen)

@@ -91,18 +91,13 @@ func (s *Storage) SendBuckets(ctx context.Context, buckets []shard.BucketID, des
 	if err := s.checkSend(buckets, destination); err != nil {
 		return s.elsewhere(buckets, err)
 	}
-	// A call over all buckets relies on every bucket staying where it is, so no move begins while
-	// one is running.
-	end, err := s.refs.beginMove()
-	if err != nil {
-		return nil, err
-	}
-	defer end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Close cancels the moves that it finds here.
 	defer s.moving.track(cancel)()
-	sd := &send{s: s, to: destination, failed: map[shard.BucketID]error{}, outnumbered: map[shard.BucketID]uint64{}}
+	buckets, failed, end := s.refs.beginMove(ctx, buckets)
+	defer end()
+	sd := &send{s: s, to: destination, failed: failed, outnumbered: map[shard.BucketID]uint64{}}
 	if err := sd.run(ctx, buckets); err != nil {
 		return nil, err
 	}

@@ -79,10 +79,12 @@ type Storage struct {
 	// when all rows were last compared, in Unix seconds.
 	comparing chan struct{}
 	// pass and outvoted are guarded by comparing; see compare_judge.go.
-	pass     comparePass
-	outvoted map[string]string
-	compared atomic.Int64
-	comparer sync.WaitGroup
+	pass      comparePass
+	outvoted  map[string]string
+	compared  atomic.Int64
+	comparer  sync.WaitGroup
+	history   history
+	observers sync.WaitGroup // see observe.go
 	// stop ends the background work. stopped is closed when the recovery tasks have ended.
 	stop    context.CancelFunc
 	stopped chan struct{}
@@ -128,6 +130,7 @@ func Open(ctx context.Context, opts Options) (*Storage, error) {
 	s.recovery.init()
 	s.splits.init()
 	s.writes, s.reads = opts.Registry.freeze()
+	s.writes[fnEnvelope] = writeFunc{s.callEnvelope, s.knownEnvelope}
 	s.views.New = func() any { return new(View) }
 	// The engine replays its log while it opens, so everything that applies commands has to be
 	// ready before.
@@ -160,6 +163,7 @@ func (s *Storage) start() {
 		s.comparer.Go(func() { s.runCompareAgain(background) })
 		s.comparer.Go(func() { s.runScrub(background) })
 	}
+	s.observe(background)
 	if s.opts.Link == nil {
 		close(s.stopped) // without other replica sets there are no moves to recover
 		return
@@ -185,6 +189,7 @@ func (s *Storage) Close(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
+	s.observers.Wait()
 	s.comparer.Wait() // its context has ended with s.stop
 	// A look holds a snapshot of the rows, and the engine closes only after all
 	// snapshots are released.
@@ -259,8 +264,8 @@ func (s *Storage) checkCall(bucket shard.BucketID, fn string, args []byte) error
 		return nil
 	}
 	err := f.known(args)
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, shard.FunctionNotFound) {
+		return err
 	}
 	if st := s.eng.Status(); st.State != engine.Master {
 		// During an upgrade the master may know these arguments already, so the caller is sent
@@ -329,7 +334,7 @@ func (s *Storage) readAny(ctx context.Context, count uint32, bucket shard.Bucket
 		return nil, notFound(bucket, fn, "read")
 	}
 	err = s.viewAny(ctx, count, bucket, func(v *View) error {
-		result, err = callRead(f, v, fn, args)
+		result, err = guarded(bucket, fn, f, v, args)
 		return err
 	})
 	if err != nil {
@@ -338,14 +343,14 @@ func (s *Storage) readAny(ctx context.Context, count uint32, bucket shard.Bucket
 	return result, nil
 }
 
-func callRead(f ReadFunc, v *View, name string, args []byte) (result []byte, err error) {
-	// A bug in a registered function fails the call, not the process.
+// guarded calls a registered function, so that a bug in it fails the call and not the process.
+func guarded[T any](bucket shard.BucketID, name string, f func(T, []byte) ([]byte, error), rows T, args []byte) (result []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			result, err = nil, panicked(v.bucket, name, p)
+			result, err = nil, panicked(bucket, name, p)
 		}
 	}()
-	return f(v, args)
+	return f(rows, args)
 }
 
 // checkMaster returns nil once it is certain that this member is the master and has applied every

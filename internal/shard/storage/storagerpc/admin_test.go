@@ -82,10 +82,9 @@ func (a *able) CheckBuckets(_ context.Context, b []shard.BucketID, fn func(*v1.C
 	return 99, a.note("check %v %v", b, b == nil)
 }
 
-func (a *able) Ref(_ context.Context, id string, deadline time.Time) error {
-	return a.note("ref %s %v", id, time.Until(deadline) > 0)
+func (a *able) Ref(_ context.Context, ref storage.Ref) error {
+	return a.note("ref %s %v", ref.ID, ref.For > 0)
 }
-func (a *able) CheckRef(id string) error                     { return a.note("check ref %s", id) }
 func (a *able) Unref(_ context.Context, id string) error     { return a.note("unref %s", id) }
 func (a *able) ClusterID() string                            { return "c" }
 func (a *able) Weight() float64                              { return 2.5 }
@@ -146,10 +145,7 @@ func TestAdmin_operationsReachTheStorage(t *testing.T) {
 		"create [1 2]":          change(v1.BucketChange_BUCKET_CHANGE_FORCE_CREATE),
 		"drop [1 2]":            change(v1.BucketChange_BUCKET_CHANGE_FORCE_DROP),
 		"ref r true": func(ctx context.Context, c v1.StorageServiceClient) error {
-			resp, err := c.Ref(ctx, &v1.RefRequest{Id: "r", Timeout: durationpb.New(time.Minute), Buckets: []uint32{2, 3, 5}})
-			if err == nil && len(resp.GetBuckets()) != 2 {
-				t.Errorf("ref: %v", resp)
-			}
+			_, err := c.Ref(ctx, &v1.RefRequest{Id: "r", Timeout: durationpb.New(time.Minute), Bucket: 2})
 			return err
 		},
 		"unref r": func(ctx context.Context, c v1.StorageServiceClient) error {
@@ -280,10 +276,6 @@ func TestAdmin_refuses(t *testing.T) {
 		},
 		"a member without address": func(ctx context.Context, c v1.StorageServiceClient) error {
 			_, err := c.AddMember(ctx, &v1.AddMemberRequest{Member: &v1.StorageMember{Id: "a2"}})
-			return err
-		},
-		"a reference without end": func(ctx context.Context, c v1.StorageServiceClient) error {
-			_, err := c.Ref(ctx, &v1.RefRequest{Id: "r"})
 			return err
 		},
 		"calls of no bucket": func(ctx context.Context, cl v1.StorageServiceClient) error {

@@ -232,15 +232,7 @@ func (st *callStream) reader() {
 
 // finish passes the outcome of a call to the sender. For a write, the engine calls it.
 func (f *flight) finish(result []byte, err error) {
-	// The client could not receive the message, and would lose the whole stream.
-	if len(result) > MaxArgs {
-		err = &shard.Error{Code: shard.FunctionFailed, Bucket: shard.BucketID(f.call.GetBucket()),
-			Reason: fmt.Sprintf("%s has a result of %d bytes, the limit is %d; if it writes, it has taken effect", f.call.GetFunction(), len(result), MaxArgs)}
-	}
-	if err != nil {
-		result = nil
-	}
-	f.result.Result, f.result.Error = result, storage.EncodeError(err)
+	setOutcome(&f.result, shard.BucketID(f.call.GetBucket()), f.call.GetFunction(), result, err)
 	st := f.st
 	f.call = nil // the arguments are not needed any more
 	st.mu.Lock()
@@ -331,4 +323,17 @@ func (st *callStream) release(sent []*flight) {
 	st.bytes -= bytes
 	st.room.Broadcast()
 	st.mu.Unlock()
+}
+
+// setOutcome puts the outcome of a function into a message.
+func setOutcome(r *v1.StorageResult, b shard.BucketID, fn string, result []byte, err error) {
+	// The client could not receive the message, and would lose the whole stream.
+	if len(result) > MaxArgs {
+		err = &shard.Error{Code: shard.FunctionFailed, Bucket: b,
+			Reason: fmt.Sprintf("%s has a result of %d bytes, the limit is %d; if it writes, it has taken effect", fn, len(result), MaxArgs)}
+	}
+	if err != nil {
+		result = nil
+	}
+	r.Result, r.Error = result, storage.EncodeError(err)
 }

@@ -3,63 +3,29 @@ package storagerpc
 import (
 	"context"
 	"fmt"
-	"sync"
-	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-const (
-	// mapCalls is how many writes of one MapCall are in flight at the same time.
-	mapCalls = 512
-	// maxRef is the longest time that a client may ask for a reference.
-	maxRef = 10 * time.Minute
-)
+// mapCalls is how many writes of one MapCall are in flight at the same time.
+const mapCalls = 512
 
 // Ref implements StorageService.
 func (s *Server) Ref(ctx context.Context, req *v1.RefRequest) (*v1.RefResponse, error) {
-	ctx, end, err := s.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer end()
-	timeout := req.GetTimeout().AsDuration()
-	if req.GetId() == "" || timeout <= 0 || timeout > maxRef {
-		return nil, statusOf(&shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.storage.ReplicaSet(), Reason: fmt.Sprintf("an ID and a timeout of at most %v are required", maxRef)})
-	}
-	seen, err := s.seen(ctx)
-	if err != nil {
-		return nil, statusOf(err)
-	}
-	asked, err := bucketIDs(seen, req.GetBuckets())
-	if err != nil {
-		return nil, statusOf(err)
-	}
-	if err := s.storage.Ref(ctx, req.GetId(), time.Now().Add(timeout)); err != nil {
-		return nil, statusOf(err)
-	}
-	// The buckets are listed only after the reference has been taken: from then on, they
-	// cannot leave.
-	resp := &v1.RefResponse{}
-	add := func(b shard.BucketID) {
-		state, _ := seen.BucketState(b)
-		if state.CanRead() {
-			resp.Buckets = AppendRange(resp.GetBuckets(), b, state)
+	return admin(ctx, s, func(ctx context.Context) (*v1.RefResponse, error) {
+		seen, err := s.seen(ctx)
+		if err != nil {
+			return nil, err
 		}
-	}
-	for _, b := range asked {
-		add(b)
-	}
-	if len(asked) == 0 {
-		for b := shard.BucketID(1); uint32(b) <= seen.BucketCount(); b++ {
-			add(b)
-		}
-	}
-	return resp, nil
+		return &v1.RefResponse{}, s.storage.Ref(ctx, storage.Ref{
+			ID: req.GetId(), Bucket: shard.BucketID(req.GetBucket()), Count: seen.BucketCount(), For: req.GetTimeout().AsDuration(), Extend: req.GetExtend(),
+		})
+	})
 }
 
 // AppendRange appends a bucket to ranges: to the last one, if it is its neighbour in the same
@@ -101,91 +67,113 @@ func (s *Server) RunMapCall(ctx context.Context, req *v1.MapCallRequest, send fu
 }
 
 func (s *Server) runMapCall(ctx context.Context, seen Storage, req *v1.MapCallRequest, send func(*v1.MapCallResponse) error) error {
-	if req.GetRef() != "" {
-		if err := s.storage.CheckRef(req.GetRef()); err != nil {
-			return err
-		}
+	m, err := mapOf(req, seen.BucketCount())
+	if err != nil {
+		return err
 	}
-	isRead := req.GetKind() == v1.StorageCallKind_STORAGE_CALL_KIND_READ || req.GetKind() == v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY
-	if !isRead && req.GetKind() != v1.StorageCallKind_STORAGE_CALL_KIND_WRITE {
-		return &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("unknown call kind %v", req.GetKind())}
-	}
-	var buckets []shard.BucketID
-	for _, g := range req.GetBuckets() {
-		if g.GetFirst() < 1 || g.GetLast() > seen.BucketCount() || g.GetFirst() > g.GetLast() {
-			return &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("there are no buckets %d to %d", g.GetFirst(), g.GetLast())}
-		}
-		for b := g.GetFirst(); b <= g.GetLast(); b++ {
-			buckets = append(buckets, shard.BucketID(b))
-		}
-		if len(buckets) > int(seen.BucketCount()) {
-			return &shard.Error{Code: shard.InvalidArguments, Reason: "buckets are listed more than once"}
-		}
-	}
-	return s.runMap(ctx, seen, req, buckets, isRead, send)
-}
-
-// runMap calls the function on each bucket, a limited number at a time, and sends the results as
-// they arrive.
-func (s *Server) runMap(ctx context.Context, seen Storage, req *v1.MapCallRequest, buckets []shard.BucketID, isRead bool, send func(*v1.MapCallResponse) error) error {
-	width := mapCalls
-	if isRead {
-		width = s.opts.Readers
-	}
-	// There is room for the results of everything in flight, so a slow client never blocks the
-	// goroutine of the engine that reports them.
-	results := make(chan *v1.StorageResult, width)
-	slots := make(chan struct{}, width)
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer cancel()
-	running.Go(func() {
-		for _, b := range buckets {
-			select {
-			case slots <- struct{}{}:
-			case <-ctx.Done():
-				return
-			}
-			done := func(result []byte, err error) {
-				results <- &v1.StorageResult{Id: uint64(b), Result: result, Error: storage.EncodeError(err)}
-			}
-			if isRead {
-				running.Go(func() { done(read(ctx, seen, req.GetKind(), b, req.GetFunction(), req.GetArgs())) })
-			} else {
-				seen.WriteAsync(b, req.GetFunction(), req.GetArgs(), done)
-			}
-		}
-	})
-	for left := len(buckets); left > 0; {
-		resp := &v1.MapCallResponse{}
-		size := 0
+	out := mapReplies{fn: m.Function, send: send}
+	switch kind := req.GetKind(); kind {
+	case v1.StorageCallKind_STORAGE_CALL_KIND_READ, v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY:
 		select {
-		case r := <-results:
-			resp.Results = append(resp.Results, r)
-			size += len(r.GetResult())
+		case s.mapReads <- struct{}{}:
+			defer func() { <-s.mapReads }()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		// Results that have arrived in the meantime share the message.
-		for more := true; more && size < batchBytes; {
-			select {
-			case r := <-results:
-				resp.Results = append(resp.Results, r)
-				size += len(r.GetResult())
-			default:
-				more = false
-			}
+		err = seen.ReadMap(ctx, m, kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY, out.add)
+	case v1.StorageCallKind_STORAGE_CALL_KIND_WRITE:
+		if m.Together {
+			err = seen.WriteSet(ctx, m, out.add)
+		} else {
+			err = writeEach(ctx, seen, m, &out)
 		}
-		if err := send(resp); err != nil {
+	default:
+		err = &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("unknown call kind %v", kind)}
+	}
+	if err != nil {
+		return err
+	}
+	return out.flush()
+}
+
+func mapOf(req *v1.MapCallRequest, count uint32) (*storage.Map, error) {
+	m := &storage.Map{Function: req.GetFunction(), Args: req.GetArgs(), Count: count, BucketArgs: req.GetBucketArgs(), Together: req.GetTogether()}
+	last := uint32(0)
+	for _, g := range req.GetBuckets() {
+		if g.GetFirst() <= last || g.GetLast() > count || g.GetFirst() > g.GetLast() {
+			return nil, &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("buckets %d to %d do not exist or are out of order", g.GetFirst(), g.GetLast())}
+		}
+		last = g.GetLast()
+		for b := g.GetFirst(); b <= last; b++ {
+			m.Buckets = append(m.Buckets, shard.BucketID(b))
+		}
+	}
+	return m, nil
+}
+
+// mapReplies gathers the outcomes of a MapCall into messages.
+type mapReplies struct {
+	fn      string
+	send    func(*v1.MapCallResponse) error
+	results []*v1.StorageResult
+	size    int
+}
+
+func (o *mapReplies) add(b shard.BucketID, result []byte, err error) error {
+	r := &v1.StorageResult{Id: uint64(b)}
+	setOutcome(r, b, o.fn, result, err)
+	size := proto.Size(r)
+	if o.size+size > batchBytes {
+		if err := o.flush(); err != nil {
 			return err
 		}
-		// A slot is freed only after its result has been sent. So the results that wait for a slow
-		// client are limited too.
-		for range resp.GetResults() {
-			<-slots
+	}
+	o.results, o.size = append(o.results, r), o.size+size
+	return nil
+}
+
+func (o *mapReplies) flush() error {
+	if len(o.results) == 0 {
+		return nil
+	}
+	resp := &v1.MapCallResponse{Results: o.results}
+	o.results, o.size = nil, 0
+	return o.send(resp)
+}
+
+// writeEach calls a write function on each bucket, a limited number at a time.
+func writeEach(ctx context.Context, seen Storage, m *storage.Map, out *mapReplies) error {
+	type outcome struct {
+		bucket shard.BucketID
+		result []byte
+		err    error
+	}
+	// There is room for the results of everything in flight, so a slow client never blocks the
+	// goroutine of the engine that reports them.
+	outcomes := make(chan outcome, mapCalls)
+	begun := 0
+	for ended := range m.Buckets {
+		for ; begun < min(ended+mapCalls, len(m.Buckets)); begun++ {
+			b, fn, args := m.Buckets[begun], m.Function, m.Args
+			if own := m.BucketArgs[uint32(b)]; len(own) > 0 {
+				fn, args = storage.Envelope{Function: fn, Args: args, BucketArgs: own}.Encode()
+			}
+			seen.WriteAsync(b, fn, args, func(result []byte, err error) { outcomes <- outcome{b, result, err} })
 		}
-		left -= len(resp.GetResults())
+		// What is known goes out before a wait, so that less is in doubt if this member is lost.
+		if len(outcomes) == 0 {
+			if err := out.flush(); err != nil {
+				return err
+			}
+		}
+		select {
+		case o := <-outcomes:
+			if err := out.add(o.bucket, o.result, o.err); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package storagerpc
 
 import (
 	"context"
-	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -27,16 +26,18 @@ type Storage interface {
 	View(ctx context.Context, bucket shard.BucketID, fn func(*storage.View) error) error
 	ViewAny(ctx context.Context, bucket shard.BucketID, fn func(*storage.View) error) error
 
-	// A reference keeps all buckets where they are during calls over many of them. Ref takes or
-	// extends one until the deadline, and waits for moves that have already begun. CheckRef returns nil
-	// as long as it exists, otherwise STORAGE_REF_USE, and Unref STORAGE_REF_DEL.
-	Ref(ctx context.Context, id string, deadline time.Time) error
-	CheckRef(id string) error
+	// Calls on many buckets.
+	ReadMap(ctx context.Context, m *storage.Map, stale bool, report storage.Report) error
+	WriteSet(ctx context.Context, m *storage.Map, report storage.Report) error
+
+	// A reference keeps a bucket where it is.
+	Ref(ctx context.Context, ref storage.Ref) error
 	Unref(ctx context.Context, id string) error
 
 	// The condition of this member, and notice of its changes.
 	Status() engine.Status
 	Alerts() []*v1.StorageAlert
+	History() []*v1.AppliedMark
 	Size() int64
 	Served() uint64
 	NoRoom() bool

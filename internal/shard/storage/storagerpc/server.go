@@ -25,9 +25,10 @@ const (
 type Server struct {
 	v1.UnimplementedStorageServiceServer
 
-	opts    ServerOptions
-	storage Storage
-	views   chan struct{} // a semaphore for open views
+	opts     ServerOptions
+	storage  Storage
+	views    chan struct{} // a semaphore for open views
+	mapReads chan struct{} // a semaphore for reads of many buckets
 	// rebalancer is nil if this node has none.
 	rebalancer atomic.Pointer[Rebalancer]
 
@@ -49,7 +50,7 @@ func NewServer(opts ServerOptions) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		opts: opts, storage: opts.Storage, views: make(chan struct{}, opts.MaxViews),
+		opts: opts, storage: opts.Storage, views: make(chan struct{}, opts.MaxViews), mapReads: make(chan struct{}, opts.Readers),
 		streams: map[*callStream]struct{}{}, callers: map[uint32]int{}, left: map[uint32]time.Time{}, started: time.Now(), drained: make(chan struct{}),
 	}
 	s.stop, s.end = context.WithCancel(context.Background())
