@@ -38,11 +38,14 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 		call.recycle()
 		return AddResult{}, addError(ctx, queue, err)
 	}
+	tries := c.attempts(opAdd)
+	defer func() { tries.end(err) }()
 	var past pastTries
 	for try := 1; ; try++ {
 		err = a.add(ctx, call)
 		if errors.Is(err, errAbandoned) { // the call still belongs to its request
-			return AddResult{}, addError(ctx, queue, past.explain(ctx.Err()))
+			err = ctx.Err()
+			return AddResult{}, addError(ctx, queue, past.explain(err))
 		}
 		if err == nil {
 			err = call.outcomes[0].err
@@ -52,7 +55,7 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 			call.recycle()
 			return AddResult{ID: id, AlreadyAdded: already && (try == 1 || task.ID != "")}, nil
 		}
-		if !c.repeats(err, try) || !a.pauseCall(ctx, call, err, try) {
+		if !c.repeats(err, try) || !call.again(ctx, &tries, err) {
 			call.recycle()
 			return AddResult{}, addError(ctx, queue, past.explain(err))
 		}
@@ -86,7 +89,7 @@ func (c *Client) AddMany(ctx context.Context, queue string, tasks []Task) ([]Add
 }
 
 func addError(ctx context.Context, queue string, err error) error {
-	return callError(ctx, "add to queue", quote(queue), err)
+	return callError(ctx, opAdd, quote(queue), err)
 }
 
 // fillIDs gives each result its task's id, made where it is missing. The new
@@ -204,14 +207,18 @@ func (m *manyAdds) encode(call *addCall, i int) bool {
 
 // send sends the items of call, and again those that failed for a moment.
 func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
+	var err error
+	tries := m.adder.client.attempts(opAdd)
+	defer func() { tries.end(err) }()
 	var past pastTries
 	for try := 1; ; try++ {
-		err := m.adder.add(ctx, call)
+		err = m.adder.add(ctx, call)
 		if errors.Is(err, errAbandoned) {
-			return past.explain(ctx.Err())
+			err = ctx.Err()
+			return past.explain(err)
 		}
 		if err != nil {
-			if !m.adder.client.repeats(err, try) || !m.adder.pauseCall(ctx, call, err, try) {
+			if !m.adder.client.repeats(err, try) || !call.again(ctx, &tries, err) {
 				call.recycle()
 				if !past.unsure {
 					m.refuse(err, items...)
@@ -234,7 +241,7 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 				again, err = append(again, item), outcome.err
 			}
 		}
-		if len(again) == 0 || !m.adder.pauseCall(ctx, call, err, try) {
+		if len(again) == 0 || !call.again(ctx, &tries, err) {
 			call.recycle()
 			return nil
 		}
@@ -448,10 +455,9 @@ func (a *adder) invoke(ctx context.Context, calls []*addCall) error {
 	return err
 }
 
-// pauseCall waits before the next try of a call, and readies it.
-func (a *adder) pauseCall(ctx context.Context, call *addCall, err error, try int) bool {
-	delay := a.client.delay(err, try)
-	if time.Until(call.deadline) <= delay || !sleep(ctx, delay) {
+// again waits before the next try of a call, and readies it.
+func (call *addCall) again(ctx context.Context, tries *attempts, err error) bool {
+	if !tries.againBefore(ctx, call.deadline, err) {
 		return false
 	}
 	clear(call.outcomes)

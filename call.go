@@ -47,7 +47,7 @@ var ErrCallTimedOut = sentinel(reason.CallTimedOut, "the worker did not answer i
 //
 // Calls are never stored. Once a worker has started to handle a call, the call
 // is not retried. If the worker returns an error, Call returns a *CallError.
-func (c *Client) Call(ctx context.Context, queue string, call Call) ([]byte, error) {
+func (c *Client) Call(ctx context.Context, queue string, call Call) (_ []byte, err error) {
 	request := &v1.CallRequest{
 		Namespace: c.opts.namespace, Queue: queue, Kind: call.Kind, Payload: call.Payload, Headers: call.Headers,
 	}
@@ -58,7 +58,9 @@ func (c *Client) Call(ctx context.Context, queue string, call Call) ([]byte, err
 	}
 	callCtx, cancel := context.WithTimeout(ctx, max(timeout, 0)+pollGrace)
 	defer cancel()
-	for try := 1; ; try++ {
+	tries := c.attempts("call queue")
+	defer func() { tries.end(err) }()
+	for {
 		response, err := c.calls.Call(callCtx, request)
 		switch {
 		case err == nil && response.GetError() != "":
@@ -68,7 +70,7 @@ func (c *Client) Call(ctx context.Context, queue string, call Call) ([]byte, err
 		case c.ctx.Err() != nil:
 			return nil, ErrClientClosed
 		// Only what certainly never reached a worker is tried again.
-		case !refusedForNow(err) || !c.pause(callCtx, err, try):
+		case !refusedForNow(err) || !tries.again(callCtx, err):
 			return nil, callError(ctx, "call queue", quote(queue), err)
 		}
 	}
@@ -99,7 +101,7 @@ func (c *Client) AddSticky(ctx context.Context, queue, worker string, tasks ...T
 	}
 	var response *v1.AddTasksResponse
 	var unsure error // of an earlier try, which may have got through
-	err := c.do(ctx, "add to queue", quote(queue), func(ctx context.Context, _ bool) (err error) {
+	err := c.do(ctx, opAdd, quote(queue), func(ctx context.Context, _ bool) (err error) {
 		response, err = c.tasks.AddTasks(ctx, request)
 		switch why := reason.Of(err); {
 		case err == nil:

@@ -99,12 +99,14 @@ func (w *CallWorker) Run(ctx context.Context) error {
 	seats := make(chan struct{}, w.opts.Concurrency)
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
-	for misses := 0; ; {
+	tries := w.client.attempts("poll for calls of queue")
+	for {
 		n := takeSeats(ctx, seats)
 		if n == 0 {
 			return nil
 		}
 		start := time.Now()
+		tries.nextPoll()
 		calls, err := w.poll(ctx, n)
 		for _, call := range calls {
 			handlers.Go(func() {
@@ -119,20 +121,16 @@ func (w *CallWorker) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil && (final(err) || w.client.ctx.Err() != nil):
+			tries.end(err)
 			if w.client.ctx.Err() != nil {
 				return ErrClientClosed
 			}
 			return callError(ctx, "poll for calls of queue", quote(w.queue), err)
 		case err != nil:
-			misses++
 			w.log.write(slog.LevelWarn, "poll", "cannot poll for calls; retrying", "error", err)
-		case len(calls) == 0 && time.Since(start) < w.opts.PollWait/2: // the server is stopping, say
-			misses++
-		default:
-			misses = 0
 		}
-		if misses > 0 {
-			sleep(ctx, w.client.delay(err, misses))
+		if !tries.polled(ctx, err, len(calls) == 0 && time.Since(start) < w.opts.PollWait/2) {
+			return nil
 		}
 	}
 }
@@ -196,16 +194,19 @@ func (w *CallWorker) serve(ctx context.Context, c *callWithDeadline) {
 	// The answer may still go out when the handler was cancelled because of a stop.
 	sendCtx, stop := context.WithDeadline(context.WithoutCancel(ctx), c.deadline)
 	defer stop()
-	for try := 1; ; try++ {
+	tries := w.client.attempts("answer call")
+	for {
 		response, err := w.client.calls.AnswerCalls(sendCtx, &v1.AnswerCallsRequest{
 			Namespace: w.client.opts.namespace, Queue: w.queue, Identity: w.opts.Identity, Answers: []*v1.AnswerCallsRequest_Answer{answer},
 		})
 		if err == nil {
 			if err = reason.FromItem(response.GetResults()[0].GetError()); err == nil {
+				tries.end(nil)
 				return
 			}
 		}
-		if !transient(err) || !w.client.pause(sendCtx, err, try) {
+		if !transient(err) || !tries.again(sendCtx, err) {
+			tries.end(err)
 			w.log.write(slog.LevelWarn, "answer", "cannot deliver the answer to a call", "kind", c.GetKind(), "error", err)
 			return
 		}

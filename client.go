@@ -45,6 +45,7 @@ type Client struct {
 	flights group
 	// outageLogged is when an outage was last logged, in unix nanoseconds.
 	outageLogged atomic.Int64
+	retriers     sync.Map // operation → *retry.Retrier
 
 	mu     sync.RWMutex
 	closed bool
@@ -53,7 +54,8 @@ type Client struct {
 
 // Dial returns a client for the server at target. The target is "host:port", a
 // comma-separated list of these, or any target that grpc-go supports
-// ("dns:///name:port", "unix:/path").
+// ("dns:///name:port", "unix:/path"). Calls are balanced over the addresses
+// of a list or of a "dns:///" target.
 //
 // Dial does not wait for the connection. It only fails if an option is invalid.
 func Dial(target string, opts ...DialOption) (*Client, error) {
@@ -86,7 +88,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 2 * time.Second},
 			MinConnectTimeout: 5 * time.Second,
 		}),
-		// The client repeats calls itself.
+		// Calls are retried above the transport, which is not always gRPC; see attempts.
 		grpc.WithDisableRetry(),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(newCodec()),
@@ -109,8 +111,10 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	}
 	if list := splitTargets(target); len(list) > 1 {
 		target = listScheme + ":///" + strings.Join(list, ",")
-		grpcOpts = append(grpcOpts, grpc.WithResolvers(listResolver{}),
-			grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"switchyard_p2c_least_loaded":{}}]}`))
+		grpcOpts = append(grpcOpts, grpc.WithResolvers(listResolver{}))
+	}
+	if strings.HasPrefix(target, listScheme+":/") || strings.HasPrefix(target, "dns:/") {
+		grpcOpts = append(grpcOpts, grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"switchyard_p2c_least_loaded":{}}]}`))
 	}
 	conn, err := grpc.NewClient(target, append(grpcOpts, o.grpc...)...)
 	if err != nil {
@@ -187,9 +191,11 @@ func (c *Client) bounded(ctx context.Context) (context.Context, context.CancelFu
 
 // do makes a call and repeats it after transient errors. repeated is true from
 // the second try on: the first one may have taken effect.
-func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.Context, repeated bool) error) error {
+func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.Context, repeated bool) error) (err error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
+	tries := c.attempts(op)
+	defer func() { tries.end(err) }()
 	var past pastTries
 	for try := 1; ; try++ {
 		err := call(ctx, try > 1)
@@ -199,31 +205,10 @@ func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.
 		if c.ctx.Err() != nil {
 			return ErrClientClosed
 		}
-		if !c.repeats(err, try) || !c.pause(ctx, err, try) {
+		if !c.repeats(err, try) || !tries.again(ctx, err) {
 			return callError(ctx, op, what, past.explain(err))
 		}
 		past.note(err)
-	}
-}
-
-// pause waits between two tries. It returns false if the context ends before the
-// wait is over.
-func (c *Client) pause(ctx context.Context, err error, try int) bool {
-	return sleep(ctx, c.delay(err, try))
-}
-
-// sleep returns false if ctx ends, or is bound to end, before d is over.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= d {
-		return false
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -67,6 +67,8 @@ type dialOptions struct {
 	grpcOnly   bool
 	direct     grpc.ClientConnInterface
 	backoff    retry.Backoff
+	budget     *retry.Budget
+	observe    func(operation string) retry.Observer
 	grpc       []grpc.DialOption
 
 	failOnOutage bool
@@ -179,6 +181,23 @@ func WithAddBatching(sharing AddBatching) DialOption {
 func WithBackoff(backoff retry.Backoff) DialOption {
 	return func(o *dialOptions) { o.backoff = backoff }
 }
+
+// WithRetryBudget makes retries draw on a budget, which can be shared with other
+// clients. While it is empty, retries wait for at least 0.5 to 1 s, or half of the
+// time that the call has left. It never ends a call. By default there is no budget.
+func WithRetryBudget(budget *retry.Budget) DialOption {
+	return func(o *dialOptions) { o.budget = budget }
+}
+
+// WithObserver reports calls, attempts and retries, for example to the Method of a
+// clientmetrics.Metrics. observe returns the observer of an operation, such as
+// "add to queue", "poll queue" or "complete". It must be safe for concurrent use.
+func WithObserver(observe func(operation string) retry.Observer) DialOption {
+	return func(o *dialOptions) { o.observe = observe }
+}
+
+// countsCalls reports whether calls that succeed have to be recorded.
+func (o *dialOptions) countsCalls() bool { return o.budget != nil || o.observe != nil }
 
 // WithGRPC adds options of grpc-go, such as interceptors, statistics handlers
 // and per-call credentials. They override the options of the client.

@@ -1,7 +1,6 @@
 package switchyard
 
 import (
-	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -39,15 +38,6 @@ func (c *Client) repeats(err error, try int) bool {
 		}
 	}
 	return true
-}
-
-// delay returns the pause after a try that ended with err. If the server has named one, it is
-// stretched at random, so that refused callers do not all return together.
-func (c *Client) delay(err error, try int) time.Duration {
-	if d := reason.RetryAfter(err); d > 0 {
-		return d + rand.N(d)
-	}
-	return c.opts.backoff.Delay(try, rand.Float64())
 }
 
 // pastTries is what the earlier tries of a call have found out. The last try often says the least,

@@ -18,13 +18,14 @@ import (
 
 // poll fetches tasks until the worker stops. Several of these run at once.
 func (w *Worker) poll(ctx context.Context) {
-	misses := 0
+	tries := w.client.attempts("poll queue")
 	for {
 		n := w.jobs.reserve()
 		if n == 0 {
 			return
 		}
 		start := time.Now()
+		tries.nextPoll()
 		jobs, err := w.fetch(ctx, n)
 		if !w.jobs.deliver(n, jobs, time.Now()) {
 			for i := range jobs {
@@ -35,22 +36,16 @@ func (w *Worker) poll(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		switch {
-		case err != nil:
+		if err != nil {
 			w.pollErrors.Add(1)
 			if final(err) || w.client.ctx.Err() != nil {
+				tries.end(err)
 				w.fail(err)
 				return
 			}
-			misses++
 			w.log.write(slog.LevelWarn, "poll", "cannot poll; retrying", "error", err)
-		case len(jobs) == 0 && time.Since(start) < w.opts.PollWait/2:
-			// The server did not wait: it is stopping, say. Do not storm it.
-			misses++
-		default:
-			misses = 0
 		}
-		if misses > 0 && !sleep(ctx, w.client.delay(err, misses)) {
+		if !tries.polled(ctx, err, len(jobs) == 0 && time.Since(start) < w.opts.PollWait/2) {
 			return
 		}
 	}

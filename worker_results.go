@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -185,6 +184,7 @@ func (r *results) flush(limit time.Duration) error {
 func (r *results) send(q *resultQueue, acks []ack) {
 	// acks stays as it is, since it belongs to the batcher; left is what is open.
 	left := acks
+	tries := r.worker.client.attempts(q.op)
 	for try := 1; len(left) > 0; try++ {
 		ctx, cancel := context.WithTimeout(r.ctx, r.worker.client.opts.timeout)
 		start := time.Now()
@@ -207,7 +207,9 @@ func (r *results) send(q *resultQueue, acks []ack) {
 			left = r.young(q, left, err)
 		}
 		r.acknowledged(len(open) - len(left))
-		if len(left) > 0 && !sleep(r.ctx, r.worker.client.opts.backoff.Delay(try, rand.Float64())) {
+		if len(left) == 0 {
+			tries.end(err)
+		} else if !tries.again(r.ctx, err) {
 			for _, a := range left {
 				r.lost(q, a, ErrWorkerStopped)
 			}

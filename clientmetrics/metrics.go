@@ -19,6 +19,7 @@ type Metrics struct {
 	attemptSeconds, requestSeconds     *prometheus.HistogramVec
 	requeuesPerRequest, retriesPerCall *prometheus.HistogramVec
 	counts                             [retry.Counts]*prometheus.CounterVec
+	shortfall                          *prometheus.CounterVec
 	all                                []prometheus.Collector
 
 	mu      sync.Mutex
@@ -62,6 +63,7 @@ func New(client string, registry *balance.Registry, options ...Option) *Metrics 
 	}
 	m.attempts = counter("attempts_total", "Attempts by what their outcome means for retries.", "class")
 	m.requests = counter("requests_total", "Logical requests by outcome; each can have several attempts.", "class")
+	m.shortfall = counter("success_shortfall_total", "Sum of the shares that were missing from partly successful requests.")
 	m.attemptSeconds = histogram("attempt_seconds", "Duration of attempts.", seconds)
 	m.requestSeconds = histogram("request_seconds", "Duration of logical requests, including all attempts and pauses.", seconds)
 	m.requeuesPerRequest = histogram("requeues_per_request", "Requeues per logical request.", perRequest)
@@ -77,6 +79,7 @@ var countHelp = [retry.Counts]string{
 	retry.CountRequeues:             "Attempts after a request that was rejected or not sent.",
 	retry.CountRetries:              "Attempts after a failure that the method's policy allows to be retried.",
 	retry.CountConnects:             "Attempts after a connection could not be established.",
+	retry.CountThrottled:            "Retries delayed because the budget was empty.",
 	retry.CountBudgetExhausted:      "Retries prevented by the budget or the end of their schedule.",
 	retry.CountRequestLimit:         "Retries prevented by the maximum number of attempts.",
 	retry.CountNoTime:               "Retries prevented because too little time was left before the deadline.",
@@ -96,6 +99,7 @@ func (m *Metrics) WatchBudget(b *retry.Budget) {
 
 // observer is the retry.Observer of one method, with its children looked up once.
 type observer struct {
+	shortfall                      prometheus.Counter
 	attempts, requests             [8]prometheus.Counter
 	attemptSeconds, requestSeconds prometheus.Observer
 	requeues, retries              prometheus.Observer
@@ -106,6 +110,7 @@ type observer struct {
 // adapters. name is the value of the label "method".
 func (m *Metrics) Method(name string) retry.Observer {
 	o := &observer{
+		shortfall:      m.shortfall.WithLabelValues(name),
 		attemptSeconds: m.attemptSeconds.WithLabelValues(name), requestSeconds: m.requestSeconds.WithLabelValues(name),
 		requeues: m.requeuesPerRequest.WithLabelValues(name), retries: m.retriesPerCall.WithLabelValues(name),
 	}
@@ -124,6 +129,8 @@ func (o *observer) Attempt(class retry.Class, latency time.Duration) {
 	o.attempts[class&7].Inc()
 	o.attemptSeconds.Observe(latency.Seconds())
 }
+
+func (o *observer) Partial(fraction float64) { o.shortfall.Add(max(1-fraction, 0)) }
 
 func (o *observer) Logical(class retry.Class, latency time.Duration, tries retry.Tries) {
 	o.requests[class&7].Inc()

@@ -84,6 +84,7 @@ func TestMetrics_showRetries(t *testing.T) {
 	o := m.Method("/a/B")
 	o.Attempt(retry.Requeueable, 3*time.Millisecond)
 	o.Attempt(retry.Success, 2*time.Millisecond)
+	o.Partial(0.75)
 	o.Count(retry.CountRequeues)
 	o.Count(retry.Counts) // unknown ones do no harm
 	o.Logical(retry.Success, 5*time.Millisecond, retry.Tries{Requeues: 1})
@@ -97,6 +98,7 @@ func TestMetrics_showRetries(t *testing.T) {
 		`switchyard_client_attempts_total{class="success",client="c",method="/a/B"}`:     1,
 		`switchyard_client_requests_total{class="success",client="c",method="/a/B"}`:     1,
 		`switchyard_client_requeues_total{client="c",method="/a/B"}`:                     1,
+		`switchyard_client_success_shortfall_total{client="c",method="/a/B"}`:            0.25,
 		`switchyard_client_retry_budget{client="c"}`:                                     10,
 	} {
 		if got := value(t, reg, metric); got != want {

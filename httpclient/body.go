@@ -2,10 +2,12 @@ package httpclient
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/balance"
 )
@@ -160,8 +162,10 @@ type answer struct {
 	io.ReadCloser
 	pick    balance.Pick
 	outcome balance.Outcome
-	cancel  context.CancelFunc
+	cancel  context.CancelCauseFunc
+	timeout time.Duration // of each Read; 0 means none
 	ended   atomic.Bool
+	expired atomic.Bool
 }
 
 func (a *answer) end(o balance.Outcome) {
@@ -170,7 +174,29 @@ func (a *answer) end(o balance.Outcome) {
 	}
 }
 
+var errReadTimeout = fmt.Errorf("httpclient: reading the response timed out: %w", context.DeadlineExceeded)
+
+// A connection is not worth more than this much reading and waiting.
+const (
+	drainBytes = 64 << 10
+	drainTime  = 100 * time.Millisecond
+)
+
+// drain reads the rest of a short body.
+func (a *answer) drain() {
+	defer time.AfterFunc(drainTime, a.expire).Stop()
+	_, _ = io.CopyN(io.Discard, a, drainBytes)
+}
+
+func (a *answer) expire() {
+	a.expired.Store(true)
+	a.cancel(errReadTimeout)
+}
+
 func (a *answer) Read(p []byte) (int, error) {
+	if a.timeout > 0 {
+		defer time.AfterFunc(a.timeout, a.expire).Stop()
+	}
 	n, err := a.ReadCloser.Read(p)
 	switch err {
 	case nil:
@@ -178,6 +204,9 @@ func (a *answer) Read(p []byte) (int, error) {
 		a.end(a.outcome)
 	default:
 		a.end(max(a.outcome, balance.Failure))
+		if a.expired.Load() {
+			err = errReadTimeout // HTTP/2 does not pass on the cause.
+		}
 	}
 	return n, err
 }
@@ -185,14 +214,14 @@ func (a *answer) Read(p []byte) (int, error) {
 func (a *answer) Close() error {
 	err := a.ReadCloser.Close()
 	a.end(a.outcome)
-	a.cancel()
+	a.cancel(nil)
 	return err
 }
 
 // onClose has f called by Close too.
 func (a *answer) onClose(f func()) {
 	cancel := a.cancel
-	a.cancel = func() { cancel(); f() }
+	a.cancel = func(cause error) { cancel(cause); f() }
 }
 
 // duplex is an answer whose body can be written too, after "101 Switching

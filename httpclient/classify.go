@@ -144,6 +144,16 @@ func Refuse(w http.ResponseWriter, text string) {
 // it before the header is written.
 func MarkNever(w http.ResponseWriter) { w.Header().Set(retry.SignalKey, retry.Never.Value()) }
 
+// StatusError is the error that a retry.Rule sees for a failed response with this status code.
+// Match it with retry.Is. The caller of the request gets the response, never this error.
+type StatusError int
+
+// Error implements error.
+func (s StatusError) Error() string { return "httpclient: status " + strconv.Itoa(int(s)) }
+
+// ErrDropped means that a request was not sent because of Config.Admission.
+var ErrDropped = errors.New("httpclient: not sent: the servers reject most requests; retry later")
+
 // Error is returned if retries were prevented or the request must not be
 // retried.
 type Error struct{ err error }

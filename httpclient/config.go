@@ -60,6 +60,14 @@ type Config struct {
 	Idempotent func(*http.Request) bool
 	// Classify classifies results. The default is the function Classify.
 	Classify func(Result) retry.Class
+	// Methods has settings for individual kinds of requests, which share the
+	// endpoints and the budget. The keys are patterns of http.ServeMux, such as
+	// "GET /items/{id}", "POST /" or "/search/", and the most specific one applies.
+	// The pattern is also the route of its requests.
+	Methods map[string]Method
+	// Admission, if not nil, drops requests with ErrDropped while the servers
+	// refuse most of them.
+	Admission *retry.AdmissionConfig
 	// Observe, if not nil, returns the observer of a route. It is called when
 	// the route is first used. Route returns the route of a request, by default
 	// its method. There should be few routes; after the first 1000, all others
@@ -83,9 +91,6 @@ func DefaultBalance() balance.Config {
 	}
 }
 
-// maxRoutes bounds the routes that are told apart.
-const maxRoutes = 1000
-
 // Transport is an http.RoundTripper. It is safe for concurrent use. Close it
 // when it is no longer needed.
 type Transport struct {
@@ -93,8 +98,6 @@ type Transport struct {
 	balancer *balance.Balancer
 	clock    balance.Clock
 	budget   *retry.Budget
-	policy   retry.Policy
-	hedger   *retry.Hedger
 	base     http.RoundTripper
 	lifetime context.Context // ends with Close
 	stop     context.CancelFunc
@@ -102,9 +105,14 @@ type Transport struct {
 	mu      sync.Mutex
 	changed chan struct{} // closed by the next Update
 
+	admission *retry.Admission
+	patterns  http.ServeMux
+	methods   map[string]*method // by pattern
+	fallback  method             // for requests that match no pattern
+
 	routes struct {
 		sync.RWMutex
-		list map[string]*retry.Retrier
+		list map[string]*method
 	}
 }
 
@@ -164,22 +172,18 @@ func New(c Config) (*Transport, error) {
 		b.Clock = balance.SystemClock
 	}
 	t.clock = b.Clock
-	t.policy = retry.DefaultPolicy()
-	if c.Policy != nil {
-		t.policy = *c.Policy
-	}
 	if t.budget == nil {
 		var err error
 		if t.budget, err = retry.NewBudget(retry.DefaultBudget()); err != nil {
 			return nil, err
 		}
 	}
-	if err := t.policy.Check(); err != nil {
+	if err := t.useMethods(); err != nil {
 		return nil, err
 	}
-	if c.Hedge != nil {
+	if c.Admission != nil {
 		var err error
-		if t.hedger, err = retry.NewHedger(*c.Hedge, t.budget, t.clock()); err != nil {
+		if t.admission, err = retry.NewAdmission(*c.Admission, t.clock()); err != nil {
 			return nil, err
 		}
 	}
@@ -201,7 +205,6 @@ func New(c Config) (*Transport, error) {
 	if b.Ping != nil || b.Probation > 0 {
 		go t.tick()
 	}
-	t.routes.list = map[string]*retry.Retrier{}
 	return t, nil
 }
 
@@ -259,35 +262,6 @@ func (t *Transport) CloseIdleConnections() {
 	if c, ok := t.base.(interface{ CloseIdleConnections() }); ok {
 		c.CloseIdleConnections()
 	}
-}
-
-// retrier finds the retrier of a route.
-func (t *Transport) retrier(route string) (*retry.Retrier, error) {
-	t.routes.RLock()
-	r := t.routes.list[route]
-	full := len(t.routes.list) >= maxRoutes
-	t.routes.RUnlock()
-	if r != nil {
-		return r, nil
-	}
-	if full && route != "other" {
-		return t.retrier("other")
-	}
-	var o retry.Observer
-	if t.config.Observe != nil {
-		o = t.config.Observe(route)
-	}
-	made, err := retry.NewRetrier(t.policy, t.budget, o, t.config.Rand)
-	if err != nil {
-		return nil, err
-	}
-	t.routes.Lock()
-	defer t.routes.Unlock()
-	if r := t.routes.list[route]; r != nil {
-		return r, nil
-	}
-	t.routes.list[strings.Clone(route)] = made
-	return made, nil
 }
 
 // Idempotent returns true for the methods that RFC 9110 defines as idempotent,

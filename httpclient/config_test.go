@@ -53,7 +53,7 @@ func TestRoutes_areBounded(t *testing.T) {
 	}
 	t.Cleanup(tr.Close)
 	for i := range maxRoutes + 5 {
-		if _, err := tr.retrier(fmt.Sprint("/", i)); err != nil {
+		if _, err := tr.route(fmt.Sprint("/", i)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -69,7 +69,7 @@ func TestTransport_timeouts(t *testing.T) {
 	await.InTime(t, "attempts and requests time out", 50*time.Millisecond, func(timeout time.Duration) error {
 		s := start(t, hang)
 		p := quick()
-		p.MaxRetries, p.PerAttempt, p.Total = 9, timeout, timeout*12/5
+		p.Retry, p.PerAttempt, p.Total = retry.Limit(retry.Every(nil), 9), timeout, timeout*12/5
 		client, tr, rec := newClient(t, Config{Endpoints: urls(s), Policy: p})
 		began := time.Now()
 		_, _, err := do(client, "GET", "")

@@ -44,6 +44,7 @@ type recorder struct {
 	mu      sync.Mutex
 	counts  [retry.Counts]int
 	attempt []retry.Class
+	partial []float64
 	logical []retry.Class
 }
 
@@ -51,6 +52,12 @@ func (r *recorder) Attempt(c retry.Class, _ time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.attempt = append(r.attempt, c)
+}
+
+func (r *recorder) Partial(f float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.partial = append(r.partial, f)
 }
 
 func (r *recorder) Logical(c retry.Class, _ time.Duration, _ retry.Tries) {
@@ -68,7 +75,7 @@ func (r *recorder) Count(c retry.Count) {
 // quick is the default policy without waits.
 func quick() *retry.Policy {
 	p := retry.DefaultPolicy()
-	p.RequeueWait, p.RetryWait, p.ConnectWait = nil, nil, nil
+	p.RequeueWait, p.Retry, p.ConnectWait = nil, retry.Limit(retry.Every(nil), 2), nil
 	return &p
 }
 

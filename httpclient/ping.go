@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Ping configures requests that detect endpoints that have stopped answering.
@@ -74,11 +75,6 @@ func (t *Transport) ping(p *pool, u url.URL, timeout time.Duration) balance.Outc
 
 // tick lets the balancer do what is due, until the transport is closed.
 func (t *Transport) tick() {
-	for {
-		select {
-		case <-time.After(t.balancer.Tick()):
-		case <-t.lifetime.Done():
-			return
-		}
+	for pace.Sleep(t.lifetime, t.balancer.Tick()) {
 	}
 }

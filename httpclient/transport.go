@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/retry"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // attempt is one attempt and its end.
@@ -24,6 +25,15 @@ type attempt struct {
 	body  io.ReadCloser // what was sent
 }
 
+// outcome describes the attempt to package retry.
+func (a *attempt) outcome() retry.Outcome {
+	o := retry.Outcome{Class: a.class, Err: a.Err, Wait: a.wait}
+	if a.Response != nil && a.class.Failure() {
+		o.Err = StatusError(a.Response.StatusCode)
+	}
+	return o
+}
+
 // RoundTrip implements http.RoundTripper.
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL == nil {
@@ -33,7 +43,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if t.config.Service != "" && r.URL.Host != t.config.Service {
 		return t.base.RoundTrip(r)
 	}
-	retrier, err := t.retrier(t.config.Route(r))
+	m, err := t.method(r)
 	if err != nil {
 		closeBody(r)
 		return nil, err
@@ -43,8 +53,12 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if d, ok := r.Context().Deadline(); ok {
 		deadline = now + time.Until(d)
 	}
-	c := &call{t: t, request: r, source: newSource(r), idempotent: t.config.Idempotent(r), Call: retrier.Begin(now, deadline), observer: retrier.Observer()}
+	c := &call{t: t, m: m, request: r, source: newSource(r), idempotent: m.Idempotent(r), Call: m.retrier.Begin(now, deadline), observer: m.retrier.Observer()}
 	defer c.source.close()
+	if t.admission != nil && !t.admission.Admit(now, t.config.Rand()) {
+		c.End(now, retry.NotRetryable)
+		return nil, &Error{ErrDropped}
+	}
 	return c.run(now)
 }
 
@@ -58,6 +72,7 @@ func closeBody(r *http.Request) {
 type call struct {
 	retry.Call
 	t          *Transport
+	m          *method
 	request    *http.Request
 	source     *source
 	idempotent bool
@@ -90,8 +105,11 @@ func (c *call) run(now time.Duration) (*http.Response, error) {
 		if a.wait > maxRetryAfter && a.class > retry.NotRetryable {
 			a.class = retry.Failed
 		}
-		d := c.Done(now, a.class, a.wait)
+		d := c.Done(now, a.outcome())
 		if !d.Again() {
+			if a.class == retry.Success && a.Response != nil && c.m.Fraction != nil {
+				c.Partial(c.m.Fraction(a.Response))
+			}
 			c.End(now, a.class)
 			return finish(a, d)
 		}
@@ -99,7 +117,8 @@ func (c *call) run(now time.Duration) (*http.Response, error) {
 		if a.node != nil {
 			c.avoid = append(c.avoid, a.node)
 		}
-		if err := pause(c.request.Context(), d.Wait); err != nil {
+		if ctx := c.request.Context(); !pace.Sleep(ctx, d.Wait) {
+			err := ctx.Err()
 			class := retry.Failed
 			if errors.Is(err, context.Canceled) {
 				class = retry.Ignored
@@ -132,22 +151,10 @@ func finish(a attempt, d retry.Decision) (*http.Response, error) {
 // again.
 func discard(r *http.Response) {
 	if r != nil {
-		_, _ = io.CopyN(io.Discard, r.Body, 64<<10) // more is not worth it
+		if body, ok := r.Body.(*answer); ok {
+			body.drain()
+		}
 		_ = r.Body.Close()
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -182,7 +189,7 @@ func (c *call) pick(ctx context.Context, avoid []*balance.Node) (balance.Pick, e
 
 // send makes an attempt, with a backup if one is due.
 func (c *call) send(limit time.Duration, own bool, now time.Duration) attempt {
-	h := c.t.hedger
+	h := c.m.hedger
 	if h == nil || !c.idempotent || !c.source.repeatable() {
 		return c.once(c.request.Context(), limit, own, c.avoid)
 	}
@@ -199,7 +206,7 @@ func (c *call) send(limit time.Duration, own bool, now time.Duration) attempt {
 func (c *call) record(began time.Duration, a attempt) {
 	if a.class == retry.Success || a.AttemptTimeout || a.class == retry.Ignored {
 		now := c.t.clock()
-		c.t.hedger.Record(now, now-began)
+		c.m.hedger.Record(now, now-began)
 	}
 }
 
@@ -230,7 +237,7 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 	case <-timer.C:
 	}
 	began := c.t.clock()
-	if !c.t.hedger.Send(began) {
+	if !c.m.hedger.Send(began) {
 		c.observer.Count(retry.CountHedgeBudgetExhausted)
 		stopBackup()
 		a := <-first
@@ -343,11 +350,14 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 	} else {
 		a.Response, a.Signal = resp, signalOf(resp)
 		a.wait = retryAfter(resp, time.Now())
+		if t.admission != nil {
+			t.admission.Answered(t.clock(), a.Signal == retry.Nack)
+		}
 	}
 	if retry.NoRetry(parent) || err != nil && retry.SignalOf(err) == retry.Never {
 		a.Signal = retry.Never
 	}
-	a.class = t.config.Classify(a.Result)
+	a.class = c.m.Classify(a.Result)
 	if a.Signal == retry.Never && a.class > retry.NotRetryable {
 		a.class = retry.NotRetryable // overrides every classifier
 	}
@@ -359,13 +369,14 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 		p.Done(outcome)
 		return a
 	}
-	body := &answer{ReadCloser: resp.Body, pick: p, outcome: outcome, cancel: func() { cancel(nil) }}
+	body := &answer{ReadCloser: resp.Body, pick: p, outcome: outcome, cancel: cancel}
 	if w, ok := resp.Body.(io.Writer); ok {
 		resp.Body = &duplex{body, w}
 	} else {
 		if resp.Body == http.NoBody {
 			body.end(outcome) // some do not close what is not there
 		}
+		body.timeout = c.m.ReadTimeout
 		resp.Body = body
 	}
 	return a

@@ -120,16 +120,20 @@ func (b *Budget) empty() bool {
 }
 
 // Deposit records a request, which adds Share retries to the budget.
-func (b *Budget) Deposit(now time.Duration) {
-	if b.deposit == 0 {
+func (b *Budget) Deposit(now time.Duration) { b.earn(now, 1) }
+
+// earn records a fraction of a request.
+func (b *Budget) earn(now time.Duration, fraction float64) {
+	tokens := int64(math.Round(fraction * float64(b.deposit)))
+	if tokens == 0 {
 		return
 	}
 	b.mu.Lock()
 	b.advance(now)
 	if b.burst {
-		b.sum.add(b.deposit)
+		b.sum.add(tokens)
 	} else {
-		b.purse.add(b.deposit)
+		b.purse.add(tokens)
 	}
 	b.mu.Unlock()
 }

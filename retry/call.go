@@ -53,8 +53,9 @@ type Call struct {
 	requeueLimit int // -1: not known yet
 	tries        Tries
 	requeueWait  Schedule
-	retryWait    Schedule
+	rule         Rule
 	connectWait  Schedule
+	shortfall    float64 // the share of a success that is missing
 }
 
 // Tries counts the attempts of a logical request after the first one.
@@ -77,7 +78,7 @@ func (r *Retrier) Begin(now, deadline time.Duration) Call {
 	}
 	return Call{
 		r: r, start: now, deadline: deadline, attempt: now, requeueLimit: -1,
-		requeueWait: r.policy.RequeueWait, retryWait: r.policy.RetryWait, connectWait: r.policy.ConnectWait,
+		requeueWait: r.policy.RequeueWait, rule: r.policy.Retry, connectWait: r.policy.ConnectWait,
 	}
 }
 
@@ -134,15 +135,24 @@ type Decision struct {
 // Again reports whether the request should be sent again.
 func (d Decision) Again() bool { return d.Why >= Requeue && d.Why <= Reconnect }
 
-// Done ends an attempt and decides what to do next. atLeast is the pause that
-// the server asked for, or 0.
-func (c *Call) Done(now time.Duration, class Class, atLeast time.Duration) Decision {
-	c.r.observer.Attempt(class, now-c.attempt)
-	if class == NotRetryable {
+// Outcome is how an attempt ended.
+type Outcome struct {
+	// Class says whether another attempt is safe.
+	Class Class
+	// Err is the error, if any, for the Rule of the policy.
+	Err error
+	// Wait is the pause that the server asked for, or 0.
+	Wait time.Duration
+}
+
+// Done ends an attempt and decides what to do next.
+func (c *Call) Done(now time.Duration, o Outcome) Decision {
+	c.r.observer.Attempt(o.Class, now-c.attempt)
+	if o.Class == NotRetryable {
 		c.r.observer.Count(CountNotRetryable)
 		return Decision{Why: Final, NotRetryable: true}
 	}
-	d := c.decide(now, class, atLeast)
+	d := c.decide(now, o)
 	switch d.Why {
 	case Requeue:
 		c.tries.Requeues++
@@ -163,14 +173,14 @@ func (c *Call) Done(now time.Duration, class Class, atLeast time.Duration) Decis
 	return d
 }
 
-func (c *Call) decide(now time.Duration, class Class, atLeast time.Duration) Decision {
+func (c *Call) decide(now time.Duration, o Outcome) Decision {
 	p := &c.r.policy
-	switch class {
+	switch o.Class {
 	case Unconnected:
 		if c.tries.Connects >= p.MaxConnects {
 			return Decision{Why: RequestLimit}
 		}
-		return c.next(now, Reconnect, &c.connectWait, atLeast, false)
+		return c.next(now, Reconnect, &c.connectWait, o.Wait)
 	case Requeueable:
 		// Without requeues, what is safe to send again is at least retryable.
 		if p.MaxRequeues > 0 {
@@ -180,47 +190,71 @@ func (c *Call) decide(now time.Duration, class Class, atLeast time.Duration) Dec
 			if c.tries.Requeues >= c.requeueLimit {
 				return Decision{Why: RequestLimit, NotRetryable: true}
 			}
-			return c.next(now, Requeue, &c.requeueWait, atLeast, true)
+			return c.next(now, Requeue, &c.requeueWait, o.Wait)
 		}
 	case Retryable:
 	default:
 		return Decision{Why: Final}
 	}
-	switch {
-	case p.MaxRetries == 0:
-		return Decision{Why: Final}
-	case c.tries.Retries >= p.MaxRetries:
-		return Decision{Why: RequestLimit}
+	wait, rest, why := ask(c.rule, o.Err, c.r.draw)
+	if why != Retry {
+		return Decision{Why: why, NotRetryable: why == BudgetExhausted}
 	}
-	return c.next(now, Retry, &c.retryWait, atLeast, true)
+	c.rule = rest
+	return c.pay(now, Retry, max(wait, o.Wait, 0))
 }
 
 // next takes the wait from a schedule and pays.
-func (c *Call) next(now time.Duration, why Why, schedule *Schedule, atLeast time.Duration, pay bool) Decision {
+func (c *Call) next(now time.Duration, why Why, schedule *Schedule, atLeast time.Duration) Decision {
 	wait := max(atLeast, 0)
-	rest := *schedule
-	if rest != nil {
-		w, r, ok := rest.Next(c.r.draw)
+	if *schedule != nil {
+		w, rest, ok := (*schedule).Next(c.r.draw)
 		if !ok {
-			return Decision{Why: BudgetExhausted, NotRetryable: pay}
+			return Decision{Why: BudgetExhausted, NotRetryable: why != Reconnect}
 		}
-		wait, rest = max(wait, w), r
+		wait, *schedule = max(wait, w), rest
 	}
-	// A caller that cannot wait that long gets the failure now, and nothing is paid.
-	if c.deadline != NoDeadline && (wait >= c.deadline-now) {
-		return Decision{Why: NoTime}
+	return c.pay(now, why, wait)
+}
+
+// pay checks another attempt against the deadline and the budget.
+func (c *Call) pay(now time.Duration, why Why, wait time.Duration) Decision {
+	left := Unlimited
+	if c.deadline != NoDeadline {
+		// A caller that cannot wait that long gets the failure now, and nothing is paid.
+		if left = c.deadline - now; wait >= left {
+			return Decision{Why: NoTime}
+		}
 	}
-	if pay && !c.r.budget.Withdraw(now) {
+	if why == Reconnect || c.r.budget.Withdraw(now) {
+		return Decision{Why: why, Wait: wait}
+	}
+	throttle := c.r.policy.Throttle
+	if why != Retry || throttle == 0 {
 		return Decision{Why: BudgetExhausted, NotRetryable: true}
 	}
-	*schedule = rest
-	return Decision{Why: why, Wait: wait}
+	c.r.observer.Count(CountThrottled)
+	return Decision{Why: Retry, Wait: max(wait, min(throttle-uniform(throttle/2, c.r.draw), left/2))}
+}
+
+// Partial records that only a share of the request succeeded, from 0 to 1: for example 0.9 for
+// a search that reached nine of ten shards. Call it before End. The request remains a Success and is
+// not retried, but the observer learns the fraction, and with EarnOnSuccess the budget earns only
+// this share. Values out of range are clamped, and NaN counts as 1.
+func (c *Call) Partial(fraction float64) {
+	c.shortfall = 0
+	if fraction < 1 {
+		c.shortfall = 1 - max(fraction, 0)
+	}
 }
 
 // End ends the logical request with the outcome of the attempt that counts.
 func (c *Call) End(now time.Duration, class Class) {
-	if c.r.policy.Earn == EarnOnSuccess && class == Success {
-		c.r.budget.Deposit(now)
+	if class == Success && c.r.policy.Earn == EarnOnSuccess {
+		c.r.budget.earn(now, 1-c.shortfall)
+	}
+	if class == Success && c.shortfall > 0 {
+		c.r.observer.Partial(1 - c.shortfall)
 	}
 	c.r.observer.Logical(class, now-c.start, c.tries)
 }

@@ -11,12 +11,15 @@ import (
 type recorder struct {
 	counts   [Counts]int
 	attempts []Class
+	partial  []float64
 	logical  []Class
 	latency  []time.Duration
 	tries    []Tries
 }
 
 func (r *recorder) Attempt(c Class, _ time.Duration) { r.attempts = append(r.attempts, c) }
+func (r *recorder) Partial(f float64)                { r.partial = append(r.partial, f) }
+
 func (r *recorder) Logical(c Class, d time.Duration, t Tries) {
 	r.logical = append(r.logical, c)
 	r.latency = append(r.latency, d)
@@ -44,7 +47,7 @@ func run(r *Retrier, now time.Duration, server func(attempt int, now time.Durati
 		c.Attempt(now)
 		at = append(at, now)
 		final = server(c.Number(), now)
-		last = c.Done(now, final, 0)
+		last = c.Done(now, Outcome{Class: final})
 		if !last.Again() {
 			break
 		}
@@ -152,7 +155,7 @@ func TestCall_defaultShareOfASmallBudget(t *testing.T) {
 }
 
 func TestCall_policyRetriesDrawOnTheBudget(t *testing.T) {
-	p := Policy{MaxRetries: 100, Earn: EarnNever}
+	p := Policy{Retry: Limit(Every(nil), 100), Earn: EarnNever}
 	r, rec := newRetrier(t, p, burst(t, time.Second, 20, 0))
 	_, last, _ := run(r, 0, always(Retryable))
 	if rec.tries[0].Retries != 20 || rec.counts[CountBudgetExhausted] != 1 || !last.NotRetryable {
@@ -161,7 +164,7 @@ func TestCall_policyRetriesDrawOnTheBudget(t *testing.T) {
 }
 
 func TestCall_threeTries(t *testing.T) {
-	p := Policy{MaxRetries: 2, RetryWait: DecorrelatedJittered(5*ms, 200*ms)}
+	p := Policy{Retry: Limit(Every(DecorrelatedJittered(5*ms, 200*ms)), 2)}
 	for class, want := range map[Class]int{Requeueable: 3, Retryable: 3, Failed: 1, Success: 1, Ignored: 1, NotRetryable: 1, Unconnected: 1} {
 		r, _ := newRetrier(t, p, InfiniteBudget())
 		if _, _, at := run(r, 0, always(class)); len(at) != want {
@@ -196,7 +199,7 @@ func TestCall_refusalsAreLeftToRequeues(t *testing.T) {
 func TestCall_maxRetries(t *testing.T) {
 	p := DefaultPolicy()
 	for _, n := range []int{0, 1, 2, 5} {
-		p.MaxRetries = n
+		p.Retry = Retries(n)
 		r, rec := newRetrier(t, p, InfiniteBudget())
 		run(r, 0, always(Retryable))
 		if rec.tries[0].Retries != n {
@@ -208,7 +211,7 @@ func TestCall_maxRetries(t *testing.T) {
 func TestCall_depositsOncePerRequest(t *testing.T) {
 	for earn, want := range map[Earn][2]int{EarnAlways: {101, 102}, EarnOnSuccess: {101, 101}, EarnNever: {100, 100}} {
 		for _, retries := range []int{0, 2} {
-			p := Policy{MaxRetries: retries, Earn: earn}
+			p := Policy{Retry: Limit(Every(nil), retries), Earn: earn}
 			b := burst(t, 10*time.Second, 10, 0.1)
 			r, _ := newRetrier(t, p, b)
 			for range 10 {
@@ -237,7 +240,7 @@ func TestCall_layersDoNotMultiply(t *testing.T) {
 		"infinite budgets": {InfiniteBudget, 2500, 400, 2000},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := Policy{MaxRetries: 4}
+			p := Policy{Retry: Limit(Every(nil), 4)}
 			front, frontRec := newRetrier(t, p, c.budget())
 			mid, midRec := newRetrier(t, p, c.budget())
 			back := 0
@@ -272,7 +275,7 @@ func outage(t *testing.T, p Policy, c BudgetConfig, look func(now time.Duration,
 		}
 		// Waits are left out: what counts here is what the budget allows.
 		call := r.Begin(now, NoDeadline)
-		for call.Done(now, class, 0).Again() {
+		for call.Done(now, Outcome{Class: class}).Again() {
 			continue
 		}
 		call.End(now, class)
@@ -359,7 +362,7 @@ func TestOutage_withAPacedReserve(t *testing.T) {
 
 func TestCall_timeouts(t *testing.T) {
 	// 50 ms an attempt, 120 ms in all, and a server that takes 51 ms.
-	p := Policy{MaxRetries: 5, Total: 120 * ms, PerAttempt: 50 * ms}
+	p := Policy{Retry: Limit(Every(nil), 5), Total: 120 * ms, PerAttempt: 50 * ms}
 	r, rec := newRetrier(t, p, InfiniteBudget())
 	c := r.Begin(0, NoDeadline)
 	var now time.Duration
@@ -373,7 +376,7 @@ func TestCall_timeouts(t *testing.T) {
 		} else if now = deadline; !own {
 			class = Failed // the whole request's time is over: never retried
 		}
-		if !c.Done(now, class, 0).Again() {
+		if !c.Done(now, Outcome{Class: class}).Again() {
 			c.End(now, class)
 			break
 		}
@@ -400,12 +403,12 @@ func TestCall_theEarlierDeadlineCounts(t *testing.T) {
 }
 
 func TestCall_doesNotWaitBeyondItsDeadline(t *testing.T) {
-	p := Policy{MaxRetries: 5, RetryWait: Constant(100 * ms)}
+	p := Policy{Retry: Limit(Every(Constant(100*ms)), 5)}
 	b := burst(t, time.Second, 10, 0)
 	r, rec := newRetrier(t, p, b)
 	c := r.Begin(0, 250*ms)
 	for i, want := range []Decision{{Why: Retry, Wait: 100 * ms}, {Why: Retry, Wait: 100 * ms}, {Why: NoTime}} {
-		if got := c.Done(time.Duration(i)*100*ms, Retryable, 0); got != want {
+		if got := c.Done(time.Duration(i)*100*ms, Outcome{Class: Retryable}); got != want {
 			t.Errorf("attempt %d: %+v, want %+v", i, got, want)
 		}
 	}
@@ -415,12 +418,12 @@ func TestCall_doesNotWaitBeyondItsDeadline(t *testing.T) {
 }
 
 func TestCall_waitsAsLongAsTheServerAsks(t *testing.T) {
-	r, _ := newRetrier(t, Policy{MaxRetries: 2, RetryWait: Constant(100 * ms)}, InfiniteBudget())
+	r, _ := newRetrier(t, Policy{Retry: Limit(Every(Constant(100*ms)), 2)}, InfiniteBudget())
 	c := r.Begin(0, NoDeadline)
-	if d := c.Done(0, Retryable, time.Second); d.Wait != time.Second {
+	if d := c.Done(0, Outcome{Class: Retryable, Wait: time.Second}); d.Wait != time.Second {
 		t.Errorf("wait %v, want 1s", d.Wait)
 	}
-	if d := c.Done(0, Retryable, 50*ms); d.Wait != 100*ms {
+	if d := c.Done(0, Outcome{Class: Retryable, Wait: 50 * ms}); d.Wait != 100*ms {
 		t.Errorf("wait %v, want 100ms", d.Wait)
 	}
 }
@@ -434,7 +437,7 @@ func TestPolicy_CheckNamesTheField(t *testing.T) {
 	for name, change := range map[string]func(*Policy){
 		"requeues -1":    func(p *Policy) { p.MaxRequeues = -1 },
 		"requeues 1001":  func(p *Policy) { p.MaxRequeues = 1001 },
-		"retries -1":     func(p *Policy) { p.MaxRetries = -1 },
+		"throttle -1":    func(p *Policy) { p.Throttle = -1 },
 		"connects -1":    func(p *Policy) { p.MaxConnects = -1 },
 		"share NaN":      func(p *Policy) { p.RequeueShare = math.NaN() },
 		"share -1":       func(p *Policy) { p.RequeueShare = -1 },
@@ -464,7 +467,7 @@ func BenchmarkCall(b *testing.B) {
 		now += 10 * time.Microsecond
 		c := r.Begin(now, NoDeadline)
 		c.Attempt(now)
-		c.Done(now, Success, 0)
+		c.Done(now, Outcome{Class: Success})
 		c.End(now, Success)
 	}
 }

@@ -15,6 +15,10 @@ type HedgeConfig struct {
 	// 0 and 1. A request gets one if it takes longer than all but this share of
 	// requests.
 	MaxExtraLoad float64
+	// Tune, if not nil, changes MaxExtraLoad while the client runs. It is called at
+	// each Refresh, and must be safe for concurrent use. 0 stops backups, and values
+	// out of range are ignored. After a change, the budget of backups starts empty.
+	Tune func() float64
 	// MinDelay is the shortest time before a backup is sent. The default is 1
 	// ms.
 	MinDelay time.Duration
@@ -84,7 +88,7 @@ const NoHedge time.Duration = math.MaxInt64
 // All methods take the time since a fixed moment.
 type Hedger struct {
 	config  HedgeConfig
-	own     *Budget
+	own     atomic.Pointer[extraLoad]
 	client  *Budget
 	latency *Digest
 	delay   atomic.Int64
@@ -103,25 +107,38 @@ func NewHedger(c HedgeConfig, client *Budget, now time.Duration) (*Hedger, error
 	if client == nil {
 		client = InfiniteBudget()
 	}
-	own, err := NewBudget(BudgetConfig{TTL: 10 * time.Second, Share: c.MaxExtraLoad})
-	if err != nil {
-		return nil, err
-	}
 	latency, err := NewDigest(c.Window)
 	if err != nil {
 		return nil, err
 	}
 	latency.started = now
-	h := &Hedger{config: c, own: own, client: client, latency: latency}
+	h := &Hedger{config: c, client: client, latency: latency}
+	h.allow(c.MaxExtraLoad)
 	h.delay.Store(int64(NoHedge))
 	h.next.Store(int64(now + c.Refresh))
 	return h, nil
 }
 
+// extraLoad is the share of requests that may get a backup, and the budget that enforces it.
+type extraLoad struct {
+	*Budget
+	share float64
+}
+
+// allow sets the extra load, unless it is unchanged or out of range.
+func (h *Hedger) allow(share float64) {
+	if old := h.own.Load(); share >= 1 || old != nil && old.share == share {
+		return
+	}
+	if b, err := NewBudget(BudgetConfig{TTL: 10 * time.Second, Share: share}); err == nil {
+		h.own.Store(&extraLoad{b, share})
+	}
+}
+
 // Begin starts a request and returns the time until its backup is due, or
 // NoHedge.
 func (h *Hedger) Begin(now time.Duration) time.Duration {
-	h.own.Deposit(now)
+	h.own.Load().Deposit(now)
 	h.refresh(now)
 	return time.Duration(h.delay.Load())
 }
@@ -135,9 +152,14 @@ func (h *Hedger) refresh(now time.Duration) {
 	if int64(now) < next || !h.next.CompareAndSwap(next, int64(now+h.config.Refresh)) {
 		return
 	}
-	q := 1 - h.config.MaxExtraLoad
+	if h.config.Tune != nil {
+		h.allow(h.config.Tune())
+	}
+	q := 1 - h.own.Load().share
 	delay, known := h.latency.Quantile(now, q, !h.config.BlindStart)
 	switch {
+	case q == 1:
+		delay = NoHedge
 	case !h.config.BlindStart && known < h.config.MinSamples:
 		// Too few: what was learned before stays. A client that had a quiet half
 		// minute is not a new one.
@@ -154,11 +176,11 @@ func (h *Hedger) refresh(now time.Duration) {
 // Send reports whether a backup can be sent now, and subtracts it from the
 // budgets.
 func (h *Hedger) Send(now time.Duration) bool {
-	if !h.own.Withdraw(now) {
+	if !h.own.Load().Withdraw(now) {
 		return false
 	}
 	if !h.client.Withdraw(now) {
-		h.own.Return(now)
+		h.own.Load().Return(now)
 		return false
 	}
 	return true

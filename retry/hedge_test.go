@@ -172,18 +172,18 @@ func TestHedger_needsBothBudgets(t *testing.T) {
 	client := newBudget(t, BudgetConfig{TTL: 10 * time.Second, MinPerSecond: 1})
 	h := newHedger(t, HedgeConfig{MaxExtraLoad: 0.01}, client)
 	for i := range 300 {
-		if h.Begin(0); h.own.Balance(0) != (i+1)/100 {
-			t.Fatalf("own balance %d after %d requests", h.own.Balance(0), i+1)
+		if h.Begin(0); h.own.Load().Balance(0) != (i+1)/100 {
+			t.Fatalf("own balance %d after %d requests", h.own.Load().Balance(0), i+1)
 		}
 	}
 	if client.Balance(0) != 1 {
 		t.Errorf("client's balance %d: requests must not pay in twice", client.Balance(0))
 	}
-	if !h.Send(0) || h.own.Balance(0) != 2 || client.Balance(0) != 0 {
-		t.Errorf("balances %d and %d after one backup", h.own.Balance(0), client.Balance(0))
+	if !h.Send(0) || h.own.Load().Balance(0) != 2 || client.Balance(0) != 0 {
+		t.Errorf("balances %d and %d after one backup", h.own.Load().Balance(0), client.Balance(0))
 	}
-	if h.Send(0) || h.own.Balance(0) != 2 {
-		t.Errorf("own balance %d: a backup that the client's budget refuses costs nothing", h.own.Balance(0))
+	if h.Send(0) || h.own.Load().Balance(0) != 2 {
+		t.Errorf("own balance %d: a backup that the client's budget refuses costs nothing", h.own.Load().Balance(0))
 	}
 	poor := newHedger(t, HedgeConfig{MaxExtraLoad: 0.01}, InfiniteBudget())
 	poor.Begin(0)
@@ -268,6 +268,29 @@ func TestAdmissionConfig_CheckNamesTheField(t *testing.T) {
 		change(&c)
 		if _, err := NewAdmission(c, 0); err == nil {
 			t.Errorf("%s: no error", name)
+		}
+	}
+}
+
+func TestHedger_extraLoadChangesWhileRunning(t *testing.T) {
+	var share float64
+	h, err := NewHedger(HedgeConfig{MaxExtraLoad: 0.01, Tune: func() float64 { return share }}, nil, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 100 {
+		h.Begin(0)
+		h.Record(0, time.Duration(1+i/90)*50*ms)
+	}
+	for i, c := range []struct {
+		share   float64
+		delay   time.Duration
+		balance int
+	}{{0.01, 100 * ms, 1}, {-1, 100 * ms, 1}, {0.2, 50 * ms, 0}, {0, NoHedge, 0}} {
+		share = c.share
+		now := time.Duration(i) * 3 * time.Second
+		if delay, balance := h.Begin(now), h.own.Load().Balance(now); (delay-c.delay).Abs() > 5*ms || balance != c.balance {
+			t.Errorf("delay %v and balance %d, want %+v", delay, balance, c)
 		}
 	}
 }

@@ -11,6 +11,8 @@ const (
 	CountRequeues Count = iota
 	CountRetries
 	CountConnects
+	// CountThrottled counts retries that an empty budget delayed; see Policy.Throttle.
+	CountThrottled
 	// CountBudgetExhausted counts retries that were prevented by the budget or
 	// the end of their schedule.
 	CountBudgetExhausted
@@ -34,7 +36,7 @@ const (
 )
 
 var countNames = [Counts]string{
-	"requeues", "retries", "connects", "budget_exhausted", "request_limit", "no_time", "not_retryable",
+	"requeues", "retries", "connects", "throttled", "budget_exhausted", "request_limit", "no_time", "not_retryable",
 	"no_endpoints", "hedges", "hedges_won", "hedge_budget_exhausted",
 }
 
@@ -52,6 +54,9 @@ type Observer interface {
 	// Attempt is called at the end of each attempt, including backup requests.
 	// An attempt that was cancelled because another one succeeded is Ignored.
 	Attempt(class Class, latency time.Duration)
+	// Partial is called before Logical for a success that was incomplete. fraction
+	// is at least 0 and below 1; see Call.Partial.
+	Partial(fraction float64)
 	// Logical is called once at the end of each logical request. latency
 	// includes all attempts and pauses.
 	Logical(class Class, latency time.Duration, tries Tries)
@@ -64,6 +69,9 @@ type NoObserver struct{}
 
 // Attempt implements Observer.
 func (NoObserver) Attempt(Class, time.Duration) {}
+
+// Partial implements Observer.
+func (NoObserver) Partial(float64) {}
 
 // Logical implements Observer.
 func (NoObserver) Logical(Class, time.Duration, Tries) {}

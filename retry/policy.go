@@ -33,11 +33,14 @@ type Policy struct {
 	// RequeueWait determines the pause before each requeue. nil means no pause.
 	RequeueWait Schedule
 
-	// MaxRetries limits how often a logical request is sent again after
-	// Retryable outcomes. It is 0 to 1000.
-	MaxRetries int
-	// RetryWait determines the pause before each retry. nil means no pause.
-	RetryWait Schedule
+	// Retry determines how often and when a logical request is sent again after
+	// Retryable outcomes. nil means never.
+	Retry Rule
+	// Throttle, if not 0, makes an empty budget slow retries down instead of
+	// ending them, for calls that have to ride out an outage. A retry that the
+	// budget cannot pay for waits for half of Throttle to all of it, but for no
+	// more than half of the time until its deadline. It does not apply to requeues.
+	Throttle time.Duration
 
 	// MaxConnects limits how often a logical request is sent again after
 	// Unconnected outcomes. These attempts do not use the budget. It is 0 to
@@ -67,8 +70,7 @@ func DefaultPolicy() Policy {
 		// The first requeue goes out at once, to another endpoint. Who is refused
 		// again meets a set that is full, and gives it time.
 		RequeueWait: Concat(Take(Constant(0), 1), ExponentialJittered(5*time.Millisecond, 200*time.Millisecond)),
-		MaxRetries:  2,
-		RetryWait:   DecorrelatedJittered(5*time.Millisecond, 200*time.Millisecond),
+		Retry:       Retries(2),
 		MaxConnects: 25,
 		ConnectWait: Concat(Take(Constant(0), 5), ExponentialJittered(5*time.Millisecond, 200*time.Millisecond)),
 	}
@@ -81,7 +83,7 @@ func DefaultPolicy() Policy {
 func ReferencePolicy() Policy {
 	return Policy{
 		MaxRequeues: 1000, RequeueShare: 0.2,
-		MaxRetries: 2, RetryWait: DecorrelatedJittered(5*time.Millisecond, 200*time.Millisecond),
+		Retry:       Retries(2),
 		MaxConnects: 25,
 		Earn:        EarnOnSuccess,
 	}
@@ -95,7 +97,7 @@ func (p Policy) Check() error {
 	for _, f := range []struct {
 		name  string
 		value int
-	}{{"max requeues", p.MaxRequeues}, {"max retries", p.MaxRetries}, {"max connects", p.MaxConnects}} {
+	}{{"max requeues", p.MaxRequeues}, {"max connects", p.MaxConnects}} {
 		if f.value < 0 || f.value > maxTries {
 			return fmt.Errorf("retry: %s is %d; it must be between 0 and %d", f.name, f.value, maxTries)
 		}
@@ -103,6 +105,8 @@ func (p Policy) Check() error {
 	switch {
 	case !(p.RequeueShare >= 0 && p.RequeueShare <= 1000):
 		return fmt.Errorf("retry: requeue share is %v; it must be between 0 and 1000", p.RequeueShare)
+	case p.Throttle < 0:
+		return fmt.Errorf("retry: throttle is %v; it must not be negative", p.Throttle)
 	case p.Total < 0:
 		return fmt.Errorf("retry: total timeout is %v; it must not be negative", p.Total)
 	case p.PerAttempt < 0:

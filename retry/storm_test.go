@@ -10,7 +10,7 @@ import (
 // attempts. It returns attempts per request in that time, and in its last 20 s.
 func storm(t *testing.T, perSecond int, budget func() *Budget) (all, late float64) {
 	p := DefaultPolicy()
-	p.MaxRetries = 4
+	p.Retry = Retries(4)
 	rng := rand.New(rand.NewPCG(11, 12))
 	var retriers []*Retrier
 	for range 100 {
@@ -32,7 +32,7 @@ func storm(t *testing.T, perSecond int, budget func() *Budget) (all, late float6
 				if bad && rng.Float64() < .5 {
 					class = Retryable
 				}
-				if again = call.Done(now, class, 0).Again(); !again {
+				if again = call.Done(now, Outcome{Class: class}).Again(); !again {
 					call.End(now, class)
 				}
 			}

@@ -47,7 +47,7 @@ func (c *Client) follow() {
 // pause waits for about d, one of two reasons to look, or the end of the client, and reports whether the
 // client goes on.
 func (c *Client) pause(d time.Duration, changed, wanted <-chan struct{}) bool {
-	t := time.NewTimer(d/2 + rand.N(d)) // clients that hear of the same change do not all ask at once
+	t := time.NewTimer(pace.Jitter(d * 4 / 3)) // clients that hear of the same change do not all ask at once
 	defer t.Stop()
 	select {
 	case <-t.C:

@@ -2,6 +2,7 @@ package grpcretry
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -54,6 +55,12 @@ func Classify(r Result) retry.Class {
 		return retry.Retryable
 	}
 	return retry.Failed
+}
+
+// HasCode returns a function for retry.Filter that matches errors with any of the codes.
+func HasCode(list ...codes.Code) func(error) bool {
+	list = slices.Clone(list)
+	return func(err error) bool { return slices.Contains(list, status.Code(err)) }
 }
 
 // pushback is the trailer with which gRPC servers ask for a pause, in

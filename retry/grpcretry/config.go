@@ -45,8 +45,17 @@ type Method struct {
 	// requests are then retried even if they may have been processed.
 	Idempotent bool
 	// Policy determines how often and when requests are retried. The default is
-	// retry.DefaultPolicy. Its timeouts apply only to unary calls.
+	// retry.DefaultPolicy. For a stream, Total limits its whole life, and
+	// PerAttempt limits opening it and waiting for its first message.
 	Policy *retry.Policy
+	// MessageTimeout limits how long each SendMsg and RecvMsg of a stream waits
+	// for the server, except where PerAttempt applies. The stream then fails with
+	// DEADLINE_EXCEEDED. Time between these calls does not count. 0 means no limit.
+	MessageTimeout time.Duration
+	// Fraction, if not nil, returns the share of a successful call that
+	// succeeded, from 0 to 1; see retry.Call.Partial. It is not called for
+	// methods that return a stream.
+	Fraction func(reply any) float64
 	// Hedge, if not nil, sends a backup request if the answer takes unusually
 	// long. The method must be Idempotent. Streams are not hedged.
 	Hedge *retry.HedgeConfig
@@ -133,6 +142,9 @@ func (c *Client) newMethod(name string, m Method, o retry.Observer) (*method, er
 	policy := retry.DefaultPolicy()
 	if m.Policy != nil {
 		policy = *m.Policy
+	}
+	if m.MessageTimeout < 0 {
+		return nil, fmt.Errorf("message timeout is %v; it must not be negative", m.MessageTimeout)
 	}
 	if m.ReplayBytes == 0 {
 		m.ReplayBytes = defaultReplay

@@ -126,7 +126,7 @@ func underFire(t *testing.T, policy string) string {
 	// On a busy machine healthy servers miss this deadline too, so neither the number of retries nor
 	// the budget may run out before await.Limit.
 	policyOf.PerAttempt = 300 * time.Millisecond
-	policyOf.MaxRetries = int(await.Limit / policyOf.PerAttempt)
+	policyOf.Retry = retry.Retries(int(await.Limit / policyOf.PerAttempt))
 	generous := retry.DefaultBudget()
 	generous.MinPerSecond = 4 * inFlight
 	budget, err := retry.NewBudget(generous)

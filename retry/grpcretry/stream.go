@@ -1,6 +1,7 @@
 package grpcretry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -28,6 +29,11 @@ func (c *Client) Stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.Cli
 			return open(ctx, desc, cc, name, slices.Clip(opts)...)
 		},
 	}
+	policy := m.retrier.Policy()
+	s.perAttempt = policy.PerAttempt
+	if policy.Total > 0 {
+		s.ctx, s.cancel = context.WithTimeout(ctx, policy.Total)
+	}
 	if err := c.admit(now); err != nil {
 		s.end(now, retry.NotRetryable)
 		return nil, err
@@ -47,20 +53,30 @@ type stream struct {
 	ctx           context.Context
 	open          func(context.Context) (grpc.ClientStream, error)
 	serverStreams bool
+	perAttempt    time.Duration
+	cancel        context.CancelFunc // nil without a total timeout
 
 	committed atomic.Bool // it will not be opened again
 	ended     atomic.Bool
 
 	// Of the receiving goroutine.
-	call    retry.Call
-	attempt *retry.Attempt
-	avoid   []any
+	call     retry.Call
+	attempt  *retry.Attempt
+	avoid    []any
+	received bool      // a message has arrived
+	watchdog *watchdog // of the latest attempt, which may not have been opened
 
 	mu     sync.Mutex
-	now    grpc.ClientStream
+	now    opened
 	sent   []any // what is to be sent again
 	bytes  int
 	closed bool // CloseSend was called
+}
+
+// opened is the stream of one attempt.
+type opened struct {
+	grpc.ClientStream
+	watchdog *watchdog
 }
 
 // begin opens the stream, again and again if need be, and sends what was sent
@@ -69,9 +85,20 @@ func (s *stream) begin(now time.Duration) error {
 	for {
 		s.attempt = &retry.Attempt{Number: s.call.Number(), Avoid: s.avoid}
 		s.call.Attempt(now)
-		next, err := s.open(numbered(s.ctx, s.attempt))
+		ctx := s.ctx
+		if s.firstTimeout() > 0 {
+			s.watchdog.release()
+			s.watchdog = newWatchdog(ctx)
+			ctx = s.watchdog
+		}
+		var err error
+		s.watchdog.within(s.firstTimeout(), func() {
+			var next grpc.ClientStream
+			if next, err = s.open(numbered(ctx, s.attempt)); err == nil {
+				s.replay(opened{next, s.watchdog})
+			}
+		})
 		if err == nil {
-			s.replay(next)
 			return nil
 		}
 		if err = s.again(err, nil); err != nil {
@@ -81,8 +108,11 @@ func (s *stream) begin(now time.Duration) error {
 	}
 }
 
+// firstTimeout limits each wait for the server until its first message has arrived.
+func (s *stream) firstTimeout() time.Duration { return cmp.Or(s.perAttempt, s.m.config.MessageTimeout) }
+
 // replay makes next the current stream. Errors of sending show when receiving.
-func (s *stream) replay(next grpc.ClientStream) {
+func (s *stream) replay(next opened) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.now = next
@@ -100,12 +130,12 @@ func (s *stream) replay(next grpc.ClientStream) {
 // stream should be opened again, else the error for the caller.
 func (s *stream) again(err error, trailer metadata.MD) error {
 	now := s.c.clock()
-	class, wait := s.m.classify(s.ctx, err, trailer, s.attempt, false)
+	class, wait := s.m.classify(s.ctx, err, trailer, s.attempt, s.watchdog.expired())
 	s.c.answered(now, class)
 	if s.committed.Load() && class > retry.NotRetryable {
 		class = retry.Failed
 	}
-	d := s.call.Done(now, class, wait)
+	d := s.call.Done(now, retry.Outcome{Class: class, Err: err, Wait: wait})
 	if !d.Again() {
 		if s.attempt.Nowhere() {
 			s.m.retrier.Observer().Count(retry.CountNoEndpoints)
@@ -129,6 +159,10 @@ func (s *stream) again(err error, trailer metadata.MD) error {
 func (s *stream) end(now time.Duration, class retry.Class) {
 	if s.ended.CompareAndSwap(false, true) {
 		s.call.End(now, class)
+		s.watchdog.release()
+		if s.cancel != nil {
+			s.cancel()
+		}
 	}
 }
 
@@ -141,7 +175,7 @@ func (s *stream) commit() {
 	}
 }
 
-func (s *stream) current() grpc.ClientStream {
+func (s *stream) current() opened {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.now
@@ -170,7 +204,8 @@ func (s *stream) SendMsg(m any) error {
 	now := s.now
 	s.mu.Unlock()
 	// Not under the lock: it may wait until the other side reads.
-	err := now.SendMsg(m)
+	var err error
+	now.watchdog.within(s.m.config.MessageTimeout, func() { err = now.SendMsg(m) })
 	if err != nil && errors.Is(err, io.EOF) && !s.committed.Load() {
 		return nil // the stream broke; it is opened again when the caller receives
 	}
@@ -190,11 +225,20 @@ func (s *stream) CloseSend() error {
 func (s *stream) RecvMsg(m any) error {
 	for {
 		now := s.current()
-		err := now.RecvMsg(m)
+		limit := s.firstTimeout()
+		if s.received {
+			limit = s.m.config.MessageTimeout
+		}
+		var err error
+		now.watchdog.within(limit, func() { err = now.RecvMsg(m) })
 		switch {
 		case err == nil:
 			s.commit()
+			s.received = true
 			if !s.serverStreams {
+				if fraction := s.m.config.Fraction; fraction != nil {
+					s.call.Partial(fraction(m))
+				}
 				s.success()
 			}
 			return nil
@@ -222,14 +266,15 @@ func (s *stream) success() {
 	now := s.c.clock()
 	class, _ := s.m.classify(s.ctx, nil, nil, s.attempt, false)
 	s.c.answered(now, class)
-	s.call.Done(now, class, 0)
+	s.call.Done(now, retry.Outcome{Class: class})
 	s.end(now, class)
 }
 
 // Header implements grpc.ClientStream. Headers that the caller has seen bind the
 // stream to the server they came from.
-func (s *stream) Header() (metadata.MD, error) {
-	md, err := s.current().Header()
+func (s *stream) Header() (md metadata.MD, err error) {
+	now := s.current()
+	now.watchdog.within(s.firstTimeout(), func() { md, err = now.Header() })
 	if err == nil && md != nil {
 		s.commit()
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/retry"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // deadlineOf is the context's deadline on the client's clock.
@@ -25,20 +26,10 @@ func deadlineOf(ctx context.Context, now time.Duration) time.Duration {
 
 // pause waits. The error is the context's, as a status.
 func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		if err := ctx.Err(); err != nil {
-			return status.FromContextError(err).Err()
-		}
+	if pace.Sleep(ctx, d) {
 		return nil
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return status.FromContextError(ctx.Err()).Err()
-	}
+	return status.FromContextError(ctx.Err()).Err()
 }
 
 // numbered tells the server the number of the attempt, unless it is the first.
@@ -96,10 +87,13 @@ func (c *Client) Unary(ctx context.Context, name string, req, reply any, cc *grp
 		now = c.clock()
 		class, wait := m.classify(ctx, err, trailer, a, own)
 		c.answered(now, class)
-		d := call.Done(now, class, wait)
+		d := call.Done(now, retry.Outcome{Class: class, Err: err, Wait: wait})
 		if !d.Again() {
 			if a.Nowhere() {
 				m.retrier.Observer().Count(retry.CountNoEndpoints)
+			}
+			if err == nil && m.config.Fraction != nil {
+				call.Partial(m.config.Fraction(reply))
 			}
 			call.End(now, class)
 			return finish(err, d)

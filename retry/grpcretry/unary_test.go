@@ -35,6 +35,7 @@ type recorder struct {
 	mu      sync.Mutex
 	counts  [retry.Counts]int
 	attempt []retry.Class
+	partial []float64
 	logical []retry.Class
 	tries   []retry.Tries
 }
@@ -43,6 +44,12 @@ func (r *recorder) Attempt(c retry.Class, _ time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.attempt = append(r.attempt, c)
+}
+
+func (r *recorder) Partial(f float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.partial = append(r.partial, f)
 }
 
 func (r *recorder) Logical(c retry.Class, _ time.Duration, t retry.Tries) {
@@ -67,7 +74,7 @@ func (r *recorder) count(c retry.Count) int {
 // quick is the default policy without waits.
 func quick() *retry.Policy {
 	p := retry.DefaultPolicy()
-	p.RequeueWait, p.RetryWait, p.ConnectWait = nil, nil, nil
+	p.RequeueWait, p.Retry, p.ConnectWait = nil, retry.Limit(retry.Every(nil), 2), nil
 	return &p
 }
 
@@ -224,7 +231,7 @@ func TestUnary_anExhaustedBudgetIsPassedOnUpwards(t *testing.T) {
 		return b
 	}
 	policy := quick()
-	policy.MaxRetries = 4
+	policy.Retry = retry.Limit(retry.Every(nil), 4)
 	midClient, midRec := newClient(t, Method{Idempotent: true, Policy: policy}, budget())
 	midConn := dial(t, midClient, back)
 	mid := start(t, func(ctx context.Context, _ string) error { return grpctest.Check(ctx, midConn, "") })
@@ -285,7 +292,7 @@ func TestUnary_timeoutsPerAttemptAndInAll(t *testing.T) {
 	await.InTime(t, "attempts and calls time out", 50*time.Millisecond, func(timeout time.Duration) error {
 		s := start(t, hang)
 		policy := quick()
-		policy.MaxRetries, policy.PerAttempt, policy.Total = 9, timeout, timeout*12/5
+		policy.Retry, policy.PerAttempt, policy.Total = retry.Limit(retry.Every(nil), 9), timeout, timeout*12/5
 		client, rec := newClient(t, Method{Idempotent: true, Policy: policy}, nil)
 		conn := dial(t, client, s)
 		began := time.Now()
@@ -403,14 +410,14 @@ func TestServer_refusesWhatIsTooMuch(t *testing.T) {
 
 func TestNew_errorsNameWhatIsWrong(t *testing.T) {
 	bad := retry.DefaultPolicy()
-	bad.MaxRetries = -1
+	bad.MaxRequeues = -1
 	for want, c := range map[string]Config{
-		`method "Check"`:                {Methods: map[string]Method{"Check": {}}},
-		`method "/a/b/c"`:               {Methods: map[string]Method{"/a/b/c": {}}},
-		`method "/a/": retry: max retr`: {Methods: map[string]Method{"/a/": {Policy: &bad}}},
-		`hedging needs an idempotent`:   {Methods: map[string]Method{"": {Hedge: &retry.HedgeConfig{MaxExtraLoad: 0.1}}}},
-		`hedge max extra load is 1`:     {Methods: map[string]Method{"": {Idempotent: true, Hedge: &retry.HedgeConfig{MaxExtraLoad: 1}}}},
-		`admission window`:              {Admission: &retry.AdmissionConfig{}},
+		`method "Check"`:                    {Methods: map[string]Method{"Check": {}}},
+		`method "/a/b/c"`:                   {Methods: map[string]Method{"/a/b/c": {}}},
+		`method "/a/": retry: max requeues`: {Methods: map[string]Method{"/a/": {Policy: &bad}}},
+		`hedging needs an idempotent`:       {Methods: map[string]Method{"": {Hedge: &retry.HedgeConfig{MaxExtraLoad: 0.1}}}},
+		`hedge max extra load is 1`:         {Methods: map[string]Method{"": {Idempotent: true, Hedge: &retry.HedgeConfig{MaxExtraLoad: 1}}}},
+		`admission window`:                  {Admission: &retry.AdmissionConfig{}},
 	} {
 		if _, err := New(c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

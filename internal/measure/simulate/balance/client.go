@@ -291,7 +291,7 @@ func (a *attempt) answered(o core.Outcome, local bool) {
 		k.end(o == core.Success)
 		return
 	}
-	if d := k.retry.Done(now, class, 0); d.Again() {
+	if d := k.retry.Done(now, retry.Outcome{Class: class}); d.Again() {
 		c.sim.result.Retries++
 		if d.Wait == 0 {
 			k.try()

@@ -1,6 +1,7 @@
 package raftengine
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // A member that stops because it holds committed entries which its master lacked is soon gone, and its data may be the only
@@ -51,18 +53,19 @@ func (e *Engine) Forgot(identity string) error {
 // when it has taken too long.
 func (e *Engine) reportForgotten() {
 	m := e.meta.Load()
-	deadline := time.Now().Add(reportTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
+	defer cancel()
 	var telling sync.WaitGroup
 	var told atomic.Int32
 	// Each member has its own goroutine, so that one that is down cannot use up the deadline of the others.
 	for name, address := range e.others() {
 		telling.Go(func() {
-			for time.Now().Before(deadline) {
+			for ctx.Err() == nil {
 				if e.opts.Transport.ReportForgotten(name, address, m.MemberID, m.Group) == nil {
 					told.Add(1)
 					return
 				}
-				time.Sleep(askPause)
+				pace.Sleep(ctx, askPause)
 			}
 		})
 	}
