@@ -31,10 +31,16 @@ const (
 	// BalancedReplicas spreads reads over the replicas by their load, and uses the
 	// master if none answers. It is callbre.
 	BalancedReplicas
+	// Leased is like PreferReplica, but sees every write that completed at least
+	// 500 ms before it began, by the replica's clock. The replica holds a lease
+	// for that, which it renews in the background while there are reads. Without
+	// a majority, reads fail once the lease has expired.
+	Leased
 )
 
 var modes = [...]router.Mode{
 	Master: router.CallMR, PreferMaster: router.CallRO, Balanced: router.CallBRO, PreferReplica: router.CallRE, BalancedReplicas: router.CallBRE,
+	Leased: router.CallLR,
 }
 
 // RequestID is an option of [Client.Call] that makes a write take effect at

@@ -27,7 +27,7 @@ type argFlags struct {
 	reverse   bool
 }
 
-var modeNames = []string{"", "rw", "ro", "bro", "re", "bre", "mr"}
+var modeNames = []string{"", "rw", "ro", "bro", "re", "bre", "mr", "lr"}
 
 func (f *argFlags) addArgs(c *cobra.Command, modes ...string) {
 	fs := c.Flags()
@@ -109,7 +109,8 @@ Modes:
   bro   read, balanced over all members
   re    read, preferably from a replica
   bre   read, balanced over the replicas
-  mr    read from the master only`,
+  mr    read from the master only
+  lr    read data at most 500 ms old, preferably from a replica`,
 		Example: `  switchyard shard call kv.put customer-17 '{"name": "Ann"}'
   switchyard shard call kv.get customer-17
   switchyard shard call kv.scan --bucket 1042 --limit 10
@@ -122,7 +123,7 @@ Modes:
 		},
 		RunE: func(c *cobra.Command, args []string) error { return a.callFunction(c, &f, args[0], args[1:]) },
 	}
-	f.addArgs(c, "rw", "ro", "bro", "re", "bre", "mr")
+	f.addArgs(c, "rw", "ro", "bro", "re", "bre", "mr", "lr")
 	fs := c.Flags()
 	fs.Uint32Var(&f.bucket, "bucket", 0, "number of the bucket")
 	fs.StringVar(&f.key, "key", "", "sharding `KEY` that selects the bucket")

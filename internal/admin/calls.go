@@ -22,6 +22,7 @@ const mapChunk = 1 << 20
 var modes = map[v1.CallMode]router.Mode{
 	v1.CallMode_CALL_MODE_RW: router.CallRW, v1.CallMode_CALL_MODE_RO: router.CallRO, v1.CallMode_CALL_MODE_BRO: router.CallBRO,
 	v1.CallMode_CALL_MODE_RE: router.CallRE, v1.CallMode_CALL_MODE_BRE: router.CallBRE, v1.CallMode_CALL_MODE_MR: router.CallMR,
+	v1.CallMode_CALL_MODE_LR: router.CallLR,
 }
 
 // CallFunction implements v1.ClusterService.

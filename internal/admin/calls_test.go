@@ -33,7 +33,7 @@ func TestCall_findsTheBucketOfAKey(t *testing.T) {
 		if err != nil || where.GetBucket() != resp.GetBucket() || where.GetReplicaSet() != resp.GetReplicaSet() || where.GetState() != "ACTIVE" || where.GetHash() != shard.MPCRC32String(key) {
 			t.Errorf("%s is at %v, %v, and was put at %v", key, where, err, resp)
 		}
-		for _, mode := range []v1.CallMode{v1.CallMode_CALL_MODE_RO, v1.CallMode_CALL_MODE_BRO, v1.CallMode_CALL_MODE_RE, v1.CallMode_CALL_MODE_BRE, v1.CallMode_CALL_MODE_MR} {
+		for _, mode := range []v1.CallMode{v1.CallMode_CALL_MODE_RO, v1.CallMode_CALL_MODE_BRO, v1.CallMode_CALL_MODE_RE, v1.CallMode_CALL_MODE_BRE, v1.CallMode_CALL_MODE_MR, v1.CallMode_CALL_MODE_LR} {
 			got, err := c.client.CallFunction(ctx, &v1.CallFunctionRequest{Function: storage.KVGet, Args: storage.KVGetArgs([]byte(key)), Mode: mode, Bucket: resp.GetBucket()})
 			if v, _, _ := storage.KVGetResult(got.GetResult()); err != nil || string(v) != "v"+key {
 				t.Errorf("%v: %q, %v", mode, v, err)

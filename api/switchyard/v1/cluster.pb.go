@@ -92,6 +92,8 @@ const (
 	CallMode_CALL_MODE_BRE CallMode = 5
 	// Reads from the master only.
 	CallMode_CALL_MODE_MR CallMode = 6
+	// Reads data that is at most 500 ms old, preferably from a replica.
+	CallMode_CALL_MODE_LR CallMode = 7
 )
 
 // Enum value maps for CallMode.
@@ -104,6 +106,7 @@ var (
 		4: "CALL_MODE_RE",
 		5: "CALL_MODE_BRE",
 		6: "CALL_MODE_MR",
+		7: "CALL_MODE_LR",
 	}
 	CallMode_value = map[string]int32{
 		"CALL_MODE_UNSPECIFIED": 0,
@@ -113,6 +116,7 @@ var (
 		"CALL_MODE_RE":          4,
 		"CALL_MODE_BRE":         5,
 		"CALL_MODE_MR":          6,
+		"CALL_MODE_LR":          7,
 	}
 )
 
@@ -4334,7 +4338,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\aKeyHash\x12\x18\n" +
 	"\x14KEY_HASH_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10KEY_HASH_MPCRC32\x10\x01\x12\x15\n" +
-	"\x11KEY_HASH_STRCRC32\x10\x02*\x93\x01\n" +
+	"\x11KEY_HASH_STRCRC32\x10\x02*\xa5\x01\n" +
 	"\bCallMode\x12\x19\n" +
 	"\x15CALL_MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fCALL_MODE_RW\x10\x01\x12\x10\n" +
@@ -4342,7 +4346,8 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\rCALL_MODE_BRO\x10\x03\x12\x10\n" +
 	"\fCALL_MODE_RE\x10\x04\x12\x11\n" +
 	"\rCALL_MODE_BRE\x10\x05\x12\x10\n" +
-	"\fCALL_MODE_MR\x10\x062\x83\x11\n" +
+	"\fCALL_MODE_MR\x10\x06\x12\x10\n" +
+	"\fCALL_MODE_LR\x10\a2\x83\x11\n" +
 	"\x0eClusterService\x12`\n" +
 	"\x0fDescribeCluster\x12%.switchyard.v1.DescribeClusterRequest\x1a&.switchyard.v1.DescribeClusterResponse\x12c\n" +
 	"\x10BootstrapCluster\x12&.switchyard.v1.BootstrapClusterRequest\x1a'.switchyard.v1.BootstrapClusterResponse\x12Z\n" +

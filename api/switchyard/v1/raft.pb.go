@@ -797,6 +797,94 @@ func (x *HeartbeatResponse) GetNoRoom() bool {
 	return false
 }
 
+type ReadIndexRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sender        *RaftSender            `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadIndexRequest) Reset() {
+	*x = ReadIndexRequest{}
+	mi := &file_switchyard_v1_raft_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadIndexRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadIndexRequest) ProtoMessage() {}
+
+func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_raft_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
+func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReadIndexRequest) GetSender() *RaftSender {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
+}
+
+type ReadIndexResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadIndexResponse) Reset() {
+	*x = ReadIndexResponse{}
+	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadIndexResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadIndexResponse) ProtoMessage() {}
+
+func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
+func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ReadIndexResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type RequestVoteRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Sender    *RaftSender            `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
@@ -813,7 +901,7 @@ type RequestVoteRequest struct {
 
 func (x *RequestVoteRequest) Reset() {
 	*x = RequestVoteRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[11]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +913,7 @@ func (x *RequestVoteRequest) String() string {
 func (*RequestVoteRequest) ProtoMessage() {}
 
 func (x *RequestVoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[11]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +926,7 @@ func (x *RequestVoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestVoteRequest.ProtoReflect.Descriptor instead.
 func (*RequestVoteRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RequestVoteRequest) GetSender() *RaftSender {
@@ -893,7 +981,7 @@ type RequestVoteResponse struct {
 
 func (x *RequestVoteResponse) Reset() {
 	*x = RequestVoteResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +993,7 @@ func (x *RequestVoteResponse) String() string {
 func (*RequestVoteResponse) ProtoMessage() {}
 
 func (x *RequestVoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[12]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +1006,7 @@ func (x *RequestVoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestVoteResponse.ProtoReflect.Descriptor instead.
 func (*RequestVoteResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RequestVoteResponse) GetTerm() uint64 {
@@ -944,7 +1032,7 @@ type TimeoutNowRequest struct {
 
 func (x *TimeoutNowRequest) Reset() {
 	*x = TimeoutNowRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -956,7 +1044,7 @@ func (x *TimeoutNowRequest) String() string {
 func (*TimeoutNowRequest) ProtoMessage() {}
 
 func (x *TimeoutNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[13]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -969,7 +1057,7 @@ func (x *TimeoutNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutNowRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TimeoutNowRequest) GetSender() *RaftSender {
@@ -987,7 +1075,7 @@ type TimeoutNowResponse struct {
 
 func (x *TimeoutNowResponse) Reset() {
 	*x = TimeoutNowResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1087,7 @@ func (x *TimeoutNowResponse) String() string {
 func (*TimeoutNowResponse) ProtoMessage() {}
 
 func (x *TimeoutNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[14]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1100,7 @@ func (x *TimeoutNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowResponse.ProtoReflect.Descriptor instead.
 func (*TimeoutNowResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{16}
 }
 
 // InstallSnapshotRequest is the beginning of a snapshot, or a chunk of it.
@@ -1035,7 +1123,7 @@ type InstallSnapshotRequest struct {
 
 func (x *InstallSnapshotRequest) Reset() {
 	*x = InstallSnapshotRequest{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1047,7 +1135,7 @@ func (x *InstallSnapshotRequest) String() string {
 func (*InstallSnapshotRequest) ProtoMessage() {}
 
 func (x *InstallSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[15]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1060,7 +1148,7 @@ func (x *InstallSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *InstallSnapshotRequest) GetSender() *RaftSender {
@@ -1136,7 +1224,7 @@ type InstallSnapshotResponse struct {
 
 func (x *InstallSnapshotResponse) Reset() {
 	*x = InstallSnapshotResponse{}
-	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1236,7 @@ func (x *InstallSnapshotResponse) String() string {
 func (*InstallSnapshotResponse) ProtoMessage() {}
 
 func (x *InstallSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_raft_proto_msgTypes[16]
+	mi := &file_switchyard_v1_raft_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1249,7 @@ func (x *InstallSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *InstallSnapshotResponse) GetTerm() uint64 {
@@ -1246,7 +1334,11 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\n" +
 	"last_index\x18\x02 \x01(\x04R\tlastIndex\x12\x18\n" +
 	"\asuccess\x18\x03 \x01(\bR\asuccess\x12\x17\n" +
-	"\ano_room\x18\x05 \x01(\bR\x06noRoomJ\x04\b\x04\x10\x05R\bno_voice\"\xcf\x01\n" +
+	"\ano_room\x18\x05 \x01(\bR\x06noRoomJ\x04\b\x04\x10\x05R\bno_voice\"E\n" +
+	"\x10ReadIndexRequest\x121\n" +
+	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\")\n" +
+	"\x11ReadIndexResponse\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"\xcf\x01\n" +
 	"\x12RequestVoteRequest\x121\n" +
 	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -1274,10 +1366,11 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\x05chunk\x18\t \x01(\fR\x05chunk\"G\n" +
 	"\x17InstallSnapshotResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x18\n" +
-	"\asuccess\x18\x02 \x01(\bR\asuccess2\xf9\x04\n" +
+	"\asuccess\x18\x02 \x01(\bR\asuccess2\xc9\x05\n" +
 	"\vRaftService\x12^\n" +
 	"\rAppendEntries\x12#.switchyard.v1.AppendEntriesRequest\x1a$.switchyard.v1.AppendEntriesResponse(\x010\x01\x12N\n" +
-	"\tHeartbeat\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse\x12T\n" +
+	"\tHeartbeat\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse\x12N\n" +
+	"\tReadIndex\x12\x1f.switchyard.v1.ReadIndexRequest\x1a .switchyard.v1.ReadIndexResponse\x12T\n" +
 	"\vRequestVote\x12!.switchyard.v1.RequestVoteRequest\x1a\".switchyard.v1.RequestVoteResponse\x12Q\n" +
 	"\n" +
 	"TimeoutNow\x12 .switchyard.v1.TimeoutNowRequest\x1a!.switchyard.v1.TimeoutNowResponse\x12K\n" +
@@ -1297,7 +1390,7 @@ func file_switchyard_v1_raft_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_raft_proto_rawDescData
 }
 
-var file_switchyard_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_switchyard_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_switchyard_v1_raft_proto_goTypes = []any{
 	(*RaftSender)(nil),              // 0: switchyard.v1.RaftSender
 	(*RaftStretch)(nil),             // 1: switchyard.v1.RaftStretch
@@ -1310,12 +1403,14 @@ var file_switchyard_v1_raft_proto_goTypes = []any{
 	(*AppendEntriesResponse)(nil),   // 8: switchyard.v1.AppendEntriesResponse
 	(*HeartbeatRequest)(nil),        // 9: switchyard.v1.HeartbeatRequest
 	(*HeartbeatResponse)(nil),       // 10: switchyard.v1.HeartbeatResponse
-	(*RequestVoteRequest)(nil),      // 11: switchyard.v1.RequestVoteRequest
-	(*RequestVoteResponse)(nil),     // 12: switchyard.v1.RequestVoteResponse
-	(*TimeoutNowRequest)(nil),       // 13: switchyard.v1.TimeoutNowRequest
-	(*TimeoutNowResponse)(nil),      // 14: switchyard.v1.TimeoutNowResponse
-	(*InstallSnapshotRequest)(nil),  // 15: switchyard.v1.InstallSnapshotRequest
-	(*InstallSnapshotResponse)(nil), // 16: switchyard.v1.InstallSnapshotResponse
+	(*ReadIndexRequest)(nil),        // 11: switchyard.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),       // 12: switchyard.v1.ReadIndexResponse
+	(*RequestVoteRequest)(nil),      // 13: switchyard.v1.RequestVoteRequest
+	(*RequestVoteResponse)(nil),     // 14: switchyard.v1.RequestVoteResponse
+	(*TimeoutNowRequest)(nil),       // 15: switchyard.v1.TimeoutNowRequest
+	(*TimeoutNowResponse)(nil),      // 16: switchyard.v1.TimeoutNowResponse
+	(*InstallSnapshotRequest)(nil),  // 17: switchyard.v1.InstallSnapshotRequest
+	(*InstallSnapshotResponse)(nil), // 18: switchyard.v1.InstallSnapshotResponse
 }
 var file_switchyard_v1_raft_proto_depIdxs = []int32{
 	1,  // 0: switchyard.v1.RaftSender.stretches:type_name -> switchyard.v1.RaftStretch
@@ -1324,28 +1419,31 @@ var file_switchyard_v1_raft_proto_depIdxs = []int32{
 	0,  // 3: switchyard.v1.AppendEntriesRequest.sender:type_name -> switchyard.v1.RaftSender
 	6,  // 4: switchyard.v1.AppendEntriesRequest.entries:type_name -> switchyard.v1.RaftEntry
 	0,  // 5: switchyard.v1.HeartbeatRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 6: switchyard.v1.RequestVoteRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 7: switchyard.v1.TimeoutNowRequest.sender:type_name -> switchyard.v1.RaftSender
-	0,  // 8: switchyard.v1.InstallSnapshotRequest.sender:type_name -> switchyard.v1.RaftSender
-	7,  // 9: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
-	9,  // 10: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
-	11, // 11: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
-	13, // 12: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
-	2,  // 13: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
-	4,  // 14: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
-	15, // 15: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
-	8,  // 16: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
-	10, // 17: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
-	12, // 18: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
-	14, // 19: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
-	3,  // 20: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
-	5,  // 21: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
-	16, // 22: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
-	16, // [16:23] is the sub-list for method output_type
-	9,  // [9:16] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	0,  // 6: switchyard.v1.ReadIndexRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 7: switchyard.v1.RequestVoteRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 8: switchyard.v1.TimeoutNowRequest.sender:type_name -> switchyard.v1.RaftSender
+	0,  // 9: switchyard.v1.InstallSnapshotRequest.sender:type_name -> switchyard.v1.RaftSender
+	7,  // 10: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
+	9,  // 11: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
+	11, // 12: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
+	13, // 13: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
+	15, // 14: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
+	2,  // 15: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
+	4,  // 16: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
+	17, // 17: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
+	8,  // 18: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
+	10, // 19: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
+	12, // 20: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
+	14, // 21: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
+	16, // 22: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
+	3,  // 23: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
+	5,  // 24: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
+	18, // 25: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
+	18, // [18:26] is the sub-list for method output_type
+	10, // [10:18] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_raft_proto_init() }
@@ -1359,7 +1457,7 @@ func file_switchyard_v1_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_raft_proto_rawDesc), len(file_switchyard_v1_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	RaftService_AppendEntries_FullMethodName   = "/switchyard.v1.RaftService/AppendEntries"
 	RaftService_Heartbeat_FullMethodName       = "/switchyard.v1.RaftService/Heartbeat"
+	RaftService_ReadIndex_FullMethodName       = "/switchyard.v1.RaftService/ReadIndex"
 	RaftService_RequestVote_FullMethodName     = "/switchyard.v1.RaftService/RequestVote"
 	RaftService_TimeoutNow_FullMethodName      = "/switchyard.v1.RaftService/TimeoutNow"
 	RaftService_Identify_FullMethodName        = "/switchyard.v1.RaftService/Identify"
@@ -42,6 +43,9 @@ type RaftServiceClient interface {
 	AppendEntries(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[AppendEntriesRequest, AppendEntriesResponse], error)
 	// Heartbeat tells a member who the master is. It never waits for a disk.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
+	// ReadIndex asks the master which entry a member must have applied to have
+	// every write that was acknowledged before the call.
+	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
 	// RequestVote asks for a vote, or whether there would be one.
 	RequestVote(ctx context.Context, in *RequestVoteRequest, opts ...grpc.CallOption) (*RequestVoteResponse, error)
 	// TimeoutNow asks a member to stand for election at once.
@@ -81,6 +85,16 @@ func (c *raftServiceClient) Heartbeat(ctx context.Context, in *HeartbeatRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(HeartbeatResponse)
 	err := c.cc.Invoke(ctx, RaftService_Heartbeat_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *raftServiceClient) ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadIndexResponse)
+	err := c.cc.Invoke(ctx, RaftService_ReadIndex_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -154,6 +168,9 @@ type RaftServiceServer interface {
 	AppendEntries(grpc.BidiStreamingServer[AppendEntriesRequest, AppendEntriesResponse]) error
 	// Heartbeat tells a member who the master is. It never waits for a disk.
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
+	// ReadIndex asks the master which entry a member must have applied to have
+	// every write that was acknowledged before the call.
+	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
 	// RequestVote asks for a vote, or whether there would be one.
 	RequestVote(context.Context, *RequestVoteRequest) (*RequestVoteResponse, error)
 	// TimeoutNow asks a member to stand for election at once.
@@ -181,6 +198,9 @@ func (UnimplementedRaftServiceServer) AppendEntries(grpc.BidiStreamingServer[App
 }
 func (UnimplementedRaftServiceServer) Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Heartbeat not implemented")
+}
+func (UnimplementedRaftServiceServer) ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadIndex not implemented")
 }
 func (UnimplementedRaftServiceServer) RequestVote(context.Context, *RequestVoteRequest) (*RequestVoteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RequestVote not implemented")
@@ -239,6 +259,24 @@ func _RaftService_Heartbeat_Handler(srv interface{}, ctx context.Context, dec fu
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(RaftServiceServer).Heartbeat(ctx, req.(*HeartbeatRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _RaftService_ReadIndex_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadIndexRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RaftServiceServer).ReadIndex(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RaftService_ReadIndex_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RaftServiceServer).ReadIndex(ctx, req.(*ReadIndexRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -332,6 +370,10 @@ var RaftService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Heartbeat",
 			Handler:    _RaftService_Heartbeat_Handler,
+		},
+		{
+			MethodName: "ReadIndex",
+			Handler:    _RaftService_ReadIndex_Handler,
 		},
 		{
 			MethodName: "RequestVote",

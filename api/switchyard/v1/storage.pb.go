@@ -33,6 +33,9 @@ const (
 	StorageCallKind_STORAGE_CALL_KIND_READ StorageCallKind = 2
 	// A read function, on any member: it may see an older state.
 	StorageCallKind_STORAGE_CALL_KIND_READ_ANY StorageCallKind = 3
+	// A read function, on any member, under a read lease: it sees every write that
+	// ended at least 500 ms before.
+	StorageCallKind_STORAGE_CALL_KIND_READ_LEASED StorageCallKind = 4
 )
 
 // Enum value maps for StorageCallKind.
@@ -42,12 +45,14 @@ var (
 		1: "STORAGE_CALL_KIND_WRITE",
 		2: "STORAGE_CALL_KIND_READ",
 		3: "STORAGE_CALL_KIND_READ_ANY",
+		4: "STORAGE_CALL_KIND_READ_LEASED",
 	}
 	StorageCallKind_value = map[string]int32{
 		"STORAGE_CALL_KIND_UNSPECIFIED": 0,
 		"STORAGE_CALL_KIND_WRITE":       1,
 		"STORAGE_CALL_KIND_READ":        2,
 		"STORAGE_CALL_KIND_READ_ANY":    3,
+		"STORAGE_CALL_KIND_READ_LEASED": 4,
 	}
 )
 
@@ -1788,7 +1793,7 @@ type MapCallRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Function string                 `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
 	Args     []byte                 `protobuf:"bytes,3,opt,name=args,proto3" json:"args,omitempty"`
-	// WRITE, READ or READ_ANY.
+	// WRITE, or any kind of read.
 	Kind StorageCallKind `protobuf:"varint,4,opt,name=kind,proto3,enum=switchyard.v1.StorageCallKind" json:"kind,omitempty"`
 	// In ascending order.
 	Buckets []*BucketRange `protobuf:"bytes,5,rep,name=buckets,proto3" json:"buckets,omitempty"`
@@ -4159,7 +4164,7 @@ func (*FinishSplitResponse) Descriptor() ([]byte, []int) {
 type ViewRequest_Open struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Bucket uint32                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
-	// READ or READ_ANY.
+	// Any kind of read.
 	Kind          StorageCallKind `protobuf:"varint,2,opt,name=kind,proto3,enum=switchyard.v1.StorageCallKind" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4963,12 +4968,13 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x12FinishSplitRequest\x12!\n" +
 	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\x12+\n" +
 	"\x11despite_misplaced\x18\x02 \x01(\bR\x10despiteMisplaced\"\x15\n" +
-	"\x13FinishSplitResponse*\x8d\x01\n" +
+	"\x13FinishSplitResponse*\xb0\x01\n" +
 	"\x0fStorageCallKind\x12!\n" +
 	"\x1dSTORAGE_CALL_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17STORAGE_CALL_KIND_WRITE\x10\x01\x12\x1a\n" +
 	"\x16STORAGE_CALL_KIND_READ\x10\x02\x12\x1e\n" +
-	"\x1aSTORAGE_CALL_KIND_READ_ANY\x10\x03*\xd6\x01\n" +
+	"\x1aSTORAGE_CALL_KIND_READ_ANY\x10\x03\x12!\n" +
+	"\x1dSTORAGE_CALL_KIND_READ_LEASED\x10\x04*\xd6\x01\n" +
 	"\fBucketChange\x12\x1d\n" +
 	"\x19BUCKET_CHANGE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11BUCKET_CHANGE_PIN\x10\x01\x12\x17\n" +

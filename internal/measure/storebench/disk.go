@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
 
 // describeDisk says which disk a directory is on, and what a sync costs there.
@@ -67,4 +69,28 @@ func syncTimes(name string) (p50, p99 time.Duration, err error) {
 	}
 	slices.Sort(took)
 	return took[tries/2], took[tries*99/100], nil
+}
+
+// slowFS adds a delay to each sync of a log's segments.
+type slowFS struct {
+	wal.FS
+	delay time.Duration
+}
+
+func (s slowFS) Open(name string, write bool) (wal.File, error) {
+	f, err := s.FS.Open(name, write)
+	if err != nil || s.delay <= 0 {
+		return f, err
+	}
+	return slowFile{f, s.delay}, nil
+}
+
+type slowFile struct {
+	wal.File
+	delay time.Duration
+}
+
+func (f slowFile) Sync() error {
+	time.Sleep(f.delay)
+	return f.File.Sync()
 }

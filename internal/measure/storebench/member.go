@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 )
@@ -40,6 +41,7 @@ func runMember(args []string) error {
 	dir := flags.String("dir", "", "directory of the member")
 	listen := flags.String("listen", "127.0.0.1:0", "address to serve at")
 	profile := flags.String("profile", "", "file for a profile of the processor's time")
+	slowSync := flags.Duration("slow-sync", 0, "time added to each sync of the log")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -72,7 +74,7 @@ func runMember(args []string) error {
 				// that has ended, and reports that instead of strange figures.
 				fmt.Fprintln(os.Stderr, *id, "failed:", err)
 				os.Exit(3)
-			}})
+			}}.WithLogFS(slowFS{wal.OS, *slowSync}))
 			return eng, err
 		},
 	})

@@ -111,8 +111,8 @@ type set struct {
 	router  *router.Router
 }
 
-// startSet makes a replica set in a new directory below dir.
-func startSet(ctx context.Context, dir string, size int, profile string) (_ *set, err error) {
+// startSet makes a replica set in a new directory below dir. Each member gets the flags.
+func startSet(ctx context.Context, dir string, size int, profile string, flags ...string) (_ *set, err error) {
 	s := &set{}
 	defer func() {
 		if err != nil {
@@ -128,7 +128,7 @@ func startSet(ctx context.Context, dir string, size int, profile string) (_ *set
 		if profile != "" {
 			extra = []string{"-profile", filepath.Join(profile, fmt.Sprintf("%s-of-%d.cpu", p.id, size))}
 		}
-		if err := p.start(extra...); err != nil {
+		if err := p.start(append(extra, flags...)...); err != nil {
 			return nil, err
 		}
 		topology.Members = append(topology.Members, router.Member{ID: p.id, Address: p.address})

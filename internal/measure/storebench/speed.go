@@ -23,15 +23,16 @@ const (
 
 // speed measures replica sets of one and of three.
 type speed struct {
-	time          time.Duration
-	rounds        int
-	only, profile string
+	time, slowSync time.Duration
+	rounds         int
+	only, profile  string
 }
 
 func (s *speed) flags(f *flag.FlagSet) {
 	f.DurationVar(&s.time, "time", 3*time.Second, "how long each measurement takes")
+	f.DurationVar(&s.slowSync, "slow-sync", 0, "time added to each sync of a log; with 20ms, the latency of a put shows how many syncs it waits for")
 	f.IntVar(&s.rounds, "rounds", 3, "how often each is made; the best and the median are shown")
-	f.StringVar(&s.only, "only", "", "measure only the `line` of the table, such as \"3 put 64\"")
+	f.StringVar(&s.only, "only", "", "measure only the lines of the table with this `prefix`, such as \"3 put\" or \"3 put 64\"")
 	f.StringVar(&s.profile, "profile", "", "`directory` for profiles of the processor's time of all processes")
 }
 
@@ -64,7 +65,7 @@ func (s *speed) of(ctx context.Context, dir string, size int) error {
 		}
 		defer stop()
 	}
-	g, err := startSet(ctx, dir, size, s.profile)
+	g, err := startSet(ctx, dir, size, s.profile, "-slow-sync", s.slowSync.String())
 	if err != nil {
 		return err
 	}
@@ -73,17 +74,26 @@ func (s *speed) of(ctx context.Context, dir string, size int) error {
 		return err
 	}
 	value := make([]byte, valueSize)
+	getIn := func(mode router.Mode) func() error {
+		return func() error { b, row := randomRow(); return get(context.Background(), g.router, mode, b, row) }
+	}
 	calls := map[string]func() error{
-		"put": func() error { b, row := randomRow(); return put(context.Background(), g.router, b, row, value) },
-		"get": func() error { b, row := randomRow(); return get(context.Background(), g.router, router.CallRO, b, row) },
+		"put":         func() error { b, row := randomRow(); return put(context.Background(), g.router, b, row, value) },
+		"get":         getIn(router.CallRO),
+		"replica-get": getIn(router.CallRE),
+		"leased-get":  getIn(router.CallLR),
+	}
+	names := []string{"put", "get"}
+	if size > 1 {
+		names = append(names, "replica-get", "leased-get")
 	}
 	// The first puts make connections, and the files of the log grow.
 	if _, err := measure(ctx, manyCallers, time.Second, calls["put"]); err != nil {
 		return err
 	}
 	for _, callers := range []int{manyCallers, 1} {
-		for _, name := range []string{"put", "get"} {
-			if s.only != "" && s.only != fmt.Sprintf("%d %s %d", size, name, callers) {
+		for _, name := range names {
+			if s.only != "" && !strings.HasPrefix(fmt.Sprintf("%d %s %d", size, name, callers), s.only) {
 				continue
 			}
 			all := make([]window, s.rounds)

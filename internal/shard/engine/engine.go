@@ -38,6 +38,12 @@ type Engine interface {
 	// ctx and *shard.Error: NonMaster, StoreFailed, StoreClosed.
 	ReadBarrier(ctx context.Context) error
 
+	// LeaseBarrier returns nil once this member, master or not, has applied every command that was
+	// acknowledged ReadLease or more before the call, by its own clock. While it holds a read lease,
+	// it returns at once. Calls renew the lease in the background, and wait for a new one if it has
+	// expired. Its errors are those of ctx and *shard.Error: OutOfSync, StoreFailed, StoreClosed.
+	LeaseBarrier(ctx context.Context) error
+
 	// Watch calls fn with who the master is as this member knows it, and again whenever
 	// that changes, until stop is called. fn runs on one goroutine of the engine, so it
 	// must be quick and must not call stop. Only the latest change is told when several
@@ -63,6 +69,9 @@ type Engine interface {
 	// for views until ctx ends, and releases everything.
 	Close(ctx context.Context) error
 }
+
+// ReadLease is how long a read lease lasts, and so how stale the rows can be after LeaseBarrier.
+const ReadLease = 500 * time.Millisecond
 
 // Group manages the members of an engine that has several. Its methods may be called
 // from any goroutine. All but Bootstrap, Discard and HoldBack are for the master; others answer NonMaster.

@@ -289,7 +289,7 @@ type mapOutcome struct {
 }
 
 func (x *mapExchange) send(ctx context.Context, s *replicaSet, m *member, stale bool) error {
-	req := &v1.MapCallRequest{Function: x.call.Function, Args: x.call.Args, Kind: kind(stale), Together: x.call.Together, BucketArgs: map[uint32][]byte{}}
+	req := &v1.MapCallRequest{Function: x.call.Function, Args: x.call.Args, Kind: x.call.Mode.kind(stale), Together: x.call.Together, BucketArgs: map[uint32][]byte{}}
 	write := x.call.Mode == CallRW
 	if write {
 		req.Kind = v1.StorageCallKind_STORAGE_CALL_KIND_WRITE

@@ -17,8 +17,8 @@ import (
 type memberConn interface {
 	write(ctx context.Context, b shard.BucketID, fn string, args []byte) ([]byte, error)
 	writeAsync(b shard.BucketID, fn string, args []byte, done func([]byte, error))
-	read(ctx context.Context, stale bool, b shard.BucketID, fn string, args []byte) ([]byte, error)
-	view(ctx context.Context, stale bool, b shard.BucketID, fn func(*storage.View) error) error
+	read(ctx context.Context, kind v1.StorageCallKind, b shard.BucketID, fn string, args []byte) ([]byte, error)
+	view(ctx context.Context, kind v1.StorageCallKind, b shard.BucketID, fn func(*storage.View) error) error
 	// watch and discover are like those of storagerpc.Client.
 	watch(ctx context.Context, fn func(*v1.DiscoverResponse) error) error
 	discover(ctx context.Context) (*v1.DiscoverResponse, error)
@@ -27,14 +27,6 @@ type memberConn interface {
 	// retire closes the connection when its calls in flight have ended, or when ctx ends.
 	retire(ctx context.Context) error
 	close() error
-}
-
-// kind returns the kind of a read: stale allows any member to answer, with the rows that it has.
-func kind(stale bool) v1.StorageCallKind {
-	if stale {
-		return v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY
-	}
-	return v1.StorageCallKind_STORAGE_CALL_KIND_READ
 }
 
 // remote is a member in another process.
@@ -48,12 +40,12 @@ func (l remote) writeAsync(b shard.BucketID, fn string, args []byte, done func([
 	l.c.WriteAsync(b, fn, args, done)
 }
 
-func (l remote) read(ctx context.Context, stale bool, b shard.BucketID, fn string, args []byte) ([]byte, error) {
-	return l.c.Call(ctx, kind(stale), b, fn, args)
+func (l remote) read(ctx context.Context, kind v1.StorageCallKind, b shard.BucketID, fn string, args []byte) ([]byte, error) {
+	return l.c.Call(ctx, kind, b, fn, args)
 }
 
-func (l remote) view(ctx context.Context, stale bool, b shard.BucketID, fn func(*storage.View) error) error {
-	return l.c.View(ctx, kind(stale), b, fn)
+func (l remote) view(ctx context.Context, kind v1.StorageCallKind, b shard.BucketID, fn func(*storage.View) error) error {
+	return l.c.View(ctx, kind, b, fn)
 }
 
 func (l remote) watch(ctx context.Context, fn func(*v1.DiscoverResponse) error) error {
@@ -85,12 +77,12 @@ func (l direct) writeAsync(b shard.BucketID, fn string, args []byte, done func([
 	l.s.Storage().WriteAsync(b, fn, args, done)
 }
 
-func (l direct) read(ctx context.Context, stale bool, b shard.BucketID, fn string, args []byte) ([]byte, error) {
-	return l.s.Read(ctx, kind(stale), b, fn, args)
+func (l direct) read(ctx context.Context, kind v1.StorageCallKind, b shard.BucketID, fn string, args []byte) ([]byte, error) {
+	return l.s.Read(ctx, kind, b, fn, args)
 }
 
-func (l direct) view(ctx context.Context, stale bool, b shard.BucketID, fn func(*storage.View) error) error {
-	return l.s.ViewRows(ctx, kind(stale), b, fn)
+func (l direct) view(ctx context.Context, kind v1.StorageCallKind, b shard.BucketID, fn func(*storage.View) error) error {
+	return l.s.ViewRows(ctx, kind, b, fn)
 }
 
 func (l direct) watch(ctx context.Context, fn func(*v1.DiscoverResponse) error) error {

@@ -1,6 +1,10 @@
 package router
 
-import "fmt"
+import (
+	"fmt"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
 
 // Mode says what a call may do and who may answer it.
 type Mode int
@@ -21,9 +25,12 @@ const (
 	CallBRE
 	// CallMR reads from the master only, and waits for a new one if there is none.
 	CallMR
+	// CallLR reads from a replica under a read lease, nearest first, or from the master if none can
+	// get one. It sees every write that completed engine.ReadLease or more before the call.
+	CallLR
 )
 
-var modeNames = [...]string{"RW", "RO", "BRO", "RE", "BRE", "MR"}
+var modeNames = [...]string{"RW", "RO", "BRO", "RE", "BRE", "MR", "LR"}
 
 func (m Mode) String() string {
 	if m.valid() {
@@ -32,7 +39,18 @@ func (m Mode) String() string {
 	return fmt.Sprintf("Mode(%d)", int(m))
 }
 
-func (m Mode) valid() bool { return m >= CallRW && m <= CallMR }
+func (m Mode) valid() bool { return m >= CallRW && m <= CallLR }
 
 // masterFirst reports whether the master is called before any other member.
 func (m Mode) masterFirst() bool { return m == CallRW || m == CallRO || m == CallMR }
+
+// kind returns the kind of a read. stale allows a member other than the master to answer.
+func (m Mode) kind(stale bool) v1.StorageCallKind {
+	switch {
+	case !stale:
+		return v1.StorageCallKind_STORAGE_CALL_KIND_READ
+	case m == CallLR:
+		return v1.StorageCallKind_STORAGE_CALL_KIND_READ_LEASED
+	}
+	return v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY
+}

@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -95,10 +96,15 @@ func (n *raftNode) kill() {
 // newRaft makes a replica set of three whose master is the first.
 func newRaft(t testing.TB, size int) (nodes []*raftNode, set Set) {
 	t.Helper()
+	return newRaftWithTimeout(t, size, 500*time.Millisecond)
+}
+
+func newRaftWithTimeout(t testing.TB, size int, heartbeat time.Duration) (nodes []*raftNode, set Set) {
+	t.Helper()
 	var members []engine.Member
 	set.Name = "a"
 	for i := range size {
-		n := &raftNode{t: t, id: fmt.Sprintf("a%d", i+1), dir: filepath.Join(t.TempDir(), "data"), heartbeat: 500 * time.Millisecond, functions: storage.NewRegistry, bucketCount: 16}
+		n := &raftNode{t: t, id: fmt.Sprintf("a%d", i+1), dir: filepath.Join(t.TempDir(), "data"), heartbeat: heartbeat, functions: storage.NewRegistry, bucketCount: 16}
 		n.start()
 		t.Cleanup(n.kill)
 		nodes = append(nodes, n)
@@ -225,4 +231,28 @@ func TestRaft_infoKnowsTheMembers(t *testing.T) {
 		t.Errorf("with a member down: %+v", info)
 	}
 	mustPut(t, r, 1, "k", "v")
+}
+
+func TestRaft_leasedReadsEndWithTheMajority(t *testing.T) {
+	t.Parallel()
+	nodes, set := newRaftWithTimeout(t, 2, time.Minute)
+	r := newRemoteRouter(t, Options{Topology: Static(set), ClusterID: "c"})
+	read := func(mode Mode) (called, viewed, mapped error) {
+		// One attempt each, because the router would wait for the majority to return.
+		var call, view try
+		m := r.set("a").member(nodes[1].id)
+		call.ask(testContext(t), m, &request{bucket: 1, mode: mode, fn: storage.KVGet, args: storage.KVGetArgs([]byte("k"))}, true)
+		view.ask(testContext(t), m, &request{bucket: 1, mode: mode, view: func(*storage.View) error { return nil }}, true)
+		return call.err, view.err, m.conn.mapCall(testContext(t), &v1.MapCallRequest{Function: storage.KVGet, Kind: mode.kind(true)}, nil)
+	}
+	if _, err := r.Call(testContext(t), 1, CallLR, storage.KVGet, storage.KVGetArgs([]byte("k"))); err != nil {
+		t.Fatal(err)
+	}
+	await.NoError(t, "the replica reads under a lease", func() error { return errors.Join(read(CallLR)) })
+	nodes[0].kill()
+	await.True(t, "the lease expires", func() bool {
+		called, viewed, mapped := read(CallLR)
+		return errors.Is(called, shard.OutOfSync) && errors.Is(viewed, shard.OutOfSync) && errors.Is(mapped, shard.OutOfSync)
+	})
+	await.NoError(t, "reads without a lease continue", func() error { return errors.Join(read(CallRE)) })
 }

@@ -242,11 +242,11 @@ func (t *try) ask(ctx context.Context, m *member, q *request, stale bool) {
 	case q.send != nil:
 		t.err = q.send(ctx, t.set, m, stale)
 	case q.view != nil:
-		t.err = m.conn.view(ctx, stale, q.bucket, q.view)
+		t.err = m.conn.view(ctx, q.mode.kind(stale), q.bucket, q.view)
 	case q.mode == CallRW:
 		t.result, t.err = m.conn.write(ctx, q.bucket, q.fn, q.args)
 	default:
-		t.result, t.err = m.conn.read(ctx, stale, q.bucket, q.fn, q.args)
+		t.result, t.err = m.conn.read(ctx, q.mode.kind(stale), q.bucket, q.fn, q.args)
 	}
 }
 

@@ -385,7 +385,7 @@ func verdict(ctx context.Context, err error) balance.Outcome {
 		switch e.Code {
 		case shard.Overloaded, shard.StorageIsDisabled, shard.StoreClosed:
 			return balance.Refused
-		case shard.StoreFailed:
+		case shard.StoreFailed, shard.OutOfSync:
 			return balance.Failure
 		}
 	}

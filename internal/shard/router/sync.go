@@ -35,7 +35,7 @@ func (r *Router) syncSet(ctx context.Context, s *replicaSet) error {
 	var master *v1.StorageInfoResponse
 	_, err := r.do(ctx, &request{set: s, mode: CallMR, send: func(ctx context.Context, _ *replicaSet, m *member, _ bool) (err error) {
 		// A read of no buckets proves that the member has everything that any master has acknowledged.
-		if err = m.conn.mapCall(ctx, &v1.MapCallRequest{Function: storage.KVGet, Kind: kind(false)}, nil); err == nil {
+		if err = m.conn.mapCall(ctx, &v1.MapCallRequest{Function: storage.KVGet, Kind: v1.StorageCallKind_STORAGE_CALL_KIND_READ}, nil); err == nil {
 			master, err = m.info(ctx)
 		}
 		return err

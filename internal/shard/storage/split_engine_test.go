@@ -83,6 +83,8 @@ func (e *scriptEngine) View(_ context.Context, fn func(engine.Reader) error) err
 	return fn(scriptReader(maps.Clone(e.rows)))
 }
 
+func (*scriptEngine) LeaseBarrier(context.Context) error { return nil }
+
 func (*scriptEngine) ReadBarrier(context.Context) error { return nil }
 
 func (e *scriptEngine) BucketCount() uint32 { return e.count }

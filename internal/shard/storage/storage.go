@@ -322,6 +322,9 @@ func (s *Storage) read(ctx context.Context, count uint32, bucket shard.BucketID,
 	return s.readAny(ctx, count, bucket, fn, args)
 }
 
+// LeaseBarrier bounds how stale a following ReadAny or ViewAny is; see engine.Engine.LeaseBarrier.
+func (s *Storage) LeaseBarrier(ctx context.Context) error { return s.eng.LeaseBarrier(ctx) }
+
 // ReadAny runs a read function on the present rows of this member. If it is not the master, they
 // may be older than the master's.
 func (s *Storage) ReadAny(ctx context.Context, bucket shard.BucketID, fn string, args []byte) (result []byte, err error) {

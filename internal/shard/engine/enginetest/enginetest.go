@@ -246,7 +246,7 @@ func (f *fixture) scans() {
 
 func (f *fixture) master() {
 	f.must("add", "a")
-	if err := f.e.ReadBarrier(f.ctx); err != nil {
+	if err := errors.Join(f.e.ReadBarrier(f.ctx), f.e.LeaseBarrier(f.ctx)); err != nil {
 		f.Error(err)
 	}
 	told := make(chan engine.Leadership, 10)

@@ -3,7 +3,6 @@ package raftengine
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,34 +10,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
-// barrier confirms that this member is still the master, once for all callers that ask at the same
-// time. A caller joins the next round, never the one that is under way, because the answers to that
-// one may be older than the call.
-//
-// Raft's own check of leadership (VerifyLeader) is not used, because it also counts answers to
-// messages that were sent before the call.
-type barrier struct {
-	mu      sync.Mutex
-	next    *round
-	running bool
-}
-
-// round is one question to the other members. err is set before done is closed.
-type round struct {
-	done chan struct{}
-	err  error
-}
-
 // ReadBarrier implements engine.Engine.
 func (e *Engine) ReadBarrier(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
+	if err := e.mayRead(ctx); err != nil {
 		return err
-	}
-	if err := e.failure(); err != nil {
-		return err
-	}
-	if e.closing.Load() {
-		return errClosed()
 	}
 	// A master has applied everything from before its term (see prepare) and acknowledges its own
 	// commands only once their rows are visible. So its rows have all that was acknowledged,
@@ -50,29 +25,21 @@ func (e *Engine) ReadBarrier(ctx context.Context) error {
 	if e.alone() {
 		return nil
 	}
-	b := &e.barrier
-	b.mu.Lock()
-	if b.next == nil {
-		b.next = &round{done: make(chan struct{})}
+	return e.awaitRound(ctx, &e.barrier, (*Engine).confirm)
+}
+
+// mayRead returns an error if the caller has given up or the engine has ended.
+func (e *Engine) mayRead(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
-	r := b.next
-	if !b.running {
-		// Checked under the lock that stopBackground takes: background must not grow once it is waited for.
-		if e.closing.Load() {
-			b.mu.Unlock()
-			return errClosed()
-		}
-		b.running = true
-		e.background.Add(1)
-		go e.runRounds()
+	if err := e.failure(); err != nil {
+		return err
 	}
-	b.mu.Unlock()
-	select {
-	case <-r.done:
-		return r.err
-	case <-ctx.Done():
-		return ctx.Err()
+	if e.closing.Load() {
+		return errClosed()
 	}
+	return nil
 }
 
 // alone reports whether this member is a majority by itself.
@@ -93,28 +60,6 @@ func (e *Engine) alone() bool {
 	return voters == 1
 }
 
-// runRounds runs one round after the other until no caller is waiting.
-func (e *Engine) runRounds() {
-	defer e.background.Done()
-	b := &e.barrier
-	for {
-		b.mu.Lock()
-		r := b.next
-		// From here on callers join a new round. The questions of this one are sent after they are
-		// locked out.
-		b.next = nil
-		if r == nil {
-			b.running = false
-			b.mu.Unlock()
-			return
-		}
-		b.mu.Unlock()
-		r.err = e.confirm()
-		e.metrics.barriers.Add(1)
-		close(r.done)
-	}
-}
-
 // widenAfter is how long a round waits for the members that it asked first before it asks all of
 // them.
 const widenAfter = 3 * time.Millisecond
@@ -123,8 +68,9 @@ const widenAfter = 3 * time.Millisecond
 //
 // Only answers to requests that were sent after the call count. A voter that answered an earlier
 // one may have elected another master since, and that master may have acknowledged writes which are
-// missing here.
+// missing here. Raft's own check of leadership (VerifyLeader) counts such answers, so it is not used.
 func (e *Engine) confirm() error {
+	defer e.metrics.barriers.Add(1)
 	m := e.lead.master.Load()
 	if m == nil {
 		return e.notMaster()

@@ -155,11 +155,11 @@ const handOverAtClose = 3 * time.Second
 // stopBackground ends the engine's own goroutines and waits for them.
 func (e *Engine) stopBackground() {
 	e.closing.Store(true)
-	// ReadBarrier starts a goroutine under this lock, and only if the engine is not closing. So
+	// nextRound starts a goroutine under this lock, and only if the engine is not closing. So
 	// once the lock is free, Wait misses none.
-	e.barrier.mu.Lock()
+	e.roundsMu.Lock()
 	close(e.stop)
-	e.barrier.mu.Unlock()
+	e.roundsMu.Unlock()
 	e.background.Wait()
 }
 

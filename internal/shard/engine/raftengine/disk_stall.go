@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A disk that stalls returns no error, so nothing fails. On a master, Raft's goroutine waits for
-// the log while other goroutines keep sending heartbeats, and the replicas keep a master that does
+// A disk that stalls returns no error, so nothing fails. On a master, commands wait for
+// the log while Raft keeps sending heartbeats, and the replicas keep a master that does
 // nothing. Therefore every write that a master waits for is timed. If one takes longer than
 // Options.StallTimeout, this member stops acting as a master: it sends neither heartbeats nor
 // entries, asks for no votes, and refuses commands, so the others elect a new master. When the disk
@@ -49,7 +49,7 @@ const fullAnswer = 4 * fullPause
 
 // stalled returns the write that has been waiting for the disk for the longest time.
 func (e *Engine) stalled() stall {
-	s := stall{lasts: e.log.timer.running(), what: "the log"}
+	s := stall{lasts: max(e.log.timer.running(), e.log.syncTimer.running()), what: "the log"}
 	if rows := e.fsm.timer.running(); rows > s.lasts {
 		s.lasts, s.what = rows, "the rows"
 	}

@@ -67,6 +67,9 @@
 // of a checkpoint. Its new rows take effect at the moment when meta.json names their
 // directory. Without a transport this member is the only one.
 //
+// The master and its replicas sync an entry at the same time; parallel_sync.go says why that is safe.
+// A read that may be slightly stale calls LeaseBarrier on any member; see read_lease.go.
+//
 // # Who is a member
 //
 // Raft knows members by identities, name#random, which are created with the data directory.

@@ -88,7 +88,10 @@ type Engine struct {
 	stop       chan struct{}
 	background sync.WaitGroup
 	lead       leading
-	barrier    barrier
+	// barrier confirms that this member is the master, and renewal renews readLease.
+	roundsMu         sync.Mutex
+	barrier, renewal roundQueue
+	readLease        atomic.Pointer[readLease]
 	// members is held while the members are changed or mastership is handed over. reconcile wakes
 	// the goroutine that reconciles the members.
 	members   chan struct{}

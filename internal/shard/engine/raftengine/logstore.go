@@ -33,6 +33,9 @@ type timedLog struct {
 	outdated atomic.Uint64
 	// timer runs while Raft waits for the disk.
 	timer timer
+	// syncing is the latest sync that Raft did not wait for, and syncTimer runs during it.
+	syncing   atomic.Pointer[parallelSync]
+	syncTimer timer
 }
 
 func newTimedLog(e *Engine, store logStore) *timedLog {
@@ -63,15 +66,13 @@ func (t *timedLog) StoreLogs(logs []*raft.Log) error {
 			}
 		}
 	}
-	start := time.Now()
 	t.timer.begin()
-	err := t.logStore.StoreLogs(logs)
+	err := t.store(logs)
 	t.timer.end()
 	if err != nil {
 		t.e.fail(fmt.Errorf("log: %w", err))
 		return err
 	}
-	t.e.metrics.append(len(logs), time.Since(start))
 	if t.e.opts.Transport == nil {
 		return nil
 	}
@@ -259,7 +260,11 @@ func (f fatalStable) Set(key, value []byte) error {
 func (f fatalStable) SetUint64(key []byte, v uint64) error {
 	f.e.log.timer.begin()
 	defer f.e.log.timer.end()
-	err := f.StableStore.SetUint64(key, v)
+	// In a new term this member may confirm any entry in its log to another master.
+	err := f.e.log.finishSync()
+	if err == nil {
+		err = f.StableStore.SetUint64(key, v)
+	}
 	if err != nil && bytes.Equal(key, keyTerm) && f.e.raftUp.Load() != nil && v > 1 {
 		// Raft must not act in a term that is not stored, and would answer the error with a panic of the whole
 		// process. Ending only its goroutine keeps it just as silent. Term 1 is written by a bootstrap, which

@@ -95,7 +95,7 @@ type Options struct {
 	// OnFatal is called once, on its own goroutine, after an error that the engine cannot recover
 	// from. It should report the error and end the process.
 	OnFatal func(error)
-	// Now is the clock for the times of commands. Default time.Now.
+	// Now is the clock for the times of commands, and for read leases. Default time.Now.
 	Now func() time.Time
 
 	// fs is Pebble's file system and logFS the log's; tests inject faults here.

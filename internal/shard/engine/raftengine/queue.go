@@ -2,6 +2,7 @@ package raftengine
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -56,6 +57,8 @@ type queue struct {
 	// paused holds proposals back from Raft. settled is closed once Raft has none left.
 	paused  bool
 	settled chan struct{}
+	// holds counts the calls of hold without a release.
+	holds atomic.Int32
 	// idle is closed when nothing is in flight any more; Close waits for it.
 	idle chan struct{}
 }
@@ -118,7 +121,7 @@ func (q *queue) live() int { return q.count - q.gaps + q.taken }
 
 // pump hands waiting proposals to Raft while the window has room.
 func (q *queue) pump() {
-	if q.paused {
+	if q.paused || q.holds.Load() > 0 {
 		return
 	}
 	// Proposals beyond the window stay here, where they can still be failed with the certainty that nothing was done.
@@ -259,6 +262,17 @@ func (q *queue) resume() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.paused = false
+	q.pump()
+}
+
+// hold keeps proposals from Raft until release is called. It takes no lock, because it runs on the goroutine
+// that pump sends to.
+func (q *queue) hold() { q.holds.Add(1) }
+
+func (q *queue) release() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.holds.Add(-1)
 	q.pump()
 }
 

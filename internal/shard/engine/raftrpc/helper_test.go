@@ -152,6 +152,10 @@ func (n *node) Follow(string, uint64, Written) error { return nil }
 
 func (n *node) HasRival(string, uint64) (bool, bool) { return false, false }
 
+func (n *node) AwaitSynced(context.Context, uint64) error { return nil }
+
+func (n *node) ReadIndex(context.Context) (uint64, error) { return 0, nil }
+
 func (n *node) Forgot(string) error { return nil }
 
 func (n *node) Leads(uint64) bool { return true }

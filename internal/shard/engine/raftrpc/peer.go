@@ -170,6 +170,16 @@ func (t *Transport) heartbeat(id raft.ServerID, address raft.ServerAddress, term
 	return resp, nil
 }
 
+// ReadIndex calls Host.ReadIndex on another member.
+func (t *Transport) ReadIndex(master raft.Server) (index uint64, err error) {
+	_, err = t.control(master.ID, master.Address, t.opts.HeartbeatTimeout, func(ctx context.Context, c v1.RaftServiceClient) error {
+		r, err := c.ReadIndex(ctx, &v1.ReadIndexRequest{Sender: t.sender(master.ID)})
+		index = r.GetIndex()
+		return err
+	})
+	return index, err
+}
+
 // Identify asks the member of a name for its identity, and for the group whose data it has,
 // which is empty when it has none.
 func (t *Transport) Identify(name, address string) (identity, group string, err error) {
@@ -277,7 +287,9 @@ func (t *Transport) appendOnce(ctx context.Context, id raft.ServerID, address ra
 	if err != nil {
 		return err
 	}
-	t.appended(id, req, r, resp)
+	if err := t.appended(ctx, id, req, r, resp); err != nil {
+		return err
+	}
 	return stream.CloseSend()
 }
 
@@ -317,8 +329,8 @@ func (t *Transport) sendEntries(stream v1.RaftService_AppendEntriesClient, id ra
 	return err
 }
 
-// appended notes the answer to a request with entries.
-func (t *Transport) appended(id raft.ServerID, req *raft.AppendEntriesRequest, r *v1.AppendEntriesResponse, resp *raft.AppendEntriesResponse) {
+// appended notes the answer to a request with entries, and waits until Raft may see it.
+func (t *Transport) appended(ctx context.Context, id raft.ServerID, req *raft.AppendEntriesRequest, r *v1.AppendEntriesResponse, resp *raft.AppendEntriesResponse) error {
 	*resp = raft.AppendEntriesResponse{
 		RPCHeader: header(string(id)), Term: r.GetTerm(), LastLog: r.GetLastIndex(),
 		Success: r.GetSuccess(), NoRetryBackoff: r.GetNoRetryBackoff(),
@@ -329,6 +341,11 @@ func (t *Transport) appended(id raft.ServerID, req *raft.AppendEntriesRequest, r
 	}
 	// No stamp: requests with entries are not sent as questions.
 	t.progress.answer(id, req.Term, 0, match, resp.Success && resp.Term == req.Term)
+	// Raft already counts the master's own copy, so this answer may complete its majority.
+	if h := t.attached(); h != nil && resp.Success {
+		return h.AwaitSynced(ctx, match)
+	}
+	return nil
 }
 
 // RequestVote implements raft.Transport.

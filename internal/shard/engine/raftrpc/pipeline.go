@@ -145,7 +145,9 @@ func (l *pipeline) receive() {
 			return
 		}
 		l.answered(f.size)
-		l.t.appended(l.id, f.req, r, f.resp)
+		if l.t.appended(l.stream.Context(), l.id, f.req, r, f.resp) != nil {
+			return
+		}
 		select {
 		case l.done <- f:
 		case <-l.stream.Context().Done():

@@ -158,6 +158,18 @@ func (s *server) Heartbeat(ctx context.Context, req *v1.HeartbeatRequest) (*v1.H
 	return &v1.HeartbeatResponse{Term: r.Term, LastIndex: r.LastLog, Success: r.Success, NoRoom: h.DiskFull()}, nil
 }
 
+func (s *server) ReadIndex(ctx context.Context, req *v1.ReadIndexRequest) (*v1.ReadIndexResponse, error) {
+	h, err := s.check(req.GetSender())
+	if err != nil {
+		return nil, err
+	}
+	index, err := h.ReadIndex(ctx)
+	if err != nil {
+		return nil, reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
+	}
+	return &v1.ReadIndexResponse{Index: index}, nil
+}
+
 func (s *server) Identify(_ context.Context, req *v1.IdentifyRequest) (*v1.IdentifyResponse, error) {
 	h, err := s.checkName(req.GetSender())
 	if err != nil {

@@ -103,7 +103,7 @@ func (o *Options) setDefaults() error {
 const maxName = 255
 
 // Host is the engine that the messages are for. Its methods may be called from any
-// goroutine and must be quick, but for Adopt, Follow and Installing.
+// goroutine and must be quick, except for Adopt, Follow and those with a context.
 type Host interface {
 	// Identity returns under which identity Raft knows this member.
 	Identity() string
@@ -141,6 +141,12 @@ type Host interface {
 	Forgot(identity string) error
 	// Applied returns the last log entry that is applied here, 0 for none, and Raft's term.
 	Applied() (index, term uint64)
+	// AwaitSynced waits until this member's own log is durable up to an entry that it has sent.
+	// Raft does not learn before then that another member has the entry.
+	AwaitSynced(ctx context.Context, index uint64) error
+	// ReadIndex returns an applied entry at or after every command that was acknowledged before
+	// the call. It fails unless a majority confirms that this member is the master.
+	ReadIndex(ctx context.Context) (uint64, error)
 	// Floor returns the first log entry that Raft can look up here, and its term, when previous
 	// is before it; it and all before it are applied. Otherwise it returns 0.
 	Floor(previous uint64) (index, term uint64)

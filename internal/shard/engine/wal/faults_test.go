@@ -409,3 +409,17 @@ func TestOpen_findsFilesOfAnInterruptedRun(t *testing.T) {
 	}
 	require.NoError(t, l.Close())
 }
+
+func TestAppend_isSyncedBeforeTheNextWrite(t *testing.T) {
+	syncs := 0
+	l, _, err := Open(t.TempDir(), Options{SegmentBytes: MinSegmentBytes, OnSync: func(time.Duration) { syncs++ }})
+	require.NoError(t, err)
+	defer l.Close()
+	require.NoError(t, l.Append(entries(1, 2, 10)))
+	require.NoError(t, l.GetLog(2, new(raft.Log)))
+	require.Zero(t, syncs)
+	require.NoError(t, l.Append(entries(3, 4, 10)))
+	require.Equal(t, 1, syncs)
+	require.NoError(t, l.DeleteRange(1, 1))
+	require.Equal(t, 3, syncs, "one before the deletion, and one after it")
+}

@@ -112,13 +112,18 @@ func (l *Log) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log
 // StoreLogs appends entries, whose indexes must follow each other and the last one; into an empty log any first index is
 // fine. With DurabilityFsync they are durable when it returns. It keeps nothing of logs. ErrNotContiguous and ErrTooLarge
 // leave the log as it was; any other error is a FailedError and final.
-func (l *Log) StoreLogs(logs []*raft.Log) error {
+func (l *Log) StoreLogs(logs []*raft.Log) error { return l.store(logs, true) }
+
+// Append is StoreLogs without the sync. The entries can be read at once, and are durable after Sync.
+func (l *Log) Append(logs []*raft.Log) error { return l.store(logs, false) }
+
+func (l *Log) store(logs []*raft.Log, settle bool) error {
 	if len(logs) == 0 {
 		return l.usable()
 	}
 	l.w.Lock()
 	defer l.w.Unlock()
-	if err := l.usable(); err != nil {
+	if err := l.beginWrite(); err != nil {
 		return err
 	}
 	if err := l.checkNew(logs); err != nil {
@@ -141,11 +146,22 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 		l.end.last = h.first + uint64(n) - 1
 		logs = logs[n:]
 	}
-	if err := l.settle(); err != nil {
-		return err
+	if settle {
+		if err := l.settle(); err != nil {
+			return err
+		}
 	}
 	l.publish(l.end)
 	return nil
+}
+
+// beginWrite syncs what Append has left. With DurabilityFsync each write must vouch for the one before it, or Open
+// would take damage to that one for a torn tail.
+func (l *Log) beginWrite() error {
+	if l.opt.Durability == DurabilityFsync && l.synced.Load() != l.seq {
+		return l.Sync()
+	}
+	return l.usable()
 }
 
 // checkNew refuses entries that cannot be appended.
@@ -286,7 +302,7 @@ func (l *Log) publish(b bounds) {
 func (l *Log) DeleteRange(min, max uint64) error {
 	l.w.Lock()
 	defer l.w.Unlock()
-	if err := l.usable(); err != nil {
+	if err := l.beginWrite(); err != nil {
 		return err
 	}
 	old := l.end

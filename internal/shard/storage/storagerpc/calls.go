@@ -13,9 +13,20 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
+func isReadKind(kind v1.StorageCallKind) bool {
+	return kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ || kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY ||
+		kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ_LEASED
+}
+
 // read runs a read function on the rows that a call of this kind may see.
 func read(ctx context.Context, s Storage, kind v1.StorageCallKind, bucket shard.BucketID, fn string, args []byte) ([]byte, error) {
-	if kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY {
+	switch kind {
+	case v1.StorageCallKind_STORAGE_CALL_KIND_READ_LEASED:
+		if err := s.LeaseBarrier(ctx); err != nil {
+			return nil, err
+		}
+		fallthrough
+	case v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY:
 		return s.ReadAny(ctx, bucket, fn, args)
 	}
 	return s.Read(ctx, bucket, fn, args)
@@ -168,7 +179,7 @@ func (st *callStream) take(call *v1.StorageCall, now time.Time) bool {
 	kind := call.GetKind()
 	// Reads wait for the disk, or for other members to confirm the master. On this goroutine, they
 	// would hold up the writes behind them.
-	if kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ || kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY {
+	if isReadKind(kind) {
 		if ms := call.GetTimeoutMs(); ms > 0 {
 			f.until = now.Add(time.Duration(ms) * time.Millisecond)
 		}

@@ -73,6 +73,11 @@ func (s *Server) runMapCall(ctx context.Context, seen Storage, req *v1.MapCallRe
 	}
 	out := mapReplies{fn: m.Function, send: send}
 	switch kind := req.GetKind(); kind {
+	case v1.StorageCallKind_STORAGE_CALL_KIND_READ_LEASED:
+		if err := seen.LeaseBarrier(ctx); err != nil {
+			return err
+		}
+		fallthrough
 	case v1.StorageCallKind_STORAGE_CALL_KIND_READ, v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY:
 		select {
 		case s.mapReads <- struct{}{}:
@@ -80,7 +85,7 @@ func (s *Server) runMapCall(ctx context.Context, seen Storage, req *v1.MapCallRe
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		err = seen.ReadMap(ctx, m, kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY, out.add)
+		err = seen.ReadMap(ctx, m, kind != v1.StorageCallKind_STORAGE_CALL_KIND_READ, out.add)
 	case v1.StorageCallKind_STORAGE_CALL_KIND_WRITE:
 		if m.Together {
 			err = seen.WriteSet(ctx, m, out.add)

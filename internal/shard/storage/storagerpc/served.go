@@ -25,6 +25,7 @@ type Storage interface {
 	ReadAny(ctx context.Context, bucket shard.BucketID, fn string, args []byte) ([]byte, error)
 	View(ctx context.Context, bucket shard.BucketID, fn func(*storage.View) error) error
 	ViewAny(ctx context.Context, bucket shard.BucketID, fn func(*storage.View) error) error
+	LeaseBarrier(ctx context.Context) error
 
 	// Calls on many buckets.
 	ReadMap(ctx context.Context, m *storage.Map, stale bool, report storage.Report) error

@@ -27,8 +27,13 @@ const (
 
 // view calls fn with a view of the rows that a call of this kind may see.
 func view(ctx context.Context, s Storage, kind v1.StorageCallKind, bucket shard.BucketID, fn func(*storage.View) error) error {
-	// Without READ_ANY, the caller wants current data, which only the master can guarantee.
-	if kind == v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY {
+	switch kind {
+	case v1.StorageCallKind_STORAGE_CALL_KIND_READ_LEASED:
+		if err := s.LeaseBarrier(ctx); err != nil {
+			return err
+		}
+		fallthrough
+	case v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY:
 		return s.ViewAny(ctx, bucket, fn)
 	}
 	return s.View(ctx, bucket, fn)

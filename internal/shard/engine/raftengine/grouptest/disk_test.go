@@ -130,19 +130,17 @@ func TestHangingDisk_ofTheMasterMakesAnotherOneMaster(t *testing.T) {
 		t.Errorf("a read barrier of the member whose disk hangs: %v", err)
 	}
 	release()
-	want := []string{"a", "b"}
 	select {
 	case err := <-under:
-		if err == nil {
-			want = append(want, "under way")
-		} else if !errors.Is(err, shard.OutcomeUnknown) && !errors.Is(err, shard.NonMaster) {
+		if err != nil && !passes(err) {
 			t.Errorf("the command that was under way: %v", err)
 		}
 	case <-time.After(waitLimit):
 		t.Fatal("the command that was under way has no answer")
 	}
-	g.add("d")
-	g.wantEverywhere(append(want, "d"))
+	// The replicas may have committed it without the old master. Adding it again settles that.
+	g.add("under way")
+	g.wantEverywhere([]string{"a", "b", "under way"})
 	await.True(t, "it does not warn any more", func() bool { return old.engine.Status().Warning == "" })
 }
 
