@@ -1,0 +1,78 @@
+// Command fleet compares HTTP clients on a fleet of real servers on loopback, of
+// which two flap and one is slow. Every kind of client gets fresh servers, the
+// same faults, and requests at the same fixed rate, whatever the answers are.
+// The command fails if Switchyard's stack stays below 99.99 % success.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+var (
+	clients  = flag.Int("clients", 100, "clients, each with its own balancer and connections")
+	servers  = flag.Int("servers", 50, "servers")
+	port     = flag.Int("port", 27000, "the port of the first server")
+	rate     = flag.Int("rate", 2000, "requests per second of all clients together")
+	duration = flag.Duration("duration", 30*time.Second, "time for each kind of client")
+	flap     = flag.Duration("flap", 2*time.Second, "how long a flapping server is up, and how long it is down")
+	slow     = flag.Duration("slow", 500*time.Millisecond, "service time of the slow server")
+)
+
+const (
+	serviceTime    = 5 * time.Millisecond
+	deadline       = 3 * time.Second
+	attemptTimeout = time.Second // only for clients that retry
+)
+
+func main() {
+	flag.Parse()
+	requests := int(duration.Seconds() * float64(*rate))
+	if *clients < 1 || *servers < 4 || *rate < 1 || requests < 1 || *flap <= 0 {
+		log.Fatal("at least 1 client, 4 servers, 1 request and a positive -flap are needed")
+	}
+	fmt.Println("| client | requests | failed | success | sent to the slow server | p50 ms | p99 ms |\n|---|---|---|---|---|---|---|")
+	for _, k := range kinds {
+		if success := run(k, requests); success < k.required {
+			log.Fatalf("%s must reach %v %%", k.name, k.required)
+		}
+	}
+}
+
+// run prints the row of one kind of client, and returns its success in percent.
+func run(k kind, requests int) float64 {
+	f := startFleet()
+	defer f.stop()
+	list := make([]client, *clients)
+	for i := range list {
+		list[i] = k.create(f.addresses)
+	}
+	var wg sync.WaitGroup
+	var failed atomic.Int64
+	latencies := make([]time.Duration, requests)
+	start := time.Now()
+	for i := range requests {
+		due := start.Add(time.Duration(i) * time.Second / time.Duration(*rate))
+		time.Sleep(time.Until(due))
+		wg.Go(func() {
+			ctx, cancel := context.WithDeadline(context.Background(), due.Add(deadline))
+			defer cancel()
+			if list[i%len(list)](ctx) != nil {
+				failed.Add(1)
+			}
+			latencies[i] = time.Since(due)
+		})
+	}
+	wg.Wait()
+	slices.Sort(latencies)
+	success := 100 - 100*float64(failed.Load())/float64(requests)
+	fmt.Printf("| %s | %d | %d | %.3f %% | %d | %.1f | %.1f |\n", k.name, requests, failed.Load(), success, f.slowCalls.Load(),
+		latencies[requests/2].Seconds()*1000, latencies[requests*99/100].Seconds()*1000)
+	return success
+}
