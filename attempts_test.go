@@ -40,7 +40,7 @@ type callLog struct {
 	retries []int
 }
 
-func (l *callLog) Logical(class retry.Class, _ time.Duration, tries retry.Tries) {
+func (l *callLog) Logical(class retry.Class, _ error, _ time.Duration, tries retry.Tries) {
 	if class == retry.Success {
 		l.retries = append(l.retries, tries.Total())
 	}

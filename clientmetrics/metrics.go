@@ -16,6 +16,9 @@ type Metrics struct {
 	endpoints bool
 
 	attempts, requests                 *prometheus.CounterVec // by class
+	attemptFailures, requestFailures   *prometheus.CounterVec // by type
+	timeLeft                           *prometheus.HistogramVec
+	hedgeDelay, accepted               *prometheus.GaugeVec
 	attemptSeconds, requestSeconds     *prometheus.HistogramVec
 	requeuesPerRequest, retriesPerCall *prometheus.HistogramVec
 	counts                             [retry.Counts]*prometheus.CounterVec
@@ -61,6 +64,11 @@ func New(client string, registry *balance.Registry, options ...Option) *Metrics 
 		m.all = append(m.all, v)
 		return v
 	}
+	gauge := func(name, help string) *prometheus.GaugeVec {
+		v := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: prefix + name, Help: help, ConstLabels: labels}, []string{"method"})
+		m.all = append(m.all, v)
+		return v
+	}
 	m.attempts = counter("attempts_total", "Attempts by what their outcome means for retries.", "class")
 	m.requests = counter("requests_total", "Logical requests by outcome; each can have several attempts.", "class")
 	m.shortfall = counter("success_shortfall_total", "Sum of the shares that were missing from partly successful requests.")
@@ -68,6 +76,11 @@ func New(client string, registry *balance.Registry, options ...Option) *Metrics 
 	m.requestSeconds = histogram("request_seconds", "Duration of logical requests, including all attempts and pauses.", seconds)
 	m.requeuesPerRequest = histogram("requeues_per_request", "Requeues per logical request.", perRequest)
 	m.retriesPerCall = histogram("retries_per_request", "Policy retries per logical request.", perRequest)
+	m.attemptFailures = counter("attempt_failures_total", "Failed attempts by the type of their error.", "type")
+	m.requestFailures = counter("request_failures_total", "Failed logical requests by the type of their last error.", "type")
+	m.timeLeft = histogram("deadline_seconds", "Time that was left until the caller's deadline when a request started.", seconds)
+	m.hedgeDelay = gauge("hedge_delay_seconds", "Time after which a backup request is sent; infinite while none are sent.")
+	m.accepted = gauge("admission_accepted_ratio", "Average share of requests that the servers accepted, as of the last request.")
 	for c, help := range countHelp {
 		m.counts[c] = counter(retry.Count(c).String()+"_total", help)
 	}
@@ -88,6 +101,8 @@ var countHelp = [retry.Counts]string{
 	retry.CountHedges:               "Backup requests sent.",
 	retry.CountHedgesWon:            "Backup requests whose answer was used.",
 	retry.CountHedgeBudgetExhausted: "Backup requests prevented by a budget.",
+	retry.CountDropped:              "Requests dropped because the servers reject most of them.",
+	retry.CountShortDeadlines:       "Requests whose caller's deadline was earlier than the total timeout.",
 }
 
 // WatchBudget adds the balance of a budget. Several budgets are added up.
@@ -99,6 +114,10 @@ func (m *Metrics) WatchBudget(b *retry.Budget) {
 
 // observer is the retry.Observer of one method, with its children looked up once.
 type observer struct {
+	metrics                        *Metrics
+	method                         string
+	timeLeft                       prometheus.Observer
+	hedgeDelay, accepted           func() prometheus.Gauge
 	shortfall                      prometheus.Counter
 	attempts, requests             [8]prometheus.Counter
 	attemptSeconds, requestSeconds prometheus.Observer
@@ -109,7 +128,12 @@ type observer struct {
 // Method returns the observer of a method, for the field Observe of the
 // adapters. name is the value of the label "method".
 func (m *Metrics) Method(name string) retry.Observer {
+	// A gauge appears with its first value, because 0 would be misleading.
+	lazy := func(v *prometheus.GaugeVec) func() prometheus.Gauge {
+		return sync.OnceValue(func() prometheus.Gauge { return v.WithLabelValues(name) })
+	}
 	o := &observer{
+		metrics: m, method: name, timeLeft: m.timeLeft.WithLabelValues(name), hedgeDelay: lazy(m.hedgeDelay), accepted: lazy(m.accepted),
 		shortfall:      m.shortfall.WithLabelValues(name),
 		attemptSeconds: m.attemptSeconds.WithLabelValues(name), requestSeconds: m.requestSeconds.WithLabelValues(name),
 		requeues: m.requeuesPerRequest.WithLabelValues(name), retries: m.retriesPerCall.WithLabelValues(name),
@@ -125,15 +149,21 @@ func (m *Metrics) Method(name string) retry.Observer {
 	return o
 }
 
-func (o *observer) Attempt(class retry.Class, latency time.Duration) {
+func (o *observer) Attempt(class retry.Class, err error, latency time.Duration) {
 	o.attempts[class&7].Inc()
+	if class.Failure() {
+		o.metrics.attemptFailures.WithLabelValues(o.method, failureType(err)).Inc()
+	}
 	o.attemptSeconds.Observe(latency.Seconds())
 }
 
 func (o *observer) Partial(fraction float64) { o.shortfall.Add(max(1-fraction, 0)) }
 
-func (o *observer) Logical(class retry.Class, latency time.Duration, tries retry.Tries) {
+func (o *observer) Logical(class retry.Class, err error, latency time.Duration, tries retry.Tries) {
 	o.requests[class&7].Inc()
+	if class.Failure() {
+		o.metrics.requestFailures.WithLabelValues(o.method, failureType(err)).Inc()
+	}
 	o.requestSeconds.Observe(latency.Seconds())
 	o.requeues.Observe(float64(tries.Requeues))
 	o.retries.Observe(float64(tries.Retries))
@@ -142,6 +172,17 @@ func (o *observer) Logical(class retry.Class, latency time.Duration, tries retry
 func (o *observer) Count(c retry.Count) {
 	if c < retry.Counts {
 		o.counts[c].Inc()
+	}
+}
+
+func (o *observer) Measure(m retry.Measure, value float64) {
+	switch m {
+	case retry.MeasureTimeLeft:
+		o.timeLeft.Observe(value)
+	case retry.MeasureHedgeDelay:
+		o.hedgeDelay().Set(value)
+	case retry.MeasureAccepted:
+		o.accepted().Set(value)
 	}
 }
 

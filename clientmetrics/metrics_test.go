@@ -82,12 +82,12 @@ func TestMetrics_showRetries(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	reg.MustRegister(m)
 	o := m.Method("/a/B")
-	o.Attempt(retry.Requeueable, 3*time.Millisecond)
-	o.Attempt(retry.Success, 2*time.Millisecond)
+	o.Attempt(retry.Requeueable, nil, 3*time.Millisecond)
+	o.Attempt(retry.Success, nil, 2*time.Millisecond)
 	o.Partial(0.75)
 	o.Count(retry.CountRequeues)
 	o.Count(retry.Counts) // unknown ones do no harm
-	o.Logical(retry.Success, 5*time.Millisecond, retry.Tries{Requeues: 1})
+	o.Logical(retry.Success, nil, 5*time.Millisecond, retry.Tries{Requeues: 1})
 	budget, err := retry.NewBudget(retry.DefaultBudget())
 	if err != nil {
 		t.Fatal(err)

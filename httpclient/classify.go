@@ -151,8 +151,8 @@ type StatusError int
 // Error implements error.
 func (s StatusError) Error() string { return "httpclient: status " + strconv.Itoa(int(s)) }
 
-// ErrDropped means that a request was not sent because of Config.Admission.
-var ErrDropped = errors.New("httpclient: not sent: the servers reject most requests; retry later")
+// StatusCode returns the HTTP status code.
+func (s StatusError) StatusCode() int { return int(s) }
 
 // Error is returned if retries were prevented or the request must not be
 // retried.

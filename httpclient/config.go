@@ -65,7 +65,7 @@ type Config struct {
 	// "GET /items/{id}", "POST /" or "/search/", and the most specific one applies.
 	// The pattern is also the route of its requests.
 	Methods map[string]Method
-	// Admission, if not nil, drops requests with ErrDropped while the servers
+	// Admission, if not nil, drops requests with retry.ErrDropped while the servers
 	// refuse most of them.
 	Admission *retry.AdmissionConfig
 	// Observe, if not nil, returns the observer of a route. It is called when

@@ -41,6 +41,7 @@ func urls(servers ...*server) (list []Endpoint) {
 
 // recorder is an Observer.
 type recorder struct {
+	retry.NoObserver
 	mu      sync.Mutex
 	counts  [retry.Counts]int
 	attempt []retry.Class
@@ -48,7 +49,7 @@ type recorder struct {
 	logical []retry.Class
 }
 
-func (r *recorder) Attempt(c retry.Class, _ time.Duration) {
+func (r *recorder) Attempt(c retry.Class, _ error, _ time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.attempt = append(r.attempt, c)
@@ -60,7 +61,7 @@ func (r *recorder) Partial(f float64) {
 	r.partial = append(r.partial, f)
 }
 
-func (r *recorder) Logical(c retry.Class, _ time.Duration, _ retry.Tries) {
+func (r *recorder) Logical(c retry.Class, _ error, _ time.Duration, _ retry.Tries) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.logical = append(r.logical, c)

@@ -96,7 +96,7 @@ func TestTransport_admissionDropsWhatWouldBeRefusedAndRecovers(t *testing.T) {
 	dropped := func() (n int64) {
 		for range 40 {
 			step.Add(1)
-			if _, _, err := do(client, "POST", "x"); errors.Is(err, ErrDropped) {
+			if _, _, err := do(client, "POST", "x"); errors.Is(err, retry.ErrDropped) {
 				require.Equal(t, retry.Never, retry.SignalOf(err))
 				n++
 			}

@@ -55,9 +55,9 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	c := &call{t: t, m: m, request: r, source: newSource(r), idempotent: m.Idempotent(r), Call: m.retrier.Begin(now, deadline), observer: m.retrier.Observer()}
 	defer c.source.close()
-	if t.admission != nil && !t.admission.Admit(now, t.config.Rand()) {
+	if !c.Admit(t.admission, now) {
 		c.End(now, retry.NotRetryable)
-		return nil, &Error{ErrDropped}
+		return nil, &Error{retry.ErrDropped}
 	}
 	return c.run(now)
 }
@@ -193,7 +193,7 @@ func (c *call) send(limit time.Duration, own bool, now time.Duration) attempt {
 	if h == nil || !c.idempotent || !c.source.repeatable() {
 		return c.once(c.request.Context(), limit, own, c.avoid)
 	}
-	delay := h.Begin(now)
+	delay := c.m.retrier.BeginHedge(h, now)
 	if delay == retry.NoHedge {
 		a := c.once(c.request.Context(), limit, own, c.avoid)
 		c.record(now, a)
@@ -266,7 +266,7 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 			if a.class == retry.Success {
 				drop(second, stopBackup, a)
 				c.record(now, a)
-				c.observer.Attempt(retry.Ignored, c.t.clock()-began)
+				c.observer.Attempt(retry.Ignored, nil, c.t.clock()-began)
 				return keep(a, stopFirst)
 			}
 			failed = keep(a, stopFirst)
@@ -275,7 +275,7 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 			second = nil
 			if a.class == retry.Success {
 				c.observer.Count(retry.CountHedgesWon)
-				c.observer.Attempt(retry.Ignored, c.t.clock()-now)
+				c.observer.Attempt(retry.Ignored, nil, c.t.clock()-now)
 				c.record(began, a)
 				if first != nil {
 					c.record(now, attempt{class: retry.Ignored})
@@ -285,7 +285,7 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 				}
 				return keep(a, stopBackup)
 			}
-			c.observer.Attempt(a.class, c.t.clock()-began)
+			c.observer.Attempt(a.class, a.outcome().Err, c.t.clock()-began)
 			discard(a.Response)
 			stopBackup()
 		}

@@ -2,6 +2,7 @@ package retry
 
 import (
 	"errors"
+	"math"
 	"time"
 )
 
@@ -42,6 +43,16 @@ func (r *Retrier) Budget() *Budget { return r.budget }
 // Observer returns the observer, which is never nil.
 func (r *Retrier) Observer() Observer { return r.observer }
 
+// BeginHedge returns h.Begin(now), and reports this delay to the observer.
+func (r *Retrier) BeginHedge(h *Hedger, now time.Duration) time.Duration {
+	delay, seconds := h.Begin(now), math.Inf(1)
+	if delay != NoHedge {
+		seconds = delay.Seconds()
+	}
+	r.observer.Measure(MeasureHedgeDelay, seconds)
+	return delay
+}
+
 // Call is a logical request. A single goroutine calls its methods: Begin, then
 // Attempt and Done for each attempt, then End.
 type Call struct {
@@ -52,6 +63,7 @@ type Call struct {
 
 	requeueLimit int // -1: not known yet
 	tries        Tries
+	err          error // of the last attempt
 	requeueWait  Schedule
 	rule         Rule
 	connectWait  Schedule
@@ -70,6 +82,12 @@ const NoDeadline time.Duration = 0
 // Begin starts a logical request at now. deadline is the caller's deadline on
 // the same clock, or NoDeadline.
 func (r *Retrier) Begin(now, deadline time.Duration) Call {
+	if deadline != NoDeadline {
+		r.observer.Measure(MeasureTimeLeft, max(deadline-now, 0).Seconds())
+		if r.policy.Total > 0 && deadline-now < r.policy.Total {
+			r.observer.Count(CountShortDeadlines)
+		}
+	}
 	if total := r.policy.Total; total > 0 && (deadline == NoDeadline || now+total < deadline) {
 		deadline = now + total
 	}
@@ -80,6 +98,24 @@ func (r *Retrier) Begin(now, deadline time.Duration) Call {
 		r: r, start: now, deadline: deadline, attempt: now, requeueLimit: -1,
 		requeueWait: r.policy.RequeueWait, rule: r.policy.Retry, connectWait: r.policy.ConnectWait,
 	}
+}
+
+// ErrDropped means that a request was not sent because of an Admission.
+var ErrDropped = errors.New("not sent: the servers reject most requests; retry later")
+
+// Admit reports whether a, which can be nil, lets the request be sent. If not,
+// end the request as NotRetryable.
+func (c *Call) Admit(a *Admission, now time.Duration) bool {
+	if a == nil {
+		return true
+	}
+	c.r.observer.Measure(MeasureAccepted, a.Accepted())
+	if a.Admit(now, c.r.draw()) {
+		return true
+	}
+	c.err = ErrDropped
+	c.r.observer.Count(CountDropped)
+	return false
 }
 
 // Deadline returns the latest end of the logical request, or NoDeadline.
@@ -147,7 +183,8 @@ type Outcome struct {
 
 // Done ends an attempt and decides what to do next.
 func (c *Call) Done(now time.Duration, o Outcome) Decision {
-	c.r.observer.Attempt(o.Class, now-c.attempt)
+	c.err = o.Err
+	c.r.observer.Attempt(o.Class, o.Err, now-c.attempt)
 	if o.Class == NotRetryable {
 		c.r.observer.Count(CountNotRetryable)
 		return Decision{Why: Final, NotRetryable: true}
@@ -256,5 +293,5 @@ func (c *Call) End(now time.Duration, class Class) {
 	if class == Success && c.shortfall > 0 {
 		c.r.observer.Partial(1 - c.shortfall)
 	}
-	c.r.observer.Logical(class, now-c.start, c.tries)
+	c.r.observer.Logical(class, c.err, now-c.start, c.tries)
 }

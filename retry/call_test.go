@@ -9,6 +9,7 @@ import (
 
 // recorder is an Observer for one goroutine.
 type recorder struct {
+	NoObserver
 	counts   [Counts]int
 	attempts []Class
 	partial  []float64
@@ -17,10 +18,10 @@ type recorder struct {
 	tries    []Tries
 }
 
-func (r *recorder) Attempt(c Class, _ time.Duration) { r.attempts = append(r.attempts, c) }
-func (r *recorder) Partial(f float64)                { r.partial = append(r.partial, f) }
+func (r *recorder) Attempt(c Class, _ error, _ time.Duration) { r.attempts = append(r.attempts, c) }
+func (r *recorder) Partial(f float64)                         { r.partial = append(r.partial, f) }
 
-func (r *recorder) Logical(c Class, d time.Duration, t Tries) {
+func (r *recorder) Logical(c Class, _ error, d time.Duration, t Tries) {
 	r.logical = append(r.logical, c)
 	r.latency = append(r.latency, d)
 	r.tries = append(r.tries, t)

@@ -35,8 +35,7 @@ type backup struct {
 
 // hedged makes an attempt that may get a backup.
 func (u *unary) hedged(ctx context.Context, a *retry.Attempt, now time.Duration) error {
-	h := u.m.hedger
-	delay := h.Begin(now)
+	delay := u.m.retrier.BeginHedge(u.m.hedger, now)
 	reply, ok := u.reply.(proto.Message)
 	req, cloneable := u.req.(proto.Message)
 	if !ok || !cloneable || delay == retry.NoHedge {
@@ -70,7 +69,7 @@ func (u *unary) hedged(ctx context.Context, a *retry.Attempt, now time.Duration)
 	}
 	// The first attempt has returned, so nobody else writes the reply any more.
 	u.record(now, nil)
-	u.m.retrier.Observer().Attempt(retry.Ignored, u.c.clock()-now)
+	u.m.retrier.Observer().Attempt(retry.Ignored, nil, u.c.clock()-now)
 	u.m.retrier.Observer().Count(retry.CountHedgesWon)
 	proto.Reset(reply)
 	proto.Merge(reply, b.reply)
@@ -130,7 +129,7 @@ func (b *backup) run(req proto.Message, like protoreflect.MessageType) {
 		return
 	}
 	class, _ := u.m.classify(b.ctx, b.err, nil, a, false)
-	observer.Attempt(class, now-began)
+	observer.Attempt(class, b.err, now-began)
 }
 
 // private replaces call options that write to the caller's variables by ones that

@@ -34,9 +34,9 @@ func (c *Client) Stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.Cli
 	if policy.Total > 0 {
 		s.ctx, s.cancel = context.WithTimeout(ctx, policy.Total)
 	}
-	if err := c.admit(now); err != nil {
+	if !s.call.Admit(c.admission, now) {
 		s.end(now, retry.NotRetryable)
-		return nil, err
+		return nil, errDropped
 	}
 	s.committed.Store(m.config.ReplayBytes < 0)
 	if err := s.begin(now); err != nil {

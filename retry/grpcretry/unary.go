@@ -41,13 +41,8 @@ func numbered(ctx context.Context, a *retry.Attempt) context.Context {
 	return ctx
 }
 
-// admit asks the admission control. The error is what the caller gets.
-func (c *Client) admit(now time.Duration) error {
-	if c.admission == nil || c.admission.Admit(now, c.draw()) {
-		return nil
-	}
-	return &Error{status.Error(codes.Unavailable, "not sent: the servers reject most requests; retry later")}
-}
+// errDropped is what the caller gets if the admission control drops its request.
+var errDropped = &Error{status.Error(codes.Unavailable, retry.ErrDropped.Error())}
 
 // answered tells the admission control.
 func (c *Client) answered(now time.Duration, class retry.Class) {
@@ -61,9 +56,9 @@ func (c *Client) Unary(ctx context.Context, name string, req, reply any, cc *grp
 	m := c.method(name)
 	now := c.clock()
 	call := m.retrier.Begin(now, deadlineOf(ctx, now))
-	if err := c.admit(now); err != nil {
+	if !call.Admit(c.admission, now) {
 		call.End(now, retry.NotRetryable)
-		return err
+		return errDropped
 	}
 	if total := m.retrier.Policy().Total; total > 0 {
 		var cancel context.CancelFunc

@@ -32,6 +32,7 @@ const (
 
 // recorder is an Observer.
 type recorder struct {
+	retry.NoObserver
 	mu      sync.Mutex
 	counts  [retry.Counts]int
 	attempt []retry.Class
@@ -40,7 +41,7 @@ type recorder struct {
 	tries   []retry.Tries
 }
 
-func (r *recorder) Attempt(c retry.Class, _ time.Duration) {
+func (r *recorder) Attempt(c retry.Class, _ error, _ time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.attempt = append(r.attempt, c)
@@ -52,7 +53,7 @@ func (r *recorder) Partial(f float64) {
 	r.partial = append(r.partial, f)
 }
 
-func (r *recorder) Logical(c retry.Class, _ time.Duration, t retry.Tries) {
+func (r *recorder) Logical(c retry.Class, _ error, _ time.Duration, t retry.Tries) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.logical = append(r.logical, c)

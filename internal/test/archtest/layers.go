@@ -152,6 +152,7 @@ var Switchyard = Rules{
 		"internal/measure/loadgen": {"."},
 		"server":                   {"store"},
 		"retry/grpcretry":          {"balance/grpcbalance"},
+		"clientmetrics":            {"httpclient", "retry/grpcretry"},
 		"retry/pace":               {"retry"},
 		"cmd":                      {"cmd"},
 	},

@@ -1,0 +1,57 @@
+package clientmetrics
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/retry"
+)
+
+// failureType returns the label "type" of an error. The set of values is fixed,
+// so that a server cannot create any number of time series.
+func failureType(err error) string {
+	if err == nil {
+		return "classified"
+	}
+	var response interface{ StatusCode() int }
+	if errors.As(err, &response) && response.StatusCode() >= 100 && response.StatusCode() < 600 {
+		return "http_" + strconv.Itoa(response.StatusCode())
+	}
+	if s, ok := status.FromError(err); ok && s.Code() <= codes.Unauthenticated {
+		return "grpc_" + s.Code().String()
+	}
+	op, isOp := errors.AsType[*net.OpError](err)
+	network, isNetwork := errors.AsType[net.Error](err)
+	switch {
+	case errors.Is(err, retry.ErrDropped):
+		return "dropped"
+	case errors.Is(err, balance.ErrNoEndpoints):
+		return "no_endpoints"
+	case wraps[*net.DNSError](err):
+		return "dns"
+	case isOp && op.Op == "dial":
+		return "connect"
+	case wraps[*tls.CertificateVerificationError](err), wraps[tls.RecordHeaderError](err), isOp && op.Op == "remote error":
+		return "tls"
+	case isNetwork && network.Timeout():
+		return "timeout"
+	case errors.Is(err, context.Canceled):
+		return "cancelled"
+	case isOp, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return "connection"
+	}
+	return "other"
+}
+
+func wraps[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
+}
