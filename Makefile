@@ -173,6 +173,7 @@ bench-moves: ## What moves cost those who use the bucket, and what happens when 
 bench-store: ## What replica sets of one and of three do, and how long a failover takes
 	$(GO) run ./internal/measure/storebench speed
 	$(GO) run ./internal/measure/storebench failover
+	$(GO) run ./internal/measure/storebench mapreduce
 
 .PHONY: bench-rebalance
 bench-rebalance: ## How long an added replica set takes to fill, and what traffic notices of it

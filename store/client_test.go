@@ -205,6 +205,7 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 		if _, err := client.CallIdempotent(ctx, key, "test.count", []byte("the key")); err != nil {
 			t.Fatal(err)
 		}
+		requestOnce(t, client)
 	}
 	count()
 	c.operate("the split begins", func(ctx context.Context, o v1.ClusterServiceClient) error {
@@ -225,7 +226,7 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 	if n, err := client.Read(ctx, key, "test.counted", []byte("the key")); err != nil || number(n) != 4 {
 		t.Errorf("counted: %v, %v", n, err)
 	}
-	if all, err := client.MapRead(ctx, "test.sum", nil); err != nil || len(all) != 48 || sum(all) != 4 {
+	if all, err := client.MapRead(ctx, "test.sum", nil); err != nil || len(all) != 48 || sum(all) != 4+onceKeys {
 		t.Errorf("%d buckets, %d counted, %v", len(all), sum(all), err)
 	}
 }

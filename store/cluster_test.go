@@ -41,6 +41,7 @@ type cluster struct {
 	configs map[string]server.Config // by node
 	stops   map[string]func()
 	public  []string
+	probe   probe
 }
 
 func newCluster(t testing.TB) *cluster {
@@ -71,7 +72,7 @@ func (c *cluster) add(name string, change ...func(*server.Config)) {
 
 func (c *cluster) start(config server.Config) {
 	c.t.Helper()
-	node, err := server.New(config, nil, register)
+	node, err := server.New(config, nil, c.probe.register(config.Node.Name), register)
 	if err != nil {
 		c.t.Fatal(err)
 	}

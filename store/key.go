@@ -30,6 +30,14 @@ func Key(parts ...any) ShardingKey {
 	return ShardingKey{hash: hash, err: err, made: true}
 }
 
+// TextKey is like Key, but hashes the values as text, so 1 and "1" are the same
+// key. Use it for data that vshard has placed with bucket_id_strcrc32; Key
+// matches bucket_id_mpcrc32.
+func TextKey(parts ...any) ShardingKey {
+	hash, err := shard.STRCRC32(parts...)
+	return ShardingKey{hash: hash, err: err, made: true}
+}
+
 // errNoKey is the error of a ShardingKey that Key has not made.
 var errNoKey = errors.New("the sharding key is empty; create it with store.Key")
 

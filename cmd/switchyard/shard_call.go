@@ -214,8 +214,8 @@ func newShardMapCallCommand(a *app) *cobra.Command {
 		Use:   "map-call FUNCTION [ARGS]",
 		Short: "Call a function on all buckets or on a list",
 		Long: `Call a function on all buckets, or on those of --buckets, and print the results.
-With --mode rw no bucket moves during the call. With ro, the default, each
-bucket is read at a different moment. --timeout applies to the whole command.
+It runs once on each bucket, even if buckets move. Write functions need
+--mode rw. --timeout applies to the whole command.
 
 Of the built-in functions, only kv.scan [FROM [TO]] accepts readable arguments.`,
 		Example: `  switchyard shard map-call kv.scan --limit 10

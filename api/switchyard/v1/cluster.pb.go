@@ -2868,7 +2868,7 @@ type MapFunctionRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Function string                 `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
 	Args     []byte                 `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
-	// With RW, no bucket moves during the call. With RO, each bucket is read at a different moment.
+	// RW or RO. The function runs once on each bucket, even if buckets move during the call.
 	Mode CallMode `protobuf:"varint,3,opt,name=mode,proto3,enum=switchyard.v1.CallMode" json:"mode,omitempty"`
 	// Empty: all buckets.
 	Buckets       []*BucketSpan `protobuf:"bytes,4,rep,name=buckets,proto3" json:"buckets,omitempty"`

@@ -2201,7 +2201,7 @@ type ListBucketsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Numbers of states; empty for all but ABSENT.
 	States []uint32 `protobuf:"varint,1,rep,packed,name=states,proto3" json:"states,omitempty"`
-	// Only those that are not being copied somewhere.
+	// Only those that are not being copied somewhere, and have not been referenced for long.
 	Resting       bool `protobuf:"varint,2,opt,name=resting,proto3" json:"resting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

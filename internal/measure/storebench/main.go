@@ -9,6 +9,7 @@
 //	failover   how long nobody can write after the process of a master was killed
 //	moves      what those notice who use a bucket that moves, also when members die meanwhile
 //	rebalance  how long an added replica set takes to fill, and what traffic notices of it
+//	mapreduce  a count over all buckets, with a request per bucket and with one per replica set
 package main
 
 import (
@@ -35,14 +36,14 @@ type measurement interface {
 	run(context.Context, setup) error
 }
 
-var measurements = map[string]measurement{"speed": &speed{}, "failover": &failover{}, "moves": &moves{}, "rebalance": &rebalance{}}
+var measurements = map[string]measurement{"speed": &speed{}, "failover": &failover{}, "mapreduce": &mapReduce{}, "moves": &moves{}, "rebalance": &rebalance{}}
 
 func main() {
 	what := ""
 	if len(os.Args) > 1 {
 		what = os.Args[1]
 	}
-	err := fmt.Errorf("%q is none of speed, failover, moves and rebalance", what)
+	err := fmt.Errorf("%q is none of speed, failover, mapreduce, moves and rebalance", what)
 	if what == memberCommand {
 		err = runMember(os.Args[2:])
 	} else if m := measurements[what]; m != nil {

@@ -44,6 +44,7 @@ type refs struct {
 type heldRef struct {
 	Ref
 	term   uint64
+	since  time.Time
 	expiry *time.Timer // nil while it waits
 	ended  chan struct{}
 }
@@ -104,7 +105,7 @@ func closedInTime(ctx context.Context, ch <-chan struct{}) bool {
 // take takes a reference after the moves of its bucket that came earlier. If usable then returns an error,
 // the reference is given up.
 func (r *refs) take(ctx context.Context, ref Ref, term uint64, usable func() error) (err error) {
-	h := &heldRef{Ref: ref, term: term, ended: make(chan struct{})}
+	h := &heldRef{Ref: ref, term: term, since: time.Now(), ended: make(chan struct{})}
 	r.mu.Lock()
 	r.drop(r.held[ref.ID]) // of an attempt whose reply was lost
 	if len(r.held) >= maxRefs {
@@ -201,4 +202,15 @@ func (s *Storage) keepRef(ctx context.Context, id string, d time.Duration, lost 
 		return &shard.Error{Code: lost, ReplicaSet: s.opts.ReplicaSet, Reason: "it has expired, or the master has changed"}
 	}
 	return nil
+}
+
+// LongReferenced returns a test for the buckets whose references have lasted longer than a move would wait. The
+// rebalancer chooses others.
+func (s *Storage) LongReferenced() func(shard.BucketID) bool {
+	s.refs.mu.Lock()
+	defer s.refs.mu.Unlock()
+	old := slices.DeleteFunc(slices.Collect(maps.Values(s.refs.held)), func(h *heldRef) bool { return time.Since(h.since) < moveWait })
+	return func(b shard.BucketID) bool {
+		return slices.ContainsFunc(old, func(h *heldRef) bool { return h.covers(b) })
+	}
 }

@@ -86,3 +86,15 @@ func TestRef_refusesWhatItCannotPromise(t *testing.T) {
 		}
 	}
 }
+
+func TestRefs_thatLastAreLeftAloneByTheRebalancer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s Storage
+		mustTake(t, &s.refs, "old", 3)
+		time.Sleep(moveWait)
+		mustTake(t, &s.refs, "young", 4)
+		if long := s.LongReferenced(); !long(3) || long(4) {
+			t.Errorf("the old one: %v, the young one: %v", long(3), long(4))
+		}
+	})
+}

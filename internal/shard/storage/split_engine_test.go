@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
@@ -70,6 +71,7 @@ func (*scriptTx) Flush() error { return nil }
 
 func (e *scriptEngine) Propose(cmd engine.Command, done func([]byte, error)) {
 	tx := &scriptTx{scriptReader: maps.Clone(e.rows)}
+	cmd.Time = time.Now()
 	result, err := e.m.Apply(tx, &cmd)
 	if err == nil {
 		for _, do := range tx.todo {

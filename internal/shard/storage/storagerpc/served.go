@@ -34,6 +34,7 @@ type Storage interface {
 	// A reference keeps a bucket where it is.
 	Ref(ctx context.Context, ref storage.Ref) error
 	Unref(ctx context.Context, id string) error
+	LongReferenced() func(shard.BucketID) bool
 
 	// The condition of this member, and notice of its changes.
 	Status() engine.Status
