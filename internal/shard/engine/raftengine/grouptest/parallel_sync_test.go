@@ -204,12 +204,15 @@ func TestParallelSync_aFormerMasterConfirmsNothingUnsynced(t *testing.T) {
 
 func TestParallelSync_aSoleVoterSyncsBeforeItCommits(t *testing.T) {
 	t.Parallel()
-	_, m := newSteeredGroup(t, 2)
+	g, m := newSteeredGroup(t, 3)
 	master, other := m[0], m[1]
+	require.NoError(t, master.engine.AddMember(testContext(t), engine.Member{ID: other.id, Address: other.address}))
+	await.True(t, "the member has given up its vote", func() bool { return !other.votes() })
+	g.add("after the change")
 	for _, write := range []func() error{
 		// This entry leaves the master as the only voter, so it needs no answer either.
 		func() error {
-			return master.engine.AddMember(testContext(t), engine.Member{ID: other.id, Address: other.address})
+			return master.engine.RemoveMember(testContext(t), m[2].id)
 		},
 		func() error { return master.propose("b") },
 	} {
