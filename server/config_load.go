@@ -31,6 +31,8 @@ type Setting struct {
 	Env string
 	// Default is the default value, as it would be written in a file.
 	Default string
+	// Reloadable says whether [Server.Reload] can change it.
+	Reloadable bool
 
 	index []int
 }
@@ -50,10 +52,11 @@ func Settings() []Setting {
 				continue
 			}
 			all = append(all, Setting{
-				Name:    name,
-				Env:     envPrefix + strings.ToUpper(strings.ReplaceAll(name, ".", "_")),
-				Default: written(def.FieldByIndex(at)),
-				index:   at,
+				Name:       name,
+				Env:        envPrefix + strings.ToUpper(strings.ReplaceAll(name, ".", "_")),
+				Default:    written(def.FieldByIndex(at)),
+				Reloadable: reloadable(name),
+				index:      at,
 			})
 		}
 	}
@@ -286,9 +289,11 @@ func (c Config) NewLogger(w io.Writer) (*slog.Logger, error) {
 		return nil, fmt.Errorf("log.level: %w", err)
 	}
 	w = redact.Writer{To: w}
-	o := &slog.HandlerOptions{Level: level, ReplaceAttr: audit.NameLevel}
+	variable := new(slog.LevelVar)
+	variable.Set(level)
+	o := &slog.HandlerOptions{Level: variable, ReplaceAttr: audit.NameLevel}
 	if c.Log.Format == "json" {
-		return slog.New(slog.NewJSONHandler(safejson.Writer{To: w}, o)), nil
+		return slog.New(leveledHandler{slog.NewJSONHandler(safejson.Writer{To: w}, o), variable}), nil
 	}
-	return slog.New(slog.NewTextHandler(w, o)), nil
+	return slog.New(leveledHandler{slog.NewTextHandler(w, o), variable}), nil
 }

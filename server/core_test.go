@@ -202,3 +202,5 @@ type hangingCore struct {
 }
 
 func (c *hangingCore) Stop(context.Context) error { <-c.free; return nil }
+
+func (c *tinyCore) Reconfigure(Config) {}

@@ -26,7 +26,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
-	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer/routed"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -62,6 +61,7 @@ type member struct {
 	storage *storage.Storage
 	server  *storagerpc.Server
 	// Of the rebalancer.
+	rebalancer      *routed.Node
 	rebalancing     sync.WaitGroup
 	stopRebalancing context.CancelFunc
 	// With the role matching.
@@ -344,14 +344,13 @@ func (n *member) rebalance(reg prometheus.Registerer) error {
 	c := n.config.Rebalancer
 	node, err := routed.New(routed.Options{
 		Router: n.router, Storage: n.storage, Server: n.server, Threshold: c.Threshold,
-		Limits: rebalancer.Limits{MaxSending: c.MaxSending, MaxReceiving: c.MaxReceiving, MaxSendingBytes: c.MaxSendingBytes, BusyShare: c.BusyShare},
-		Logger: n.logger, Registerer: reg,
+		Limits: c.limits(), Logger: n.logger, Registerer: reg,
 	})
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	n.stopRebalancing = cancel
+	n.rebalancer, n.stopRebalancing = node, cancel
 	n.rebalancing.Go(func() { _ = node.Run(ctx) }) // its error is that of ctx
 	n.rebalancing.Go(func() { n.announceSplit(ctx) })
 	return nil

@@ -51,6 +51,8 @@ type core interface {
 	Keys() *keys.Service
 	// Namespaces has the quotas; nil for none.
 	Namespaces() *namespaces.Service
+	// Reconfigure applies the reloadable settings of a valid configuration.
+	Reconfigure(Config)
 	// Stop ends waiting polls, hands back what it can, flushes and closes the
 	// store. It returns when all is done, or soon after ctx is.
 	Stop(ctx context.Context) error
@@ -58,7 +60,7 @@ type core interface {
 
 // Server is a node.
 type Server struct {
-	config   Config
+	config   Config // as of the start
 	logger   *slog.Logger
 	core     core
 	frontend *frontend.Frontend
@@ -71,6 +73,10 @@ type Server struct {
 	registry prometheus.Registerer
 
 	listeners []*listener // the public one, then the admin one if it is separate
+
+	current   atomic.Pointer[Config] // as of the last Reload
+	reloading sync.Mutex
+	source    func() (Config, error) // guarded by reloading
 
 	status   atomic.Pointer[error] // why the node was not ready at the last look
 	stopping atomic.Bool
@@ -139,6 +145,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		config: config, logger: logger, core: node, listeners: listeners, tls: secure, registry: registry,
 		health: health.NewServer(), failedStopLimit: failedStopLimit,
 	}
+	s.current.Store(&config)
 	gate, err := newGate(config, node.Keys(), s.AdminAddr(), logger)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -159,7 +166,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s.grpc = newGRPCServer(s.frontend, node.Cluster(), gate, s.health, logger)
+	s.grpc = newGRPCServer(s.frontend, s.operators(), gate, s.health, logger)
 	s.link = newLinkServer(s.frontend, gate, logger)
 	s.http, err = newHTTPServer(httpOptions{
 		frontend: s.frontend, gate: gate, registry: registry, logger: logger, config: config, ready: s.Ready,
@@ -260,7 +267,8 @@ func (s *Server) Run(ctx context.Context) error {
 			}
 		}
 	}
-	timeout, limit := s.config.ShutdownTimeout, 2*s.config.ShutdownTimeout+hungTime
+	timeout := s.current.Load().ShutdownTimeout
+	limit := 2*timeout + hungTime
 	if reason.Of(failure) == reason.StorageFailed {
 		timeout, limit = min(timeout, failedStopTime), s.failedStopLimit
 	}

@@ -24,6 +24,12 @@ const (
 
 const day = 24 * time.Hour
 
+// For how many days certificates are valid by default.
+const (
+	caDays   = 3650
+	certDays = 365
+)
+
 func newCertCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cert",
@@ -78,7 +84,7 @@ func newCertCACommand(a *app) *cobra.Command {
 			return a.writeCert(flags.dir, caFile, caKeyFile, made)
 		},
 	}
-	flags.add(c, 3650)
+	flags.add(c, caDays)
 	return c
 }
 
@@ -106,7 +112,7 @@ and IP addresses at which clients and other nodes reach it.`,
 		},
 	}
 	c.Flags().StringSliceVar(&roles, "roles", all, "`ROLES` that the node may have")
-	flags.add(c, 365)
+	flags.add(c, certDays)
 	return c
 }
 
@@ -122,7 +128,7 @@ func newCertClientCommand(a *app) *cobra.Command {
 			return a.issueCert(&flags, certs.Request{Name: args[0]})
 		},
 	}
-	flags.add(c, 365)
+	flags.add(c, certDays)
 	return c
 }
 

@@ -39,7 +39,7 @@ these commands to any node. docs/operations.md explains how to set up the nodes.
   switchyard cluster add-set store-4 --members 3`,
 	}
 	asGroup(c)
-	c.AddCommand(newClusterMembersCommand(a), newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a))
+	c.AddCommand(newClusterInitCommand(a), newClusterMembersCommand(a), newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a))
 	return c
 }
 

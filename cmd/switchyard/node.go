@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -64,7 +65,7 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 			if err := cfg.Validate(); err != nil {
 				return usageOf(c, err)
 			}
-			return a.serve(c.Context(), cfg, addressFile, a.devBanner)
+			return a.serve(c.Context(), cfg, "", addressFile, a.devBanner)
 		},
 	}
 	def := server.DefaultConfig()
@@ -120,7 +121,7 @@ docs/configuration.md lists all settings.`,
 			if err != nil {
 				return &exitError{code: exitUsage, err: err}
 			}
-			return a.serve(c.Context(), cfg, addressFile, nil)
+			return a.serve(c.Context(), cfg, config, addressFile, nil)
 		},
 	}
 	c.Flags().StringVar(&config, "config", "", "configuration `FILE` (YAML)")
@@ -133,19 +134,29 @@ const readyInterval = 2 * time.Millisecond
 
 // serve runs a server until it is interrupted. banner, if any, is called when
 // the server takes calls.
-func (a *app) serve(parent context.Context, cfg server.Config, addressFile string, banner func(server.Config, string)) error {
+func (a *app) serve(parent context.Context, cfg server.Config, configFile, addressFile string, banner func(server.Config, string)) error {
 	logger, err := cfg.NewLogger(a.stderr)
 	if err != nil {
 		return err
 	}
 	ctx, now, stop := interrupts(parent)
 	defer stop()
+	// A SIGHUP during the start waits here. Without a file, the signal keeps its usual meaning.
+	hangups := make(chan os.Signal, 1)
+	if configFile != "" {
+		signal.Notify(hangups, syscall.SIGHUP)
+		defer signal.Stop(hangups)
+	}
 	started, done := make(chan *server.Server, 1), make(chan error, 1)
 	go func() {
 		s, err := server.New(cfg, logger) // may take a while: it recovers the data
 		if err != nil {
 			done <- serverProblem(cfg, err)
 			return
+		}
+		if configFile != "" {
+			s.SetConfigSource(func() (server.Config, error) { return server.LoadConfig(configFile, os.Environ()) })
+			go reloadOn(ctx, hangups, s)
 		}
 		started <- s
 		done <- serverProblem(cfg, s.Run(ctx))
@@ -178,6 +189,17 @@ func (a *app) serve(parent context.Context, cfg server.Config, addressFile strin
 		}
 		if banner != nil {
 			banner(cfg, addr)
+		}
+	}
+}
+
+func reloadOn(ctx context.Context, signals <-chan os.Signal, s *server.Server) {
+	for {
+		select {
+		case <-signals:
+			_, _ = s.Reload() // it logs the outcome
+		case <-ctx.Done():
+			return
 		}
 	}
 }

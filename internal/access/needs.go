@@ -76,6 +76,7 @@ var Needs = map[string]Need{
 	v1.ClusterService_UpdateReplicaSet_FullMethodName:  {Admin, ToCluster},
 	v1.ClusterService_AddReplica_FullMethodName:        {Admin, ToCluster},
 	v1.ClusterService_RemoveReplica_FullMethodName:     {Admin, ToCluster},
+	v1.ClusterService_ReloadConfig_FullMethodName:      {Admin, ToCluster},
 	v1.ClusterService_ChangeMaster_FullMethodName:      {Admin, ToCluster},
 	v1.ClusterService_SetRebalancing_FullMethodName:    {Admin, ToCluster},
 	v1.ClusterService_StartBucketSplit_FullMethodName:  {Admin, ToCluster},

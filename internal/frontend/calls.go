@@ -57,7 +57,7 @@ func (c *call) whyEnded(ctx context.Context, req any, err error) error {
 // checkCall checks a call and fills in its timeout, which ends before the caller's
 // deadline.
 func (f *Frontend) checkCall(ctx context.Context, req *v1.CallRequest) error {
-	l := &f.limits
+	l := f.limits.Load()
 	if err := l.address(&req.Namespace, req.Queue); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (f *Frontend) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (res
 }
 
 func (f *Frontend) checkPollCalls(ctx context.Context, req *v1.PollCallsRequest) error {
-	l := &f.limits
+	l := f.limits.Load()
 	if err := l.address(&req.Namespace, req.Queue); err != nil {
 		return err
 	}
@@ -168,13 +168,13 @@ func (f *Frontend) AnswerCalls(ctx context.Context, req *v1.AnswerCallsRequest) 
 	if err := f.batch(&c, &req.Namespace, req.Queue, "answers", len(req.Answers)); err != nil {
 		return nil, err
 	}
-	if err := f.limits.checkIdentity(req.Identity); err != nil {
+	if err := f.limits.Load().checkIdentity(req.Identity); err != nil {
 		return nil, err
 	}
 	var bad faults
 	n, size := len(req.Answers), int64(0)
 	for i, a := range req.Answers {
-		if err := f.limits.checkAnswer(a); err != nil {
+		if err := f.limits.Load().checkAnswer(a); err != nil {
 			bad.add(i, n, err)
 			continue
 		}

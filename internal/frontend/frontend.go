@@ -59,7 +59,7 @@ type Frontend struct {
 	backend  Backend
 	identify func(context.Context) (*access.Identity, error)
 	audit    func(context.Context, *access.Identity, string, any) func(error)
-	limits   limits
+	limits   atomic.Pointer[limits]
 	logger   *slog.Logger
 	metrics  *metrics
 
@@ -90,7 +90,8 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, limits: limits{o.Limits}, logger: o.Logger}
+	f := &Frontend{backend: o.Backend, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
+	f.SetLimits(o.Limits)
 	if f.namespaces = o.Namespaces; f.namespaces == nil {
 		f.namespaces = v1.UnimplementedNamespaceServiceServer{}
 	}
@@ -104,7 +105,10 @@ func New(o Options) (*Frontend, error) {
 }
 
 // Limits returns the limits in force.
-func (f *Frontend) Limits() api.Limits { return f.limits.Limits }
+func (f *Frontend) Limits() api.Limits { return f.limits.Load().Limits }
+
+// SetLimits replaces the limits, which must be valid.
+func (f *Frontend) SetLimits(l api.Limits) { f.limits.Store(&limits{l}) }
 
 // SetUnavailable makes every later call fail with err, nil takes calls again.
 // Calls in progress are not touched.
@@ -149,10 +153,10 @@ func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Contex
 	if err := ctx.Err(); err != nil {
 		return ctx, c, ended(err)
 	}
-	counter, limit, what := &f.requests, int64(f.limits.InFlightRequests), "requests"
+	counter, limit, what := &f.requests, int64(f.limits.Load().InFlightRequests), "requests"
 	waits := m == mPollTasks || m == mPollCalls || m == mCall
 	if waits {
-		counter, limit, what = &f.polls, int64(f.limits.InFlightPolls), "polls"
+		counter, limit, what = &f.polls, int64(f.limits.Load().InFlightPolls), "polls"
 	}
 	if n := counter.Add(1); n > limit && n > limit+f.reserve(ctx) {
 		counter.Add(-1)
@@ -170,7 +174,7 @@ func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Contex
 	}
 	if !waits {
 		if _, ok := ctx.Deadline(); !ok {
-			ctx, c.cancel = context.WithTimeout(ctx, f.limits.RequestTimeout)
+			ctx, c.cancel = context.WithTimeout(ctx, f.limits.Load().RequestTimeout)
 		}
 	}
 	return ctx, c, nil
@@ -188,7 +192,7 @@ func (f *Frontend) reserve(ctx context.Context) int64 {
 
 // hold counts bytes as in progress until the call ends.
 func (c *call) hold(n int64) error {
-	limit := c.f.limits.InFlightBytes
+	limit := c.f.limits.Load().InFlightBytes
 	if c.f.bytes.Add(n) > limit {
 		c.f.bytes.Add(-n)
 		return overloaded("in_flight_bytes", limit, "the node is already storing %d bytes of tasks, which is its limit; retry later", limit)

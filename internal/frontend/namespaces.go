@@ -14,7 +14,7 @@ import (
 // CreateNamespace implements v1.NamespaceServiceServer.
 func (f *Frontend) CreateNamespace(ctx context.Context, req *v1.CreateNamespaceRequest) (*v1.CreateNamespaceResponse, error) {
 	return serve(ctx, f, mCreateNamespace, req, f.namespaces.CreateNamespace, func() error {
-		return f.limits.checkNamespace(req.Namespace, req.Quotas)
+		return f.limits.Load().checkNamespace(req.Namespace, req.Quotas)
 	})
 }
 
@@ -32,13 +32,13 @@ func (f *Frontend) UpdateNamespace(ctx context.Context, req *v1.UpdateNamespaceR
 		if proto.Size(req.Quotas) == 0 && len(req.Remove.GetPaths()) == 0 {
 			return invalid(reason.InvalidQuota, "quotas", "the request changes nothing; set or remove a quota")
 		}
-		return f.limits.checkNamespace(req.Namespace, req.Quotas)
+		return f.limits.Load().checkNamespace(req.Namespace, req.Quotas)
 	})
 }
 
 // DescribeNamespace implements v1.NamespaceServiceServer.
 func (f *Frontend) DescribeNamespace(ctx context.Context, req *v1.DescribeNamespaceRequest) (*v1.DescribeNamespaceResponse, error) {
-	return serve(ctx, f, mDescribeNamespace, req, f.namespaces.DescribeNamespace, func() error { return f.limits.namespace(&req.Namespace) })
+	return serve(ctx, f, mDescribeNamespace, req, f.namespaces.DescribeNamespace, func() error { return f.limits.Load().namespace(&req.Namespace) })
 }
 
 // ListNamespaces implements v1.NamespaceServiceServer.
@@ -48,7 +48,7 @@ func (f *Frontend) ListNamespaces(ctx context.Context, req *v1.ListNamespacesReq
 
 // DeleteNamespace implements v1.NamespaceServiceServer.
 func (f *Frontend) DeleteNamespace(ctx context.Context, req *v1.DeleteNamespaceRequest) (*v1.DeleteNamespaceResponse, error) {
-	return serve(ctx, f, mDeleteNamespace, req, f.namespaces.DeleteNamespace, func() error { return f.limits.checkNamespace(req.Namespace, nil) })
+	return serve(ctx, f, mDeleteNamespace, req, f.namespaces.DeleteNamespace, func() error { return f.limits.Load().checkNamespace(req.Namespace, nil) })
 }
 
 // checkNamespace checks a change of a namespace. A forgotten name must not limit the default one.

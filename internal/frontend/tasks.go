@@ -22,13 +22,13 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 	if err := f.batch(&c, &req.Namespace, req.Queue, "tasks", len(req.Tasks)); err != nil {
 		return nil, err
 	}
-	if err := f.limits.checkSticky(req.StickyWorker); err != nil {
+	if err := f.limits.Load().checkSticky(req.StickyWorker); err != nil {
 		return nil, err
 	}
 	var bad faults
 	var size int64
 	for i, t := range req.Tasks {
-		if err := f.limits.checkTask(t, c.start); err != nil {
+		if err := f.limits.Load().checkTask(t, c.start); err != nil {
 			bad.add(i, len(req.Tasks), err)
 			continue
 		}
@@ -43,9 +43,9 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 	}
 	// The wire's own limit is exact; this one also holds for callers in the
 	// process and so allows for the overhead that taskBytes adds.
-	if most := int64(f.limits.RequestBytes) + int64(len(req.Tasks))*itemOverhead; size > most {
-		return nil, tooLarge(reason.RequestTooLarge, "tasks", f.limits.RequestBytes,
-			"the request has %d bytes of tasks, but at most %d are allowed; split it", size, f.limits.RequestBytes)
+	if most := int64(f.limits.Load().RequestBytes) + int64(len(req.Tasks))*itemOverhead; size > most {
+		return nil, tooLarge(reason.RequestTooLarge, "tasks", f.limits.Load().RequestBytes,
+			"the request has %d bytes of tasks, but at most %d are allowed; split it", size, f.limits.Load().RequestBytes)
 	}
 	if err := c.hold(size); err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func shuttingDown() error {
 
 // checkPoll checks a poll and fills in its defaults.
 func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) error {
-	l := &f.limits
+	l := f.limits.Load()
 	if err := l.address(&req.Namespace, req.Queue); err != nil {
 		return err
 	}
@@ -232,11 +232,11 @@ func (f *Frontend) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (res
 	n := len(req.Failures)
 	var bad faults
 	for i, failure := range req.Failures {
-		if err := f.limits.checkFailure(failure); err != nil {
+		if err := f.limits.Load().checkFailure(failure); err != nil {
 			bad.add(i, n, err)
 			continue
 		}
-		failure.Error = cut(failure.Error, f.limits.ErrorBytes)
+		failure.Error = cut(failure.Error, f.limits.Load().ErrorBytes)
 	}
 	results, err := fulfil(ctx, f, &c, req, &req.Failures, bad, f.backend.FailTasks, func(_ int, err error) *v1.FailTasksResponse_Result {
 		return &v1.FailTasksResponse_Result{Error: reason.Item(err)}
@@ -260,7 +260,7 @@ func (f *Frontend) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest
 	n := len(req.Extensions)
 	var bad faults
 	for i, e := range req.Extensions {
-		if err := f.limits.checkExtension(e); err != nil {
+		if err := f.limits.Load().checkExtension(e); err != nil {
 			bad.add(i, n, err)
 		}
 	}
@@ -276,7 +276,7 @@ func (f *Frontend) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest
 // GetTask implements v1.TaskServiceServer.
 func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.GetTaskResponse, error) {
 	return serve(ctx, f, mGetTask, req, f.backend.GetTask, func() error {
-		if err := f.limits.address(&req.Namespace, req.Queue); err != nil {
+		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
 		return checkID("id", &req.Id)
@@ -286,7 +286,7 @@ func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.Get
 // CancelTask implements v1.TaskServiceServer.
 func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*v1.CancelTaskResponse, error) {
 	return serve(ctx, f, mCancelTask, req, f.backend.CancelTask, func() error {
-		if err := f.limits.address(&req.Namespace, req.Queue); err != nil {
+		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
 		return checkID("id", &req.Id)
@@ -295,10 +295,10 @@ func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*
 
 // batch checks what all batches have in common and records the size.
 func (f *Frontend) batch(c *call, namespace *string, queue, field string, n int) error {
-	if err := f.limits.address(namespace, queue); err != nil {
+	if err := f.limits.Load().address(namespace, queue); err != nil {
 		return err
 	}
-	if err := f.limits.checkBatch(field, n); err != nil {
+	if err := f.limits.Load().checkBatch(field, n); err != nil {
 		return err
 	}
 	c.items(n)

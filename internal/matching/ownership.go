@@ -262,7 +262,7 @@ func (e *Engine) queueToLoad(ctx context.Context, id routing.Partition, why load
 		switch {
 		case why == loadDrop:
 			return &v1.StoredQueue{}, nil
-		case why == loadCreate && e.options.AutoCreateQueues:
+		case why == loadCreate && e.AutoCreate():
 			q, err = e.CreateOnUse(ctx, id.Namespace, id.Queue)
 		}
 	}

@@ -3783,6 +3783,153 @@ func (x *RepairQueueResponse) GetReport() *RepairReport {
 	return nil
 }
 
+// ReloadConfigRequest has no fields, because the node knows where its configuration is.
+type ReloadConfigRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReloadConfigRequest) Reset() {
+	*x = ReloadConfigRequest{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReloadConfigRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReloadConfigRequest) ProtoMessage() {}
+
+func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReloadConfigRequest.ProtoReflect.Descriptor instead.
+func (*ReloadConfigRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
+}
+
+// ReloadConfigResponse lists what a reload has changed.
+type ReloadConfigResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if the configuration is the same as before.
+	Changes       []*SettingChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReloadConfigResponse) Reset() {
+	*x = ReloadConfigResponse{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReloadConfigResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReloadConfigResponse) ProtoMessage() {}
+
+func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReloadConfigResponse.ProtoReflect.Descriptor instead.
+func (*ReloadConfigResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *ReloadConfigResponse) GetChanges() []*SettingChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+// SettingChange is a setting with a new value.
+type SettingChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name with dots, such as "log.level".
+	Setting string `protobuf:"bytes,1,opt,name=setting,proto3" json:"setting,omitempty"`
+	// The previous value, as it is written in a file.
+	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	// The new value.
+	To            string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettingChange) Reset() {
+	*x = SettingChange{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettingChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettingChange) ProtoMessage() {}
+
+func (x *SettingChange) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettingChange.ProtoReflect.Descriptor instead.
+func (*SettingChange) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *SettingChange) GetSetting() string {
+	if x != nil {
+		return x.Setting
+	}
+	return ""
+}
+
+func (x *SettingChange) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *SettingChange) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
 type ShardingKey_Part struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Value:
@@ -3797,7 +3944,7 @@ type ShardingKey_Part struct {
 
 func (x *ShardingKey_Part) Reset() {
 	*x = ShardingKey_Part{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3809,7 +3956,7 @@ func (x *ShardingKey_Part) String() string {
 func (*ShardingKey_Part) ProtoMessage() {}
 
 func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +4038,7 @@ type MapFunctionResponse_Result struct {
 
 func (x *MapFunctionResponse_Result) Reset() {
 	*x = MapFunctionResponse_Result{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +4050,7 @@ func (x *MapFunctionResponse_Result) String() string {
 func (*MapFunctionResponse_Result) ProtoMessage() {}
 
 func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3952,7 +4099,7 @@ type DescribeBucketSplitResponse_Member struct {
 
 func (x *DescribeBucketSplitResponse_Member) Reset() {
 	*x = DescribeBucketSplitResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3964,7 +4111,7 @@ func (x *DescribeBucketSplitResponse_Member) String() string {
 func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4334,7 +4481,14 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"_partition\"J\n" +
 	"\x13RepairQueueResponse\x123\n" +
-	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report*P\n" +
+	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report\"\x15\n" +
+	"\x13ReloadConfigRequest\"N\n" +
+	"\x14ReloadConfigResponse\x126\n" +
+	"\achanges\x18\x01 \x03(\v2\x1c.switchyard.v1.SettingChangeR\achanges\"M\n" +
+	"\rSettingChange\x12\x18\n" +
+	"\asetting\x18\x01 \x01(\tR\asetting\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\tR\x02to*P\n" +
 	"\aKeyHash\x12\x18\n" +
 	"\x14KEY_HASH_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10KEY_HASH_MPCRC32\x10\x01\x12\x15\n" +
@@ -4347,7 +4501,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fCALL_MODE_RE\x10\x04\x12\x11\n" +
 	"\rCALL_MODE_BRE\x10\x05\x12\x10\n" +
 	"\fCALL_MODE_MR\x10\x06\x12\x10\n" +
-	"\fCALL_MODE_LR\x10\a2\x83\x11\n" +
+	"\fCALL_MODE_LR\x10\a2\xdc\x11\n" +
 	"\x0eClusterService\x12`\n" +
 	"\x0fDescribeCluster\x12%.switchyard.v1.DescribeClusterRequest\x1a&.switchyard.v1.DescribeClusterResponse\x12c\n" +
 	"\x10BootstrapCluster\x12&.switchyard.v1.BootstrapClusterRequest\x1a'.switchyard.v1.BootstrapClusterResponse\x12Z\n" +
@@ -4363,7 +4517,8 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"AddReplica\x12 .switchyard.v1.AddReplicaRequest\x1a!.switchyard.v1.AddReplicaResponse\x12Z\n" +
 	"\rRemoveReplica\x12#.switchyard.v1.RemoveReplicaRequest\x1a$.switchyard.v1.RemoveReplicaResponse\x12W\n" +
-	"\fChangeMaster\x12\".switchyard.v1.ChangeMasterRequest\x1a#.switchyard.v1.ChangeMasterResponse\x12]\n" +
+	"\fChangeMaster\x12\".switchyard.v1.ChangeMasterRequest\x1a#.switchyard.v1.ChangeMasterResponse\x12W\n" +
+	"\fReloadConfig\x12\".switchyard.v1.ReloadConfigRequest\x1a#.switchyard.v1.ReloadConfigResponse\x12]\n" +
 	"\x0eSetRebalancing\x12$.switchyard.v1.SetRebalancingRequest\x1a%.switchyard.v1.SetRebalancingResponse\x12l\n" +
 	"\x13DescribeRebalancing\x12).switchyard.v1.DescribeRebalancingRequest\x1a*.switchyard.v1.DescribeRebalancingResponse\x12c\n" +
 	"\x10StartBucketSplit\x12&.switchyard.v1.StartBucketSplitRequest\x1a'.switchyard.v1.StartBucketSplitResponse\x12l\n" +
@@ -4388,7 +4543,7 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
 	(CallMode)(0),                              // 1: switchyard.v1.CallMode
@@ -4449,109 +4604,115 @@ var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(*FinishBucketSplitResponse)(nil),          // 56: switchyard.v1.FinishBucketSplitResponse
 	(*RepairQueueRequest)(nil),                 // 57: switchyard.v1.RepairQueueRequest
 	(*RepairQueueResponse)(nil),                // 58: switchyard.v1.RepairQueueResponse
-	nil,                                        // 59: switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	nil,                                        // 60: switchyard.v1.ReplicaSetStatus.BucketsEntry
-	(*ShardingKey_Part)(nil),                   // 61: switchyard.v1.ShardingKey.Part
-	(*MapFunctionResponse_Result)(nil),         // 62: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeBucketSplitResponse_Member)(nil), // 63: switchyard.v1.DescribeBucketSplitResponse.Member
-	(*timestamppb.Timestamp)(nil),              // 64: google.protobuf.Timestamp
-	(*StorageMember)(nil),                      // 65: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                         // 66: switchyard.v1.BucketMove
-	(BucketChange)(0),                          // 67: switchyard.v1.BucketChange
-	(*durationpb.Duration)(nil),                // 68: google.protobuf.Duration
-	(*RepairReport)(nil),                       // 69: switchyard.v1.RepairReport
+	(*ReloadConfigRequest)(nil),                // 59: switchyard.v1.ReloadConfigRequest
+	(*ReloadConfigResponse)(nil),               // 60: switchyard.v1.ReloadConfigResponse
+	(*SettingChange)(nil),                      // 61: switchyard.v1.SettingChange
+	nil,                                        // 62: switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	nil,                                        // 63: switchyard.v1.ReplicaSetStatus.BucketsEntry
+	(*ShardingKey_Part)(nil),                   // 64: switchyard.v1.ShardingKey.Part
+	(*MapFunctionResponse_Result)(nil),         // 65: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 66: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*timestamppb.Timestamp)(nil),              // 67: google.protobuf.Timestamp
+	(*StorageMember)(nil),                      // 68: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 69: switchyard.v1.BucketMove
+	(BucketChange)(0),                          // 70: switchyard.v1.BucketChange
+	(*durationpb.Duration)(nil),                // 71: google.protobuf.Duration
+	(*RepairReport)(nil),                       // 72: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
-	64, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
-	64, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
+	67, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
+	67, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
 	3,  // 2: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
-	65, // 3: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
+	68, // 3: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
 	6,  // 4: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
-	59, // 5: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	62, // 5: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
 	5,  // 6: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
 	5,  // 7: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
-	60, // 8: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
+	63, // 8: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
 	16, // 9: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
-	66, // 10: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
+	69, // 10: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
 	14, // 11: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
 	15, // 12: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
 	6,  // 13: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	19, // 14: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
-	61, // 15: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
+	64, // 15: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
 	0,  // 16: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
 	21, // 17: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
 	6,  // 18: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	25, // 19: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	66, // 20: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	69, // 20: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
 	6,  // 21: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	6,  // 22: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	67, // 23: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	68, // 24: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	68, // 25: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	70, // 23: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	71, // 24: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	71, // 25: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
 	1,  // 26: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
 	21, // 27: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
 	1,  // 28: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
 	6,  // 29: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	62, // 30: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	65, // 30: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
 	25, // 31: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
 	6,  // 32: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	6,  // 33: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
 	48, // 34: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
 	50, // 35: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	68, // 36: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	63, // 37: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	69, // 38: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
-	2,  // 39: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	7,  // 40: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	9,  // 41: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	11, // 42: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	13, // 43: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	18, // 44: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	22, // 45: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	24, // 46: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	27, // 47: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	29, // 48: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	31, // 49: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	33, // 50: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	35, // 51: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	37, // 52: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	39, // 53: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	41, // 54: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	51, // 55: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	53, // 56: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	55, // 57: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	43, // 58: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	45, // 59: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	47, // 60: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	57, // 61: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
-	4,  // 62: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	8,  // 63: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	10, // 64: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	12, // 65: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	17, // 66: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	20, // 67: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	23, // 68: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	26, // 69: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	28, // 70: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	30, // 71: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	32, // 72: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	34, // 73: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	36, // 74: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	38, // 75: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	40, // 76: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	42, // 77: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	52, // 78: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	54, // 79: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	56, // 80: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	44, // 81: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	46, // 82: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	49, // 83: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	58, // 84: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
-	62, // [62:85] is the sub-list for method output_type
-	39, // [39:62] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	71, // 36: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	66, // 37: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	72, // 38: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	61, // 39: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
+	2,  // 40: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	7,  // 41: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	9,  // 42: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	11, // 43: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	13, // 44: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	18, // 45: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	22, // 46: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	24, // 47: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	27, // 48: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	29, // 49: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	31, // 50: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	33, // 51: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	35, // 52: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	37, // 53: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	59, // 54: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
+	39, // 55: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	41, // 56: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	51, // 57: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	53, // 58: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	55, // 59: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	43, // 60: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	45, // 61: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	47, // 62: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	57, // 63: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	4,  // 64: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	8,  // 65: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	10, // 66: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	12, // 67: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	17, // 68: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	20, // 69: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	23, // 70: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	26, // 71: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	28, // 72: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	30, // 73: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	32, // 74: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	34, // 75: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	36, // 76: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	38, // 77: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	60, // 78: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
+	40, // 79: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	42, // 80: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	52, // 81: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	54, // 82: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	56, // 83: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	44, // 84: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	46, // 85: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	49, // 86: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	58, // 87: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	64, // [64:88] is the sub-list for method output_type
+	40, // [40:64] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }
@@ -4566,7 +4727,7 @@ func file_switchyard_v1_cluster_proto_init() {
 	file_switchyard_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[29].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[55].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[59].OneofWrappers = []any{
+	file_switchyard_v1_cluster_proto_msgTypes[62].OneofWrappers = []any{
 		(*ShardingKey_Part_Text)(nil),
 		(*ShardingKey_Part_Number)(nil),
 		(*ShardingKey_Part_Bytes)(nil),
@@ -4577,7 +4738,7 @@ func file_switchyard_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_cluster_proto_rawDesc), len(file_switchyard_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   62,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,7 @@ const (
 	ClusterService_AddReplica_FullMethodName          = "/switchyard.v1.ClusterService/AddReplica"
 	ClusterService_RemoveReplica_FullMethodName       = "/switchyard.v1.ClusterService/RemoveReplica"
 	ClusterService_ChangeMaster_FullMethodName        = "/switchyard.v1.ClusterService/ChangeMaster"
+	ClusterService_ReloadConfig_FullMethodName        = "/switchyard.v1.ClusterService/ReloadConfig"
 	ClusterService_SetRebalancing_FullMethodName      = "/switchyard.v1.ClusterService/SetRebalancing"
 	ClusterService_DescribeRebalancing_FullMethodName = "/switchyard.v1.ClusterService/DescribeRebalancing"
 	ClusterService_StartBucketSplit_FullMethodName    = "/switchyard.v1.ClusterService/StartBucketSplit"
@@ -87,6 +88,8 @@ type ClusterServiceClient interface {
 	RemoveReplica(ctx context.Context, in *RemoveReplicaRequest, opts ...grpc.CallOption) (*RemoveReplicaResponse, error)
 	// ChangeMaster makes another member of a replica set its master.
 	ChangeMaster(ctx context.Context, in *ChangeMasterRequest, opts ...grpc.CallOption) (*ChangeMasterResponse, error)
+	// ReloadConfig makes the node that gets the call read its configuration again. It applies all changes or none.
+	ReloadConfig(ctx context.Context, in *ReloadConfigRequest, opts ...grpc.CallOption) (*ReloadConfigResponse, error)
 	// SetRebalancing turns rebalancing on or off for the whole cluster, permanently.
 	SetRebalancing(ctx context.Context, in *SetRebalancingRequest, opts ...grpc.CallOption) (*SetRebalancingResponse, error)
 	// DescribeRebalancing returns the state of the rebalancer.
@@ -269,6 +272,16 @@ func (c *clusterServiceClient) ChangeMaster(ctx context.Context, in *ChangeMaste
 	return out, nil
 }
 
+func (c *clusterServiceClient) ReloadConfig(ctx context.Context, in *ReloadConfigRequest, opts ...grpc.CallOption) (*ReloadConfigResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReloadConfigResponse)
+	err := c.cc.Invoke(ctx, ClusterService_ReloadConfig_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) SetRebalancing(ctx context.Context, in *SetRebalancingRequest, opts ...grpc.CallOption) (*SetRebalancingResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetRebalancingResponse)
@@ -429,6 +442,8 @@ type ClusterServiceServer interface {
 	RemoveReplica(context.Context, *RemoveReplicaRequest) (*RemoveReplicaResponse, error)
 	// ChangeMaster makes another member of a replica set its master.
 	ChangeMaster(context.Context, *ChangeMasterRequest) (*ChangeMasterResponse, error)
+	// ReloadConfig makes the node that gets the call read its configuration again. It applies all changes or none.
+	ReloadConfig(context.Context, *ReloadConfigRequest) (*ReloadConfigResponse, error)
 	// SetRebalancing turns rebalancing on or off for the whole cluster, permanently.
 	SetRebalancing(context.Context, *SetRebalancingRequest) (*SetRebalancingResponse, error)
 	// DescribeRebalancing returns the state of the rebalancer.
@@ -503,6 +518,9 @@ func (UnimplementedClusterServiceServer) RemoveReplica(context.Context, *RemoveR
 }
 func (UnimplementedClusterServiceServer) ChangeMaster(context.Context, *ChangeMasterRequest) (*ChangeMasterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeMaster not implemented")
+}
+func (UnimplementedClusterServiceServer) ReloadConfig(context.Context, *ReloadConfigRequest) (*ReloadConfigResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReloadConfig not implemented")
 }
 func (UnimplementedClusterServiceServer) SetRebalancing(context.Context, *SetRebalancingRequest) (*SetRebalancingResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetRebalancing not implemented")
@@ -797,6 +815,24 @@ func _ClusterService_ChangeMaster_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_ReloadConfig_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReloadConfigRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).ReloadConfig(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_ReloadConfig_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).ReloadConfig(ctx, req.(*ReloadConfigRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_SetRebalancing_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetRebalancingRequest)
 	if err := dec(in); err != nil {
@@ -996,6 +1032,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ChangeMaster",
 			Handler:    _ClusterService_ChangeMaster_Handler,
+		},
+		{
+			MethodName: "ReloadConfig",
+			Handler:    _ClusterService_ReloadConfig_Handler,
 		},
 		{
 			MethodName: "SetRebalancing",

@@ -105,7 +105,7 @@ func (q *Queues) partitionsOf(ctx context.Context, namespace, queue string, crea
 		return e, k, nil
 	}
 	row, err := q.GetRow(ctx, namespace, queue)
-	if reason.Of(err) == reason.QueueNotFound && create && q.autoCreate {
+	if reason.Of(err) == reason.QueueNotFound && create && q.AutoCreate() {
 		row, err = q.CreateOnUse(ctx, namespace, queue)
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -54,7 +55,7 @@ type Queues struct {
 	router     *router.Router
 	peers      Peers
 	log        *slog.Logger
-	autoCreate bool
+	autoCreate atomic.Bool
 	quota      Quota
 	partitions int
 	now        func() int64 // wall clock, unix nanoseconds
@@ -81,8 +82,16 @@ func New(o Options) (*Queues, error) {
 	if o.Now == nil {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
-	return &Queues{router: o.Router, peers: o.Peers, log: o.Logger, autoCreate: o.AutoCreateQueues, quota: o.Quota, partitions: o.Partitions, now: o.Now}, nil
+	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now}
+	q.SetAutoCreate(o.AutoCreateQueues)
+	return q, nil
 }
+
+// AutoCreate reports whether a queue is created by its first task or poll.
+func (q *Queues) AutoCreate() bool { return q.autoCreate.Load() }
+
+// SetAutoCreate changes Options.AutoCreateQueues.
+func (q *Queues) SetAutoCreate(on bool) { q.autoCreate.Store(on) }
 
 // BucketOf is the bucket in which a partition's rows are.
 func (q *Queues) BucketOf(id routing.Partition) shard.BucketID {

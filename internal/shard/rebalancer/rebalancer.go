@@ -1,9 +1,11 @@
 package rebalancer
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -80,9 +82,10 @@ const (
 
 // Rebalancer spreads the buckets. All methods may be called from any goroutine.
 type Rebalancer struct {
-	o       Options
-	log     *slog.Logger
-	metrics *metrics
+	o        Options
+	log      *slog.Logger
+	metrics  *metrics
+	settings atomic.Pointer[settings]
 
 	mu     sync.Mutex
 	status Status
@@ -100,23 +103,31 @@ func New(o Options) (*Rebalancer, error) {
 		return nil, &shard.Error{Code: shard.InvalidConfig,
 			Reason: "a rebalancer needs a store, the name of its replica set, a bucket count, and a threshold and waits that are not negative"}
 	}
-	if o.Threshold == 0 {
-		o.Threshold = defaultThreshold
-	}
 	if o.Idle == 0 {
 		o.Idle = defaultIdle
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	o.Limits = o.Limits.withDefaults()
 	r := &Rebalancer{o: o, log: o.Logger}
+	r.Configure(o.Threshold, o.Limits)
 	r.status = Status{On: true, Phase: Idle, Reason: "it has not reviewed the replica sets yet"}
 	var err error
 	if r.metrics, err = newMetrics(o.Registerer); err != nil {
 		return nil, err
 	}
 	return r, nil
+}
+
+// settings are the options that can change while the rebalancer runs.
+type settings struct {
+	threshold float64
+	limits    Limits
+}
+
+// Configure replaces Options.Threshold and Options.Limits.
+func (r *Rebalancer) Configure(threshold float64, limits Limits) {
+	r.settings.Store(&settings{cmp.Or(threshold, defaultThreshold), limits.withDefaults()})
 }
 
 // Run works until ctx ends, which is the error it returns.

@@ -58,6 +58,20 @@ func TestRebalancer_reportsProgress(t *testing.T) {
 	})
 }
 
+func TestRebalancer_newLimitsApplyToThePlanInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := cluster(set("a", 1, 3000, 0), set("b", 1, 0, 0))
+		f.moveTime = time.Second
+		r := run(t, f, Options{})
+		time.Sleep(500 * time.Millisecond)
+		r.Configure(1, Limits{MaxSending: 1})
+		time.Sleep(10 * time.Second)
+		if s := r.Status(); s.Moved != 109 {
+			t.Errorf("want the first 100 buckets and then one a second: %+v", s)
+		}
+	})
+}
+
 func TestRebalancer_wakesAtOnceOnChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 100, 0), set("b", 1, 100, 0))

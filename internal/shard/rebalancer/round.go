@@ -92,7 +92,7 @@ func (r *Rebalancer) judge(ctx context.Context, sets []Set) (target []int, wait 
 	// writes could push the cluster over the threshold again.
 	imbalance := Imbalance(sets, target)
 	r.metrics.imbalance.Set(imbalance)
-	if imbalance <= r.o.Threshold && !(r.working() && imbalance > 0) {
+	if imbalance <= r.settings.Load().threshold && !(r.working() && imbalance > 0) {
 		r.failures = 0
 		r.balanced(imbalance)
 		return nil, r.o.Idle, false
@@ -109,7 +109,7 @@ func (r *Rebalancer) move(ctx context.Context, changed <-chan struct{}, sets []S
 	}
 	r.begin(sets, want)
 	routes, planErr := r.plan(ctx, flows, sets)
-	moved, moveErr := r.carryOut(ctx, changed, newSchedule(r.o.Limits, routes))
+	moved, moveErr := r.carryOut(ctx, changed, newSchedule(r.settings.Load().limits, routes))
 	if ctx.Err() != nil {
 		return r.o.Idle
 	}
@@ -175,7 +175,7 @@ func (r *Rebalancer) send(ctx context.Context, b batch, unthrottled <-chan struc
 	began := time.Now()
 	sent, err := r.o.Store.Send(ctx, b.route.Source, b.route.Destination, b.buckets)
 	r.progress(sent.Moved, err)
-	if rest := r.o.Limits.rest(time.Since(began), sent.Served); err == nil && rest > 0 {
+	if rest := r.settings.Load().limits.rest(time.Since(began), sent.Served); err == nil && rest > 0 {
 		t := time.NewTimer(rest)
 		defer t.Stop()
 		select {
@@ -200,6 +200,7 @@ func (r *Rebalancer) carryOut(ctx context.Context, changed <-chan struct{}, s *s
 		}
 	}
 	for {
+		s.limits = r.settings.Load().limits // operators lower them because of the plan in progress
 		for !stopped {
 			b, ok := s.next()
 			if !ok {

@@ -148,7 +148,7 @@ func (r *Rebalancer) balanced(imbalance float64) {
 	r.said = ""
 	reason := "the buckets are balanced"
 	if imbalance > 0 {
-		reason = "the imbalance of " + percent(imbalance) + " is within the threshold of " + percent(r.o.Threshold)
+		reason = "the imbalance of " + percent(imbalance) + " is within the threshold of " + percent(r.settings.Load().threshold)
 	}
 	r.setIdle(true, r.o.ReplicaSet, reason)
 }

@@ -50,7 +50,8 @@ func (s *Storage) runCompare(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if st := s.Status(); st.State != engine.Master || len(st.Members) < 2 {
+		rate := s.compareRate.Load()
+		if st := s.Status(); rate == 0 || st.State != engine.Master || len(st.Members) < 2 {
 			// Another master has compared in the meantime, so this one does not continue where it
 			// once stopped.
 			from, next = nil, min(compareRetry, s.opts.CompareEvery)
@@ -61,7 +62,7 @@ func (s *Storage) runCompare(ctx context.Context) {
 		if len(from) == 0 {
 			began = time.Now()
 		}
-		resp, err := s.CompareRows(ctx, from, uint64(s.opts.CompareRate))
+		resp, err := s.CompareRows(ctx, from, rate)
 		if err != nil {
 			if ctx.Err() == nil && !errors.Is(err, shard.NonMaster) {
 				s.opts.Logger.Warn("the rows of the members could not be compared", "replica_set", s.opts.ReplicaSet, "err", err)
@@ -87,11 +88,12 @@ func (s *Storage) runCompareAgain(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if s.Status().State != engine.Master {
+		rate := s.compareRate.Load()
+		if rate == 0 || s.Status().State != engine.Master {
 			continue
 		}
 		for _, d := range s.differences() {
-			resp, err := s.CompareRows(ctx, []byte(d.from), uint64(s.opts.CompareRate))
+			resp, err := s.CompareRows(ctx, []byte(d.from), rate)
 			if err != nil || len(resp.GetMissing()) > 0 {
 				break // the other parts would wait for the same members
 			}

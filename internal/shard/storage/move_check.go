@@ -92,7 +92,7 @@ func (sd *send) prove(ctx context.Context, moves []*move) error {
 		now := readBucket(view, m.bucket)
 		has, err := countRows(ctx, now, func(bytes int) {
 			if sd.pace != nil {
-				sd.pace.wait(ctx, bytes, sd.s.opts.CopyRate)
+				sd.pace.wait(ctx, bytes, sd.s.copyRate.Load())
 			}
 		})
 		if err != nil {

@@ -33,7 +33,11 @@ func (s *Storage) runScrub(ctx context.Context) {
 
 func (s *Storage) scrub(ctx context.Context) error {
 	for from := uint64(0); ; {
-		v, err := s.VerifyFiles(ctx, from, max(uint64(s.opts.CompareRate), slowestLook))
+		rate := s.compareRate.Load()
+		if rate == 0 {
+			return nil
+		}
+		v, err := s.VerifyFiles(ctx, from, max(rate, slowestLook))
 		if from = v.Next; err != nil || from == 0 {
 			return err
 		}

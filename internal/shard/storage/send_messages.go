@@ -197,7 +197,7 @@ func (sd *send) stream(ctx context.Context, timeout time.Duration, produce func(
 			continue
 		}
 		if sd.pace != nil {
-			sd.pace.wait(ctx, b.size, sd.s.opts.CopyRate)
+			sd.pace.wait(ctx, b.size, sd.s.copyRate.Load())
 		}
 		flights = append(flights, sd.launch(ctx, b, timeout))
 	}

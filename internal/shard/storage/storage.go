@@ -54,6 +54,10 @@ type Options struct {
 // Storage is one replica of a replica set: functions over buckets over an engine. All
 // methods may be called from any goroutine.
 type Storage struct {
+	// The rates of the options, as SetRates has left them.
+	copyRate    atomic.Int64
+	compareRate atomic.Uint64
+
 	opts   Options
 	eng    engine.Engine
 	writes map[string]writeFunc
@@ -147,8 +151,23 @@ func Open(ctx context.Context, opts Options) (*Storage, error) {
 	if s.needsFence() {
 		s.fenceRecovered("asking the other replica sets")
 	}
+	s.SetRates(s.opts.CopyRate, s.opts.CompareRate)
 	s.start()
 	return s, nil
+}
+
+// SetRates changes Options.CopyRate, which must be positive, and Options.CompareRate, where 0 or less disables the
+// comparison. Moves in progress follow at once.
+func (s *Storage) SetRates(copying, comparing int64) {
+	s.copyRate.Store(copying)
+	s.compareRate.Store(uint64(max(comparing, 0)))
+}
+
+// SetMinFreeBytes changes the free disk space below which NoRoom is true, if the engine watches a disk.
+func (s *Storage) SetMinFreeBytes(n uint64) {
+	if e, ok := s.eng.(interface{ SetMinFreeBytes(uint64) }); ok {
+		e.SetMinFreeBytes(n)
+	}
 }
 
 // start begins the background work. Every member starts what only a master does, because mastership
@@ -158,7 +177,7 @@ func (s *Storage) start() {
 	background, s.stop = context.WithCancel(context.Background())
 	// Splitting is local to the replica set, so it does not depend on a Link.
 	go s.runSplitter(background)
-	if _, ok := s.opts.Link.(MemberLink); ok && s.opts.CompareRate > 0 {
+	if _, ok := s.opts.Link.(MemberLink); ok {
 		s.comparer.Go(func() { s.runCompare(background) })
 		s.comparer.Go(func() { s.runCompareAgain(background) })
 		s.comparer.Go(func() { s.runScrub(background) })

@@ -75,7 +75,7 @@ type room struct {
 	dir  string
 	stop <-chan struct{}
 	// watermark is Options.MinFreeBytes.
-	watermark uint64
+	watermark atomic.Uint64
 
 	level atomic.Int32
 	left  atomic.Uint64 // at the last look
@@ -104,6 +104,9 @@ func newRoom(fsys vfs.FS, dir string, stop <-chan struct{}) *room {
 	}
 	return r
 }
+
+// SetMinFreeBytes changes Options.MinFreeBytes.
+func (e *Engine) SetMinFreeBytes(n uint64) { e.room.watermark.Store(n) }
 
 func (r *room) now() roomLevel { return roomLevel(r.level.Load()) }
 
@@ -151,7 +154,7 @@ func (r *room) checkStart() error {
 	if err != nil {
 		return nil // not every file system knows; the next write will show
 	}
-	need := limitsOf(disk.TotalBytes, r.watermark).start
+	need := limitsOf(disk.TotalBytes, r.watermark.Load()).start
 	if disk.AvailBytes < need && r.giveUp() {
 		if disk, err = r.fs.GetDiskUsage(r.dir); err != nil {
 			return nil
@@ -171,7 +174,7 @@ func (r *room) look(atMost uint64, owed func() uint64) roomLevel {
 	if err != nil {
 		return r.now()
 	}
-	limits := limitsOf(disk.TotalBytes, r.watermark)
+	limits := limitsOf(disk.TotalBytes, r.watermark.Load())
 	r.mu.Lock()
 	left := disk.AvailBytes + r.held
 	r.mu.Unlock()
@@ -296,7 +299,7 @@ func (f *compactionFile) Write(b []byte) (int, error) {
 // rows.
 func (r *room) mayCompact() bool {
 	disk, err := r.fs.GetDiskUsage(r.dir)
-	return err != nil || disk.AvailBytes > limitsOf(disk.TotalBytes, r.watermark).compact
+	return err != nil || disk.AvailBytes > limitsOf(disk.TotalBytes, r.watermark.Load()).compact
 }
 
 // segment returns the largest size for a new log segment.

@@ -127,6 +127,9 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 		return nil, badDirectory(dir, "%s names %q as the directory of the rows", metaName, m.Rows)
 	}
 	if o.ClusterID != "" && m.ClusterID != "" && o.ClusterID != m.ClusterID {
+		if m.single() && o.Transport != nil {
+			return nil, badDirectory(dir, "it has the data of a single server, which cannot join cluster %s; build a cluster around it with: switchyard cluster init --from %s", o.ClusterID, dir)
+		}
 		return nil, badDirectory(dir, "it belongs to cluster %s, not to %s", m.ClusterID, o.ClusterID)
 	}
 	// A member that was away may have missed doublings of the number. If the machine supports them,
@@ -143,6 +146,24 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 	}
 	return m, nil
 }
+
+// DescribeSingle returns the cluster id and the bucket count with which the directory of a single node can become the
+// first member of a cluster. It only reads, so the node may be running.
+func DescribeSingle(dir string) (clusterID string, buckets uint32, err error) {
+	m, err := readMeta(vfs.Default, filepath.Join(dir, metaName))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", 0, inDirectory(dir, "it has no data of a server")
+	case err != nil:
+		return "", 0, inDirectory(dir, "%s cannot be used: %w", metaName, err)
+	case !m.single():
+		return "", 0, inDirectory(dir, "it already belongs to node %s of a cluster", raftrpc.NameOf(m.MemberID))
+	}
+	return m.ClusterID, m.BucketCount, nil
+}
+
+// single reports whether the directory has never been part of a cluster, whose members have a name in their identity.
+func (m *meta) single() bool { return uuid.Validate(m.MemberID) == nil }
 
 func readMeta(fsys vfs.FS, path string) (*meta, error) {
 	f, err := fsys.Open(path)

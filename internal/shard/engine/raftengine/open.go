@@ -100,7 +100,7 @@ func (e *Engine) open(ctx context.Context) error {
 		return err
 	}
 	e.room = newRoom(e.fs, dir, e.stop)
-	e.room.watermark = e.opts.MinFreeBytes
+	e.SetMinFreeBytes(e.opts.MinFreeBytes)
 	if err := e.room.checkStart(); err != nil {
 		return err
 	}

@@ -77,6 +77,11 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
+// Configure replaces Options.Threshold and Options.Limits.
+func (n *Node) Configure(threshold float64, limits rebalancer.Limits) {
+	n.rebalancer.Configure(threshold, limits)
+}
+
 // Status returns what this node's rebalancer does.
 func (n *Node) Status() rebalancer.Status {
 	st := n.rebalancer.Status()

@@ -1,0 +1,177 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// reloadable reports whether a setting can change while the node runs.
+func reloadable(name string) bool {
+	switch name {
+	case "log.level", "shutdown_timeout", "auto_create_queues",
+		"storage.min_free_bytes", "storage.copy_bytes_per_second", "storage.compare_bytes_per_second":
+		return true
+	case "limits.request_bytes", "limits.batch_items", "limits.header_count":
+		return false // the decoders of the transports are built for them
+	}
+	return strings.HasPrefix(name, "limits.") || strings.HasPrefix(name, "rebalancer.")
+}
+
+// boundToData has the settings for which a restart is not enough, with what it takes instead.
+var boundToData = map[string]string{
+	"bucket_count":        "can only be doubled, see: switchyard shard split --help",
+	"cluster.id":          "is fixed for a data directory",
+	"cluster.replica_set": "is fixed for a data directory",
+	"node.name":           "is fixed for a data directory",
+}
+
+// Change is a setting that Reload has changed. The values are written as in a file.
+type Change struct{ Setting, From, To string }
+
+// changesTo compares two configurations. The error names all settings that a running node cannot change, but not
+// their values, since some are secrets.
+func (c Config) changesTo(next Config) ([]Change, error) {
+	var changes []Change
+	var refused []string
+	for _, s := range Settings() {
+		from, to := written(reflect.ValueOf(c).FieldByIndex(s.index)), written(reflect.ValueOf(next).FieldByIndex(s.index))
+		switch {
+		case from == to:
+		case s.Reloadable:
+			changes = append(changes, Change{s.Name, from, to})
+		case boundToData[s.Name] != "":
+			refused = append(refused, s.Name+" "+boundToData[s.Name])
+		default:
+			refused = append(refused, s.Name+" needs a restart")
+		}
+	}
+	if refused != nil {
+		return nil, errors.New(strings.Join(refused, "; "))
+	}
+	return changes, nil
+}
+
+// SetConfigSource sets the function from which Reload, and so `switchyard reload`, gets the new configuration.
+func (s *Server) SetConfigSource(load func() (Config, error)) {
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	s.source = load
+}
+
+// Reload reads the configuration from its source, applies it to the running node, and logs and returns what has
+// changed. It applies all changes or none: if the configuration is invalid, or differs in a setting that is not
+// [Setting.Reloadable], the error says so and the node continues as before. log.level can only change if the node's
+// logger came from [Config.NewLogger]. Reload is safe for concurrent use.
+func (s *Server) Reload() ([]Change, error) {
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	changes, err := s.reload()
+	if err != nil {
+		s.logger.Error("the configuration was not reloaded", "err", err)
+		return nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	s.logger.Info("configuration reloaded", "changes", len(changes))
+	for _, c := range changes {
+		s.logger.Info("setting changed", "setting", c.Setting, "from", c.From, "to", c.To)
+	}
+	return changes, nil
+}
+
+func (s *Server) reload() ([]Change, error) {
+	if s.source == nil {
+		return nil, errors.New("this node was started without a configuration file")
+	}
+	next, err := s.source()
+	if err != nil {
+		return nil, err
+	}
+	if err := next.Validate(); err != nil {
+		return nil, err
+	}
+	old := s.current.Load()
+	changes, err := old.changesTo(next)
+	if err != nil {
+		return nil, err
+	}
+	// This is the last step that can be refused, so it comes before the others.
+	if next.Log.Level != old.Log.Level {
+		h, ok := s.logger.Handler().(leveledHandler)
+		if !ok {
+			return nil, errors.New("log.level is decided by the program that runs this node")
+		}
+		level, _ := next.Log.level() // validated above
+		h.level.Set(level)
+	}
+	s.frontend.SetLimits(next.Limits)
+	s.core.Reconfigure(next)
+	s.current.Store(&next)
+	return changes, nil
+}
+
+// leveledHandler is the handler of NewLogger, whose level Reload can change.
+type leveledHandler struct {
+	slog.Handler
+	level *slog.LevelVar
+}
+
+// Reconfigure implements core.
+func (n *node) Reconfigure(c Config) {
+	n.SetAutoCreate(c.AutoCreateQueues)
+	c.Storage.applyTo(n.storage)
+}
+
+// Reconfigure implements core.
+func (n *member) Reconfigure(c Config) {
+	n.queues.SetAutoCreate(c.AutoCreateQueues)
+	if n.storage != nil {
+		c.Storage.applyTo(n.storage)
+		n.rebalancer.Configure(c.Rebalancer.Threshold, c.Rebalancer.limits())
+	}
+}
+
+func (c StorageConfig) applyTo(s *storage.Storage) {
+	s.SetRates(c.CopyBytesPerSecond, c.CompareBytesPerSecond)
+	s.SetMinFreeBytes(uint64(c.MinFreeBytes))
+}
+
+func (c RebalancerConfig) limits() rebalancer.Limits {
+	return rebalancer.Limits{MaxSending: c.MaxSending, MaxReceiving: c.MaxReceiving, MaxSendingBytes: c.MaxSendingBytes, BusyShare: c.BusyShare}
+}
+
+// operators adds the call that concerns this node alone to those of the cluster.
+type operators struct {
+	v1.ClusterServiceServer
+	server *Server
+}
+
+func (s *Server) operators() v1.ClusterServiceServer {
+	if s.core.Cluster() == nil {
+		return nil
+	}
+	return operators{s.core.Cluster(), s}
+}
+
+// ReloadConfig implements v1.ClusterServiceServer.
+func (o operators) ReloadConfig(context.Context, *v1.ReloadConfigRequest) (*v1.ReloadConfigResponse, error) {
+	changes, err := o.server.Reload()
+	if err != nil {
+		return nil, reason.New(codes.FailedPrecondition, shard.InvalidConfig.String(), nil, "%v", err)
+	}
+	resp := &v1.ReloadConfigResponse{}
+	for _, c := range changes {
+		resp.Changes = append(resp.Changes, &v1.SettingChange{Setting: c.Setting, From: c.From, To: c.To})
+	}
+	return resp, nil
+}
