@@ -65,6 +65,9 @@ func countWaste(ctx context.Context, err error, n int) {
 // healthBytes limits the requests of health checks, which anybody may send.
 const healthBytes = 1 << 10
 
+// pollBytes limits the request of a poll. A poll holds its memory while it waits, so padded ones could use up the budget.
+func pollBytes(l *api.Limits) int { return min(l.RequestBytes, 2<<10+2*(l.NameBytes+l.IdentityBytes)) }
+
 // cost says how the calls of a method count against the memory budget.
 type cost struct {
 	limits   api.Limits
@@ -81,6 +84,8 @@ func costOf(method string, limits api.Limits) *cost {
 	switch {
 	case isHealth(method):
 		limits.RequestBytes = healthBytes
+	case method == v1.TaskService_PollTasks_FullMethodName, method == v1.CallService_PollCalls_FullMethodName:
+		limits.RequestBytes = pollBytes(&limits)
 	case !ofFrontend(method):
 		// The lists in operators' calls are not batches of tasks, so a low limit for those must not affect them.
 		limits.BatchItems = max(limits.BatchItems, api.DefaultLimits().BatchItems)

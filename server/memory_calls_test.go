@@ -119,3 +119,18 @@ func TestLink_aHugeCredentialEndsTheConnection(t *testing.T) {
 	require.Error(t, err)
 	require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
 }
+
+func TestMemory_paddedPollsAreRefused(t *testing.T) {
+	s := start(t, newTinyCore(), nil)
+	poll, padded := v1.TaskService_PollTasks_FullMethodName, bytes.Repeat(hostile.EmptyTasks(0), 4000)
+	for _, data := range [][]byte{
+		hostile.Link(1, poll, padded, 0),
+		hostile.HTTP("POST "+queuePath+"/tasks:poll", []byte("{}"+strings.Repeat(" ", 10_000)), 0),
+	} {
+		c := hostile.Send(t, s.Addr(), data)
+		for answer := new(bytes.Buffer); !strings.Contains(answer.String(), "REQUEST_TOO_LARGE"); {
+			_, err := io.CopyN(answer, c, 1)
+			require.NoError(t, err, answer)
+		}
+	}
+}

@@ -21,7 +21,12 @@ import (
 // admitBody reads the body of a request if there is room for it, and holds the memory that its call needs.
 func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body []byte, work budget.Hold, err error) {
 	// Bytes in JSON are base64, 4 for 3.
-	limit := int64(limits.RequestBytes)/3*4 + 64<<10
+	most := limits.RequestBytes
+	limit := int64(most)/3*4 + 64<<10
+	if strings.HasSuffix(r.URL.Path, ":poll") {
+		most = pollBytes(limits)
+		limit = int64(most)
+	}
 	account, source := originOf(r.Context()).account, http.MaxBytesReader(w, r.Body, limit)
 	refuse := func(err error) ([]byte, budget.Hold, error) {
 		// Many clients read the response only after they have sent the whole request.
@@ -32,7 +37,7 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 	}
 	if r.ContentLength > limit {
 		account.Waste(int(limit))
-		return refuse(requestTooLarge(limits.RequestBytes))
+		return refuse(requestTooLarge(most))
 	}
 	var transfer budget.Hold
 	defer transfer.Release()
@@ -49,7 +54,7 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 	}
 	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
 		account.Waste(int(limit))
-		return nil, work, requestTooLarge(limits.RequestBytes)
+		return nil, work, requestTooLarge(most)
 	}
 	if err != io.EOF {
 		w.Header().Set("Connection", "close")

@@ -23,8 +23,8 @@ func reloadable(name string) bool {
 	case "log.level", "shutdown_timeout", "auto_create_queues",
 		"storage.min_free_bytes", "storage.copy_bytes_per_second", "storage.compare_bytes_per_second":
 		return true
-	case "limits.request_bytes", "limits.batch_items", "limits.header_count":
-		return false // the decoders of the transports are built for them
+	case "limits.request_bytes", "limits.batch_items", "limits.header_count", "limits.payload_bytes", "limits.name_bytes", "limits.identity_bytes":
+		return false // the transports size their buffers and the memory of calls by them
 	}
 	return strings.HasPrefix(name, "limits.") || strings.HasPrefix(name, "rebalancer.")
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -100,6 +101,8 @@ type Client struct {
 	wanted  chan struct{} // somebody waits for the next look
 	sure    bool          // the bucket_count is that of a node that knew all buckets; only follow uses it
 
+	disabled atomic.Bool
+
 	mu            sync.Mutex
 	closed        bool
 	undiscovering bool // see SetDiscovery
@@ -154,6 +157,10 @@ func (c *Client) newRoute(buckets uint32) (*route, error) {
 	return &route{Router: r}, err
 }
 
+// SetEnabled turns the client off and on again, for example for maintenance. While it is off, new calls fail with
+// [Disabled]. Calls in progress and references continue, and the client keeps following the cluster.
+func (c *Client) SetEnabled(on bool) { c.disabled.Store(!on) }
+
 // Close closes the connections. Calls in progress fail, and Close waits for
 // them.
 func (c *Client) Close() error {
@@ -195,6 +202,9 @@ func (c *Client) within(ctx context.Context) (context.Context, context.CancelFun
 // bucket_count, the client has missed a change of the cluster: nothing was done, and the call is made again
 // after the next look.
 func (c *Client) do(ctx context.Context, call func(context.Context, *router.Router) error) error {
+	if c.disabled.Load() {
+		return &shard.Error{Code: shard.RouterIsDisabled}
+	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	for {

@@ -34,6 +34,11 @@ func TestClient_callsFunctionsWhereTheRowsAre(t *testing.T) {
 			t.Fatalf("%s: %v, %v", key, n, err)
 		}
 	}
+	client.SetEnabled(false)
+	if _, err := client.Call(ctx, store.Key("key 7"), "test.count", []byte("key 7")); !errors.Is(err, store.Disabled) {
+		t.Errorf("a call of a disabled client: %v", err)
+	}
+	client.SetEnabled(true)
 	if n, err := client.Read(ctx, store.Key("key 7"), "test.counted", []byte("key 7")); err != nil || number(n) != 2 {
 		t.Errorf("read: %v, %v", n, err)
 	}

@@ -49,12 +49,14 @@ const (
 	// RefLost means that a [Ref] may have ended early, because the master changed
 	// or could not be reached. The bucket may have moved.
 	RefLost
+	// Disabled means that nothing was done, because of [Client.SetEnabled].
+	Disabled
 )
 
 var codeNames = map[Code]string{
 	Unavailable: "unavailable", OutcomeUnknown: "outcome unknown", Overloaded: "overloaded", FunctionNotFound: "function not found",
 	FunctionFailed: "function failed", InvalidArguments: "invalid arguments", InvalidOptions: "invalid options", Closed: "closed",
-	RefLost: "reference lost",
+	RefLost: "reference lost", Disabled: "disabled",
 }
 
 // Error returns the name of the code.
@@ -89,6 +91,7 @@ var codes = map[shard.Code]Code{
 	shard.ArgumentsTooLarge: InvalidArguments,
 	shard.InvalidArguments:  InvalidArguments,
 	shard.InvalidConfig:     InvalidOptions,
+	shard.RouterIsDisabled:  Disabled,
 	shard.NoSuchReplicaSet:  InvalidArguments,
 }
 

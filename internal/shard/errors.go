@@ -46,7 +46,7 @@ const (
 	UnreachableReplica Code = 14
 	// LowRedundancy: fewer replicas than configured are alive.
 	LowRedundancy Code = 15
-	// InvalidRebalancing: more than one rebalancer is at work.
+	// InvalidRebalancing: a replica set sends and receives buckets at the same time.
 	InvalidRebalancing Code = 16
 	// SuboptimalReplica: calls go to another replica than the preferred one.
 	SuboptimalReplica Code = 17
@@ -72,7 +72,7 @@ const (
 	StorageRefDelete Code = 29
 	// BucketReceiveData: the rows that came for a bucket cannot be used.
 	BucketReceiveData Code = 30
-	// ReplicaSetInBackoff: the replica set failed a moment ago and is left alone.
+	// ReplicaSetInBackoff: the members that could have served a call were all disabled.
 	ReplicaSetInBackoff Code = 32
 	// StorageIsDisabled: the storage takes no calls at the moment.
 	StorageIsDisabled Code = 33
@@ -139,7 +139,7 @@ var codeTable = map[Code]codeInfo{
 	HighReplicationLag:    {"HIGH_REPLICATION_LAG", reason.Internal, "the replica is far behind its master"},
 	UnreachableReplica:    {"UNREACHABLE_REPLICA", reason.Internal, "a replica does not answer"},
 	LowRedundancy:         {"LOW_REDUNDANCY", reason.Internal, "some members are missing"},
-	InvalidRebalancing:    {"INVALID_REBALANCING", reason.Internal, "more than one rebalancer is active"},
+	InvalidRebalancing:    {"INVALID_REBALANCING", reason.Internal, "buckets are being sent and received at the same time"},
 	SuboptimalReplica:     {"SUBOPTIMAL_REPLICA", reason.Internal, "calls do not go to the preferred replica"},
 	UnknownBuckets:        {"UNKNOWN_BUCKETS", reason.Internal, "the location of some buckets is unknown"},
 	ReplicaSetIsLocked:    {"REPLICASET_IS_LOCKED", reason.Internal, "the replica set is locked"},
@@ -152,7 +152,7 @@ var codeTable = map[Code]codeInfo{
 	StorageRefUse:         {"STORAGE_REF_USE", reason.Internal, "the reference cannot be used"},
 	StorageRefDelete:      {"STORAGE_REF_DEL", reason.Internal, "the reference cannot be released"},
 	BucketReceiveData:     {"BUCKET_RECV_DATA_ERROR", reason.Internal, "the rows received for the bucket cannot be used"},
-	ReplicaSetInBackoff:   {"REPLICASET_IN_BACKOFF", reason.NotReady, "the replica set failed a moment ago"},
+	ReplicaSetInBackoff:   {"REPLICASET_IN_BACKOFF", reason.NotReady, "no member of the replica set accepts the call"},
 	StorageIsDisabled:     {"STORAGE_IS_DISABLED", reason.NotReady, "the storage currently accepts no calls"},
 	BucketIsCorrupted:     {"BUCKET_IS_CORRUPTED", reason.StorageFailed, "the bucket's state is inconsistent"},
 	RouterIsDisabled:      {"ROUTER_IS_DISABLED", reason.NotReady, "the router currently accepts no calls"},

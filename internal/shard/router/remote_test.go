@@ -455,3 +455,13 @@ func contains(s, part string) bool {
 	}
 	return false
 }
+
+func TestRemote_aSetOfDisabledMembersIsInBackoff(t *testing.T) {
+	t.Parallel()
+	g := newCluster(t, 1, "a")[0]
+	r := newRemoteRouter(t, Options{}, g)
+	if err := g.nodes[0].server.Drain(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	callUntilDeadline(t, r, 3, CallRW, storage.KVPut, putArgs("k", "w"), shard.ReplicaSetInBackoff)
+}

@@ -376,6 +376,10 @@ func (r *Router) late(ctx context.Context, t *try, start time.Time) error {
 		return t.err
 	}
 	c := *e
+	// One disabled member is no reason to fail. The call has waited in vain for another to take over.
+	if errors.Is(e, shard.StorageIsDisabled) {
+		c = shard.Error{Code: shard.ReplicaSetInBackoff, Bucket: e.Bucket, ReplicaSet: e.ReplicaSet, Err: e}
+	}
 	if c.Reason != "" {
 		c.Reason += "; "
 	}
@@ -412,5 +416,5 @@ var advice = map[shard.Code]string{
 	shard.UnreachableMaster:     "check whether the master is running and can be reached from here",
 	shard.UnreachableReplicaSet: "check whether its nodes are running and can be reached from here",
 	shard.NoRouteToBucket:       "check the replica sets that do not answer",
-	shard.StorageIsDisabled:     "the node is stopping or starting",
+	shard.ReplicaSetInBackoff:   "its nodes are stopping or starting",
 }

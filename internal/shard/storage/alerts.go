@@ -58,6 +58,10 @@ func (a *alerts) expire() {
 func (s *Storage) Alerts() (out []*v1.StorageAlert) {
 	if s.Status().State == engine.Master {
 		out = s.differenceAlerts()
+		if s.sendsAndReceives() {
+			out = append(out, &v1.StorageAlert{Level: alertYellow, Code: int32(shard.InvalidRebalancing),
+				Text: "the replica set sends and receives buckets at the same time, which no plan of the rebalancer does; moves by hand may be working against it"})
+		}
 		if s.NoRoom() {
 			out = append(out, &v1.StorageAlert{Level: alertRed, Code: int32(shard.DiskFull),
 				Text: "the replica set accepts no new tasks, because its disks are nearly full; process or purge tasks, or free space on the disks"})
@@ -75,4 +79,13 @@ func (s *Storage) Alerts() (out []*v1.StorageAlert) {
 		out = append(out, a.items[name].told)
 	}
 	return out
+}
+
+func (s *Storage) sendsAndReceives() bool {
+	var sends, receives bool
+	for _, row := range s.table.special() {
+		receives = receives || row.State == shard.Receiving
+		sends = sends || row.State != shard.Receiving && row.Moving()
+	}
+	return sends && receives
 }

@@ -18,6 +18,8 @@ import (
 
 // cluster is several replica sets of one in this process. Messages between them can be lost.
 type cluster struct {
+	wrap func(engine.Engine) engine.Engine // optional, for the sets that are opened from now on
+
 	t    testing.TB
 	n    uint32
 	dirs map[string]string // empty for memory
@@ -83,7 +85,11 @@ func (c *cluster) open(name string) *Storage {
 	s, err := Open(testContext(c.t), Options{
 		Registry: registry, BucketCount: c.n, ReplicaSet: name, Link: clusterLink{c}, PauseTime: 20 * time.Second,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return raftengine.Open(ctx, raftengine.Options{Dir: dir, Memory: dir == "", Machine: m, BucketCount: c.n})
+			e, err := raftengine.Open(ctx, raftengine.Options{Dir: dir, Memory: dir == "", Machine: m, BucketCount: c.n})
+			if err == nil && c.wrap != nil {
+				return c.wrap(e), nil
+			}
+			return e, err
 		},
 	})
 	if err != nil {

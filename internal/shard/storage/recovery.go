@@ -203,7 +203,7 @@ func (s *Storage) warn(key recoveryKey, n int, err error) {
 	// A peer that is down fails every task, twice a second.
 	if now := time.Now(); now.Sub(s.recovery.warned) > 10*time.Second {
 		s.recovery.warned = now
-		s.opts.Logger.Warn("moves are waiting for another replica set", "replica_set", s.opts.ReplicaSet, "peer", key.peer, "what", key.task.String(), "buckets", n, "err", err)
+		s.opts.Logger.Warn("moves cannot be finished yet", "replica_set", s.opts.ReplicaSet, "peer", key.peer, "what", key.task.String(), "buckets", n, "err", err)
 	}
 }
 
@@ -224,12 +224,23 @@ func (s *Storage) recoveryTask(ctx context.Context, key recoveryKey, items []ste
 		return s.recoverByAsking(ctx, key.peer, items)
 	case shard.RecoverDelete:
 		_, err := s.propose(ctx, step{kind: shard.EventDeleted, items: items})
-		return err
+		return s.collectFailed(items, err)
 	case shard.RecoverForget:
 		_, err := s.propose(ctx, step{kind: shard.EventForget, items: items})
 		return err
 	}
 	return nil
+}
+
+// collectFailed reports an error of cleaning up after moves. The alert lasts for as long as the attempts keep failing.
+func (s *Storage) collectFailed(items []stepItem, err error) error {
+	// After a change of master, the new one cleans up.
+	if err == nil || s.Status().State != engine.Master {
+		return err
+	}
+	failed := &shard.Error{Code: shard.BucketGC, Bucket: items[0].bucket, ReplicaSet: s.opts.ReplicaSet, Err: err}
+	s.alerts.set("collect", 3*recoveryTime, alertYellow, shard.BucketGC, failed.Error())
+	return failed
 }
 
 func (s *Storage) deliverItems(ctx context.Context, kind v1.TransferKind, to string, items []stepItem) (*v1.TransferResponse, error) {
@@ -263,7 +274,7 @@ func (s *Storage) recoverByCommit(ctx context.Context, peer string, items []step
 	s.recovery.mu.Unlock()
 	if len(collect) > 0 {
 		if _, err := s.propose(ctx, step{kind: shard.EventCollect, items: collect}); err != nil {
-			return err
+			return s.collectFailed(collect, err)
 		}
 		// The rows can be deleted right away.
 		s.wake()
