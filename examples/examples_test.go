@@ -88,12 +88,10 @@ func TestTyped(t *testing.T) {
 	}
 }
 
+var bandsOutput = []string{"all advances: 450", "before 1980: [{Can 1968} {Queen 1970} {ABBA 1972}] rows examined: 3"}
+
 func TestBands(t *testing.T) {
-	got := runExample(t, "bands", "-bands", "60")
-	want := []string{
-		"Band 7 plays jazz since 1957", "each of three replica sets has 20 buckets",
-		"folk: 20 bands", "folk: 40 bands", "jazz: 20 bands", "jazz: 40 bands", "polka: 20 bands", "polka: 40 bands",
-	}
+	got, want := runExample(t, "bands", []string{}...), bandsOutput
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

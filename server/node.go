@@ -14,6 +14,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/crud"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
@@ -113,8 +114,9 @@ func functions(quotas *namespaces.Service, register []func(*store.Functions)) *s
 	matching.RegisterFunctions(r)
 	keys.Register(r)
 	quotas.Register(r)
-	r.MarkInternal()
 	own := storehook.Functions(r).(*store.Functions)
+	crud.Register(own)
+	r.MarkInternal()
 	for _, add := range register {
 		add(own)
 	}

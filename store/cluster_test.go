@@ -42,10 +42,12 @@ type cluster struct {
 	stops   map[string]func()
 	public  []string
 	probe   probe
+
+	register func(*store.Functions) // for the nodes that start next
 }
 
 func newCluster(t testing.TB) *cluster {
-	return &cluster{t: t, configs: map[string]server.Config{}, stops: map[string]func(){}}
+	return &cluster{t: t, register: register, configs: map[string]server.Config{}, stops: map[string]func(){}}
 }
 
 // add starts a node, which has a replica set of the same name unless change says otherwise.
@@ -72,7 +74,7 @@ func (c *cluster) add(name string, change ...func(*server.Config)) {
 
 func (c *cluster) start(config server.Config) {
 	c.t.Helper()
-	node, err := server.New(config, nil, c.probe.register(config.Node.Name), register)
+	node, err := server.New(config, nil, c.probe.register(config.Node.Name), c.register)
 	if err != nil {
 		c.t.Fatal(err)
 	}

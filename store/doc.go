@@ -15,6 +15,6 @@
 //	client, err := store.Dial(ctx, store.Options{Addresses: []string{"10.0.0.1:7481"}})
 //	_, err = client.Call(ctx, store.Key("Can"), "bands.put", []byte("Can\x00krautrock"))
 //
-// docs/sharding.md describes the guarantees of the store. examples/bands is a
-// complete program.
+// For tables with indexes and queries, use package store/space on top of this
+// one. docs/store.md is the guide to both.
 package store

@@ -5,32 +5,17 @@ import (
 	"fmt"
 	"log"
 
-	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/store"
+	"github.com/switchyard-dev/switchyard/store/storetest"
 )
 
 // openBank starts a cluster of one node with the function bank.deposit and those of more, and connects to it.
 func openBank(more ...func(*store.Functions)) (ctx context.Context, client *store.Client, stop func()) {
-	config := server.DefaultConfig()
-	config.Listen, config.Memory, config.BucketCount = "127.0.0.1:0", true, 4
-	config.Node.Name, config.Cluster.ID, config.Cluster.ReplicaSet = "n1", "bank", "s1"
-	config.Cluster.Listen, config.Cluster.Gossip = "127.0.0.1:0", "127.0.0.1:0"
-	node, err := server.New(config, nil, append(more, func(f *store.Functions) { f.Register("bank.deposit", deposit) })...)
+	client, stop, err := storetest.Start(append(more, func(f *store.Functions) { f.Register("bank.deposit", deposit) })...)
 	if err != nil {
 		log.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- node.Run(ctx) }()
-	makeStore(ctx, node.AdminAddr())
-	if client, err = store.Dial(ctx, store.Options{Addresses: []string{node.ClusterAddr()}}); err != nil {
-		log.Fatal(err)
-	}
-	return ctx, client, func() {
-		client.Close()
-		cancel()
-		<-ended
-	}
+	return context.Background(), client, stop
 }
 
 func ExampleRequestID() {

@@ -6,12 +6,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
-	"github.com/switchyard-dev/switchyard/internal/storehook"
 )
-
-func init() {
-	storehook.Functions = func(r *storage.Registry) any { return &Functions{r} }
-}
 
 // Functions registers the functions of a program in the store of a node.
 // server.New passes it to the program. All nodes of a cluster must have the
@@ -45,7 +40,7 @@ func (f *Functions) Register(name string, fn WriteFunc) {
 	if fn == nil {
 		panic(fmt.Sprintf("store: function %q is nil", name))
 	}
-	f.registry.Register(name, func(tx *storage.Tx, args []byte) ([]byte, error) { return fn(Tx{tx}, args) })
+	f.registry.Register(name, func(tx *storage.Tx, args []byte) ([]byte, error) { return fn(newTx(tx), args) })
 }
 
 // RegisterRead registers a read function. See Register.
@@ -73,14 +68,18 @@ func (s Space) own() (storage.Space, error) {
 }
 
 // Tx reads and writes the rows of one bucket, for a write function. Reads
-// return the rows as they were before the function started, without its own
-// changes. A Tx can only be used while the function runs, on the goroutine of
-// the function.
+// include the function's own changes, but a Scan does not see those made while
+// it runs. A Tx can only be used while the function runs, on its goroutine.
 //
 // If a method returns an error, the function must return it. An error that
 // comes from the disk stops the member in any case, because the member can no
 // longer follow the others.
 type Tx struct{ tx *storage.Tx }
+
+func newTx(tx *storage.Tx) Tx {
+	tx.SeeOwnWrites()
+	return Tx{tx}
+}
 
 // Bucket returns the bucket on which the function was called.
 func (t Tx) Bucket() Bucket { return Bucket(t.tx.Bucket()) }

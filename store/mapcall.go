@@ -27,7 +27,7 @@ type SetReadFunc func(views []View, args []byte) (result []byte, err error)
 // RegisterSet registers a function for [Client.MapCallSets] and
 // [Client.CallSet]. See Register.
 func (f *Functions) RegisterSet(name string, fn SetWriteFunc) {
-	f.registry.RegisterSet(name, overAll(fn, func(tx *storage.Tx) Tx { return Tx{tx: tx} }))
+	f.registry.RegisterSet(name, overAll(fn, newTx))
 }
 
 // RegisterSetRead registers a function for [Client.MapReadSets] and

@@ -1,4 +1,4 @@
-// Package storehook connects package server with package store. A node has to pass its store to the
+// Package storehook connects other packages with package store. A node has to pass its store to the
 // functions of a program. Package store cannot export an API for this, because it would expose
 // internal types to users.
 package storehook
@@ -8,3 +8,13 @@ import "github.com/switchyard-dev/switchyard/internal/shard/storage"
 // Functions returns a *store.Functions that registers with r. Package store sets it when it is
 // initialised, so it is there for whoever imports store.
 var Functions func(r *storage.Registry) any
+
+// These let typed spaces use rows that package store hides from programs. It sets them too.
+var (
+	// Tx returns what a store.Tx wraps.
+	Tx func(tx any) *storage.Tx
+	// View returns what a store.View wraps.
+	View func(v any) *storage.View
+	// Key returns a store.ShardingKey with a hash.
+	Key func(hash uint32) any
+)

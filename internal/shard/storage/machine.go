@@ -101,6 +101,7 @@ func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, 
 // enter directs a transaction to the bucket of a command, if that takes writes.
 func (s *Storage) enter(tx *Tx, etx engine.Tx, cmd *engine.Command) error {
 	tx.tx, tx.r, tx.bucket, tx.time, tx.pair, tx.written = etx, etx, cmd.Bucket, cmd.Time, nil, 0
+	tx.splitting = false
 	// Most stores have never been doubled, and pay only for this test.
 	if split := s.splits.logged(); split != nil || cmd.View != 0 {
 		if err := s.aimTx(tx, split, cmd); err != nil {

@@ -116,7 +116,7 @@ func (x *rows) Scan(space Space, from, to []byte, reverse bool, fn func(key, val
 }
 
 // Tx is what a write function reads and writes: rows of one bucket. Its reads see the
-// rows as they were before the command, never the function's own writes. It is for the
+// rows as they were before the command, unless it calls SeeOwnWrites. It is for the
 // function's goroutine and time only.
 type Tx struct {
 	rows
@@ -126,6 +126,8 @@ type Tx struct {
 	pair    *pair    // what the bucket stands for, when it is being split
 	written int      // bytes of keys and values so far
 	first   *Tx      // of a command on many buckets: the one that counts for all
+
+	splitting bool // bucket_count is being doubled
 }
 
 // maxWritten limits the bytes of rows that one command may write. Without a common limit, a command
@@ -165,6 +167,7 @@ func (t *Tx) Put(space Space, hash uint32, key, value []byte) error {
 	// The sharding key itself is not stored. A split needs its hash to decide which half gets the row.
 	binary.BigEndian.PutUint32(v, hash)
 	copy(v[hashLen:], value)
+	t.noteOwn(space, key, v)
 	return nil
 }
 
@@ -182,6 +185,7 @@ func (t *Tx) place(space Space, hash uint32, key []byte) (shard.BucketID, error)
 
 // Delete deletes a row; there need not be one.
 func (t *Tx) Delete(space Space, key []byte) error {
+	t.noteOwn(space, key, nil)
 	if t.pair != nil {
 		return t.pairDelete(space, key)
 	}
@@ -201,6 +205,7 @@ func (t *Tx) Delete(space Space, key []byte) error {
 func (t *Tx) DeleteRange(space Space, from, to []byte) error {
 	t.key = appendKey(t.key[:0], t.bucket, space, from)
 	t.end = appendEnd(t.end[:0], t.bucket, space, to)
+	t.noteOwnRange(t.key, t.end)
 	if t.pair != nil {
 		return t.pairDeleteRange(t.key, t.end)
 	}

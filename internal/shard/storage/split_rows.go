@@ -172,7 +172,7 @@ func (s *Storage) aimTx(tx *Tx, st *splitState, cmd *engine.Command) error {
 	if cmd.Bucket < 1 || uint32(cmd.Bucket) > count {
 		return s.noBucket(cmd.Bucket, count)
 	}
-	if st.phase != splitting {
+	if tx.splitting = st.phase == splitting; !tx.splitting {
 		return nil
 	}
 	// Commands are applied one at a time, so they share one pair and need no allocation.

@@ -34,7 +34,7 @@ func (x *pairReader) Get(key []byte) ([]byte, bool, error) {
 	switch {
 	case err != nil:
 		return nil, false, err
-	case ok && (settled || p.mine(value)):
+	case ok && (settled || p.mine(value) || Space(k[0]) == spaceInherited):
 		return value, true, nil
 	case !settled:
 		return nil, false, nil

@@ -121,7 +121,7 @@ func (s *Storage) splitOn(tx *Tx, st *splitState, b shard.BucketID, maxRows, max
 		}
 		// Rows are collected and moved after the scan, because a transaction must not write
 		// during a scan.
-		if isUpper(hash, st.count) {
+		if isUpper(hash, st.count) || Space(key[prefixLen-1]) == spaceInherited {
 			c.moved++
 			c.bytes += uint64(len(key) + len(value))
 			moved = append(moved, aheadRow{bytes.Clone(key[prefixLen-1:]), bytes.Clone(value)})
@@ -141,7 +141,11 @@ func (s *Storage) splitOn(tx *Tx, st *splitState, b shard.BucketID, maxRows, max
 		binary.BigEndian.PutUint32(k, uint32(upper))
 		copy(k[prefixLen-1:], row.key)
 		copy(v, row.value)
-		tx.deleteRow(b, row.key)
+		if Space(row.key[0]) == spaceInherited {
+			binary.BigEndian.PutUint32(v, inheritedHash(upper))
+		} else {
+			tx.deleteRow(b, row.key)
+		}
 	}
 	c.seen += rows
 	c.key, c.done = stop, stop == nil

@@ -83,6 +83,13 @@ var Switchyard = Rules{
 		"server": 6,
 		// Data of a program's own in the store: its functions, which the server takes in, and its client.
 		"store": 6,
+		// Typed spaces: the API, its calls, the rows and indexes of a bucket, and their encoding.
+		"store/space":          6,
+		"internal/crud":        6,
+		"internal/table":       4,
+		"internal/table/tuple": 0,
+		// A node in memory, for the tests of users.
+		"store/storetest": 6,
 		// The SDK stands high so that no server package can import it. What it
 		// may import itself is limited by Client below.
 		".": 6,
@@ -150,7 +157,10 @@ var Switchyard = Rules{
 		"internal/namespaces":      {"internal/frontend"},
 		"internal/test/grpctest":   {"internal/certs"},
 		"internal/measure/loadgen": {"."},
-		"server":                   {"store"},
+		"server":                   {"store", "internal/crud"},
+		"internal/crud":            {"store"},
+		"store/space":              {"store", "internal/crud"},
+		"store/storetest":          {"store", "server"},
 		"retry/grpcretry":          {"balance/grpcbalance"},
 		"clientmetrics":            {"httpclient", "retry/grpcretry"},
 		"retry/pace":               {"retry"},

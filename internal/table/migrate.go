@@ -1,0 +1,109 @@
+package table
+
+import (
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// All other commands wait for a step, so it indexes no more than this.
+const (
+	stepRows  = 128
+	stepBytes = 256 << 10
+)
+
+// Migrated reports whether a bucket has an encoded Schema with all its indexes, or a newer version.
+// It fails if the bucket cannot be migrated to it.
+func (c *Catalog) Migrated(r Reader, schema []byte) (bool, error) {
+	_, _, done, err := c.compare(r, schema)
+	return done, err
+}
+
+func (c *Catalog) compare(r Reader, schema []byte) (has state, want *decoded, done bool, err error) {
+	if want, err = c.decode(schema); err != nil {
+		return has, nil, false, err
+	}
+	switch has, err = c.state(r, want.Name); {
+	case err != nil:
+	case has.Version > want.Version:
+		done = true
+	case has.Version < want.Version:
+		err = want.follows(&has.Schema)
+	case has.raw != want.raw:
+		err = Errorf(ErrSchema, "version %d of schema %s was stored with other spaces or indexes; increase the version", has.Version, has.Name)
+	default:
+		done = len(has.builds) == 0
+	}
+	return has, want, done, err
+}
+
+// Step takes a bucket one step towards an encoded Schema, and reports whether it has arrived.
+// Steps may be repeated, and come from several callers. tx must see its own writes.
+func (c *Catalog) Step(tx *storage.Tx, schema []byte) (done bool, err error) {
+	s, want, done, err := c.compare(tx, schema)
+	if err != nil || done {
+		return done, err
+	}
+	if s.Version < want.Version {
+		s, err = s.upgrade(tx, want)
+	} else {
+		err = s.advance(tx)
+	}
+	if err != nil {
+		return false, err
+	}
+	return len(s.builds) == 0, tx.PutInherited([]byte(s.Name), s.encode())
+}
+
+// upgrade drops the indexes that the next version lacks, and plans the builds of its new ones.
+func (s state) upgrade(tx *storage.Tx, to *decoded) (state, error) {
+	next := state{decoded: to}
+	for _, was := range s.Spaces {
+		t, now := s.table(tx, &was), to.space(was.Name)
+		for _, x := range was.Indexes {
+			if !slices.ContainsFunc(now.Indexes, x.equal) {
+				from := t.key(x, nil)
+				if err := tx.DeleteRange(storage.SpaceTables, from, prefixEnd(from)); err != nil {
+					return s, err
+				}
+			} else if b := t.building(x); b != nil {
+				next.builds = append(next.builds, *b)
+			}
+		}
+		for _, x := range now.Indexes {
+			if !slices.ContainsFunc(was.Indexes, x.equal) {
+				next.builds = append(next.builds, build{Space: was.Name, Index: x.Name})
+			}
+		}
+	}
+	return next, nil
+}
+
+// advance indexes some more rows for the first build.
+func (s *state) advance(tx *storage.Tx) error {
+	b := &s.builds[0]
+	t := s.table(tx, s.space(b.Space))
+	x, _ := t.space.Index(b.Index)
+	keys := &cursor{t: t, from: t.key(Index{}, b.From), to: prefixEnd(t.key(Index{}, nil)), batch: stepRows}
+	for rows, size := 0, 0; ; rows++ {
+		if ok, err := keys.next(); err != nil || !ok {
+			s.builds = s.builds[1:]
+			return err
+		}
+		if rows == stepRows || size >= stepBytes {
+			b.From = keys.at.key
+			return nil
+		}
+		row, err := keys.row()
+		if err != nil {
+			return err
+		}
+		size += row.size()
+		if err := t.admit(x, row); err != nil {
+			return err
+		}
+		if err := tx.Put(storage.SpaceTables, row.Hash, t.entry(x, row), keys.at.key); err != nil {
+			return err
+		}
+	}
+}

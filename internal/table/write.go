@@ -1,0 +1,157 @@
+package table
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/table/tuple"
+)
+
+// Verb says what a Request does.
+type Verb uint8
+
+// These are the verbs. All but Get are writes.
+const (
+	Get Verb = iota
+	Insert
+	Replace
+	Upsert
+	Update
+	Delete
+)
+
+// Request concerns one row.
+type Request struct {
+	Ref  Ref
+	Verb Verb
+	// Row has the fields that the caller knows. Get, Update and Delete use only those of the key.
+	Row     Row
+	Changes []Change
+}
+
+// Change sets a field, or adds to it. An amount is an int64, or a float64 for floats.
+type Change struct {
+	Field int
+	Add   bool
+	Value []byte
+}
+
+// Do carries out a request, and returns the row that it has read, written or deleted. For a
+// write, r must be a *storage.Tx that sees its own writes. After an error, nothing has changed.
+func (c *Catalog) Do(r Reader, q Request) (*Row, error) {
+	t, err := c.Open(r, q.Ref)
+	if err != nil {
+		return nil, err
+	}
+	tx, writable := r.(*storage.Tx)
+	if q.Verb != Get && !writable {
+		return nil, Errorf(ErrInvalid, "a read function cannot write to space %s", t.space.Name)
+	}
+	if q.Verb > Delete || len(q.Row.Fields) != q.Ref.Fields {
+		return nil, Errorf(ErrInvalid, "malformed request")
+	}
+	row := t.pad(&q.Row)
+	key := row.Join(t.space.Key)
+	old, err := t.Get(key)
+	switch {
+	case err != nil:
+		return nil, err
+	case old == nil && (q.Verb == Get || q.Verb == Update || q.Verb == Delete):
+		return nil, Errorf(ErrNotFound, "space %s has no %s", t.space.Name, t.show(row, t.space.Key))
+	case old == nil:
+	case q.Verb == Get:
+		return old, nil
+	case q.Verb == Delete:
+		return old, t.replace(tx, key, old, nil)
+	case q.Verb == Insert:
+		return nil, Errorf(ErrDuplicate, "space %s already has %s", t.space.Name, t.show(row, t.space.Key))
+	case q.Verb == Replace:
+		// An older program must not erase the fields that it does not know.
+		copy(row.Fields[q.Ref.Fields:], old.Fields[q.Ref.Fields:])
+	default:
+		if row, err = t.changed(old, q.Changes); err != nil {
+			return nil, err
+		}
+	}
+	return row, t.replace(tx, key, old, row)
+}
+
+func (t *Table) changed(old *Row, changes []Change) (*Row, error) {
+	row := &Row{old.Hash, slices.Clone(old.Fields)}
+	for _, c := range changes {
+		if c.Field < 0 || c.Field >= len(row.Fields) {
+			return nil, Errorf(ErrInvalid, "space %s has no field %d", t.space.Name, c.Field)
+		}
+		f := t.space.Fields[c.Field]
+		if c.Add {
+			var ok bool
+			if c.Value, ok = add(f.Type, row.Fields[c.Field], c.Value); !ok {
+				return nil, Errorf(ErrInvalid, "field %s of space %s: the sum is not a value of type %s", f.Name, t.space.Name, f.Type)
+			}
+		}
+		row.Fields[c.Field] = c.Value
+	}
+	if !bytes.Equal(row.Join(t.space.Key), old.Join(t.space.Key)) {
+		return nil, Errorf(ErrInvalid, "the primary key of space %s cannot be changed; delete the row and insert another", t.space.Name)
+	}
+	return row, nil
+}
+
+// number splits a type such as "int32".
+func number(fieldType string) (kind string, bits int) {
+	kind = strings.TrimRight(fieldType, "0123456789")
+	bits, _ = strconv.Atoi(fieldType[len(kind):])
+	return kind, bits
+}
+
+// add returns a sum, and whether it fits the type.
+func add(fieldType string, value, amount []byte) ([]byte, bool) {
+	n, bad := tuple.Unmarshal[int64](amount)
+	sum := big.NewInt(n)
+	switch kind, bits := number(fieldType); kind {
+	case "int":
+		v, err := tuple.Unmarshal[int64](value)
+		sum.Add(sum, big.NewInt(v))
+		high := sum.Int64() >> uint(bits-1)
+		return tuple.Marshal(sum.Int64()), cmp.Or(bad, err) == nil && sum.IsInt64() && (high == 0 || high == -1)
+	case "uint":
+		v, err := tuple.Unmarshal[uint64](value)
+		sum.Add(sum, new(big.Int).SetUint64(v))
+		return tuple.Marshal(sum.Uint64()), cmp.Or(bad, err) == nil && sum.Sign() >= 0 && sum.BitLen() <= bits
+	case "float":
+		v, err := tuple.Unmarshal[float64](value)
+		f, bad := tuple.Unmarshal[float64](amount)
+		if v += f; bits == 32 {
+			v = float64(float32(v))
+		}
+		return tuple.Marshal(v), cmp.Or(bad, err) == nil && !math.IsNaN(v) && !math.IsInf(v, 0)
+	}
+	return nil, false
+}
+
+// show formats some fields of a row for an error.
+func (t *Table) show(row *Row, parts []int) string {
+	var all []string
+	for _, i := range parts {
+		f, b := t.space.Fields[i], row.Fields[i]
+		var v any = fmt.Sprintf("%.32x", b)
+		switch kind, _ := number(f.Type); kind {
+		case "int":
+			v, _ = tuple.Unmarshal[int64](b)
+		case "uint":
+			v, _ = tuple.Unmarshal[uint64](b)
+		case "string", "bytes":
+			text, _ := tuple.Unmarshal[string](b)
+			v = fmt.Sprintf("%.64q", text)
+		}
+		all = append(all, fmt.Sprintf("%s=%v", f.Name, v))
+	}
+	return "(" + strings.Join(all, ", ") + ")"
+}

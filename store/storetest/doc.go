@@ -1,0 +1,2 @@
+// Package storetest runs a store in memory, for tests and examples.
+package storetest
