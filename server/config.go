@@ -218,7 +218,7 @@ func DefaultConfig() Config {
 			SnapshotLogBytes:   128 << 20,
 			InFlightCommands:   16384,
 			InFlightBytes:      256 << 20,
-			CopyBytesPerSecond: 90 << 20,
+			CopyBytesPerSecond: 320 << 20,
 
 			CompareBytesPerSecond: 4 << 20,
 		},

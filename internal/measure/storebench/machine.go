@@ -13,6 +13,7 @@ import (
 type machine struct {
 	at        time.Time
 	own, busy time.Duration
+	written   int64 // bytes that this process has written to disks
 }
 
 // look reads the counters of Linux; elsewhere the machine looks idle but for this process.
@@ -21,6 +22,7 @@ func look() machine {
 	var u unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &u) == nil {
 		m.own = time.Duration(u.Utime.Nano() + u.Stime.Nano())
+		m.written = int64(u.Oublock) * 512
 	}
 	m.busy = m.own
 	stat, err := os.ReadFile("/proc/stat")

@@ -36,6 +36,7 @@ type moves struct {
 	rowBytes        int
 	runs            int
 	warm            bool
+	usual           time.Duration
 	calm            float64
 	copyRate        int64
 	trace, profile  string
@@ -54,6 +55,7 @@ func (o *moves) flags(f *flag.FlagSet) {
 	f.IntVar(&o.rowBytes, "row", 1024, "bytes of a row's value")
 	f.Int64Var(&o.copyRate, "copy", 0, "MiB/s that are copied at most (default: that of a storage)")
 	f.IntVar(&o.runs, "runs", 5, "moves of each size")
+	f.DurationVar(&o.usual, "usual", 10*time.Second, "how long calls are timed before the first move, for their usual p99.9")
 	f.BoolVar(&o.warm, "warm", true, "move the bucket there and back first: on new nodes the files of the log still grow")
 	f.Float64Var(&o.calm, "calm", 100, "moves during which other processes use more processors than this do not count; up to four times as many are made")
 }
@@ -217,19 +219,34 @@ func (b *bench) settle(ctx context.Context) error {
 
 // moved is what one move has shown.
 type moved struct {
-	writes, reads           window
-	quietWrites, quietReads window // as long before it, without a move
-	took                    time.Duration
-	waited, tries, most     int
-	own, others             float64 // processors used meanwhile
+	writes, reads       window
+	took                time.Duration
+	waited, tries, most int
+	own, others         float64       // processors used meanwhile
+	cpu                 time.Duration // of this process, until the source has deleted its rows
+	written             int64         // bytes, in the same time
 }
 
 func (m moved) gap() time.Duration   { return m.writes.gap }
 func (m moved) stall() time.Duration { return m.reads.quantile(1) }
 
-const sizesHead = `| members | bucket | longest without a write: median (worst) | slowest read: median (worst) | the same without a move: write | read | copied | tries per waiting call | failed calls |
-|---|---|---|---|---|---|---|---|---|
+// afterMove is how long compactions get to finish before anything is measured.
+const afterMove = time.Second
+
+const sizesHead = `| members | bucket | slowest write: median (worst) | usual p99.9 (slowest) | ratio | slowest read | usual p99.9 (slowest) | ratio | longest without a write | copied | processor time | written | tries per waiting call | failed calls |
+|---|---|---|---|---|---|---|---|---|---|---|---|---|---|
 `
+
+// against returns three cells that compare the slowest call of each move with the usual p99.9.
+func against(usual window, runs []moved, slowest func(moved) time.Duration) string {
+	var worst time.Duration
+	for _, m := range runs {
+		worst = max(worst, slowest(m))
+	}
+	middle, tail := median(runs, slowest), usual.quantile(0.999)
+	return fmt.Sprintf("%v (%v) | %v (%v) | %.1f× (%.1f×)", round(middle), round(worst), round(tail), round(usual.quantile(1)),
+		middle.Seconds()/tail.Seconds(), worst.Seconds()/tail.Seconds())
+}
 
 // sizes measures moves of one size and prints a row.
 func (o *moves) sizes(ctx context.Context, in setup, members, mib int) error {
@@ -241,60 +258,57 @@ func (o *moves) sizes(ctx context.Context, in setup, members, mib int) error {
 	if err := b.prepare(ctx); err != nil {
 		return err
 	}
+	before := time.Now().Add(afterMove)
+	if err := sleep(ctx, afterMove+o.usual); err != nil {
+		return err
+	}
+	usualWrites, usualReads := b.writes.between(before, time.Now()), b.reads.between(before, time.Now())
 	var runs []moved
 	for i := 0; len(runs) < o.runs && i < 4*o.runs; i++ {
-		// As long without a move, for comparison; the last one's length is a good guess.
-		before := time.Now()
-		quiet := time.Second
-		if len(runs) > 0 {
-			quiet = max(quiet, min(runs[len(runs)-1].took, 5*time.Second))
-		}
-		if err := sleep(ctx, quiet); err != nil {
+		if err := sleep(ctx, afterMove); err != nil {
 			return err
 		}
 		b.refused.take()
 		was := look()
 		from := was.at
-		m := moved{quietWrites: b.writes.between(before, from), quietReads: b.reads.between(before, from)}
+		var m moved
 		if err := b.observed(ctx, []string{"b", "a"}[i%2], len(runs) == o.runs-1); err != nil {
 			return fmt.Errorf("the move of %d MiB: %w", mib, err)
 		}
 		m.took = time.Since(from)
 		m.own, m.others = look().since(was)
-		if err := sleep(ctx, 300*time.Millisecond); err != nil {
+		if err := b.settle(ctx); err != nil {
 			return err
 		}
+		end := look()
+		m.cpu, m.written = end.own-was.own, end.written-was.written
 		m.writes, m.reads = b.writes.between(from, time.Now()), b.reads.between(from, time.Now())
 		m.waited, m.tries, m.most = b.refused.take()
 		if m.others <= o.calm {
 			runs = append(runs, m)
 		}
-		fmt.Fprintf(os.Stderr, "  members %d, %d MiB, run %d: took %v (%.0f MiB/s), no write for %v at %v of it, slowest read %v, failed %d, waited %d calls with %d tries (most %d); before: %v, %v; processors used: %.2f, by others %.2f\n",
+		fmt.Fprintf(os.Stderr, "  members %d, %d MiB, run %d: took %v (%.0f MiB/s), no write for %v at %v of it, slowest read %v, failed %d, waited %d calls with %d tries (most %d); processors used: %.2f, by others %.2f\n",
 			members, mib, i+1, round(m.took), float64(mib)/m.took.Seconds(), round(m.gap()), round(m.writes.gapAt.Sub(from)), round(m.stall()), m.writes.failed+m.reads.failed,
-			m.waited, m.tries, m.most, round(m.quietWrites.gap), round(m.quietReads.quantile(1)), m.own, m.others)
+			m.waited, m.tries, m.most, m.own, m.others)
 		sayFailures(m.writes, m.reads)
-		if err := b.settle(ctx); err != nil {
-			return err
-		}
 	}
 	if len(runs) == 0 {
 		fmt.Printf("| %d | %d MiB | the machine was never calm |\n", members, mib)
 		return nil
 	}
 	fails, perCall := 0, 0.0
-	var gap, stall time.Duration
+	var written int64
 	for _, m := range runs {
 		fails += m.writes.failed + m.reads.failed
-		gap, stall = max(gap, m.gap()), max(stall, m.stall())
+		written += m.written
 		if m.waited > 0 {
 			perCall = max(perCall, float64(m.tries+m.waited)/float64(m.waited))
 		}
 	}
-	fmt.Printf("| %d | %d MiB | %v (%v) | %v (%v) | %v | %v | %.0f MiB/s | %.1f | %d |\n", members, mib,
-		round(median(runs, moved.gap)), round(gap), round(median(runs, moved.stall)), round(stall),
-		round(median(runs, func(m moved) time.Duration { return m.quietWrites.gap })),
-		round(median(runs, func(m moved) time.Duration { return m.quietReads.quantile(1) })),
-		float64(mib)/median(runs, func(m moved) time.Duration { return m.took }).Seconds(), perCall, fails)
+	fmt.Printf("| %d | %d MiB | %s | %s | %v | %.0f MiB/s | %v | %d MiB | %.1f | %d |\n", members, mib,
+		against(usualWrites, runs, func(m moved) time.Duration { return m.writes.quantile(1) }), against(usualReads, runs, moved.stall),
+		round(median(runs, moved.gap)), float64(mib)/median(runs, func(m moved) time.Duration { return m.took }).Seconds(),
+		median(runs, func(m moved) time.Duration { return m.cpu }).Round(10*time.Millisecond), written/int64(len(runs))>>20, perCall, fails)
 	return nil
 }
 

@@ -35,6 +35,7 @@ func TestHead_refusesWhatItDoesNotKnow(t *testing.T) {
 		"unknown view":  func(b []byte) []byte { b[1] = MaxView + 1; return b },
 		"longer name":   func(b []byte) []byte { return append(b, 'x') },
 		"shorter name":  func(b []byte) []byte { return b[:len(b)-1] },
+		"no label":      func(b []byte) []byte { b[1] |= headLabel; return b },
 		"empty":         func([]byte) []byte { return nil },
 	} {
 		var c Command
@@ -46,6 +47,7 @@ func TestHead_refusesWhatItDoesNotKnow(t *testing.T) {
 
 func FuzzParseHead(f *testing.F) {
 	f.Add(AppendHead(nil, &Command{Function: "kv.put", Bucket: 1, Time: time.Unix(5, 0)}))
+	f.Add(AppendHead(nil, &Command{Function: "table", Label: []byte("label")}))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, head []byte) {
 		var c Command

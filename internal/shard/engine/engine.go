@@ -155,6 +155,9 @@ type Command struct {
 	Time time.Time
 	// Args are the function's arguments. They must not be changed.
 	Args []byte
+	// Label, unless it is empty, says that Args is a table made by a TableMaker, and is what the machine
+	// needs to know about it, in a few bytes.
+	Label []byte
 }
 
 // Machine gives commands their meaning. An engine calls it from one goroutine at a

@@ -242,6 +242,7 @@ const (
 	fnSetState  = "_bucket.set"       // args: bucket (4 bytes, big endian), state (1 byte), destination
 	fnStep      = "_bucket.step"      // args: see move_steps.go
 	fnChunk     = "_bucket.chunk"     // args: see chunk.go
+	fnTable     = "_bucket.table"     // args: a table; see chunk_table.go
 	fnMetadata  = "_replicaset.set"   // args: see metadata.go
 	fnNothing   = "_nothing"          // does nothing, so its completion shows that all earlier commands are visible; args: none, or see compare_rows.go
 )
@@ -281,12 +282,14 @@ func (s *Storage) applySystem(etx engine.Tx, cmd *engine.Command) ([]byte, error
 		return s.applySteps(tx, cmd.Args)
 	case fnChunk:
 		return s.applyChunk(tx, cmd.Args)
+	case fnTable:
+		return s.applyTable(tx, cmd.Label)
 	case fnMetadata:
 		return nil, s.applyMetadata(tx, cmd.Args)
 	case fnNothing:
 		// Older versions ignore the arguments of fnNothing, which is why a look can be one.
 		if len(cmd.Args) > 0 {
-			s.looks.begin(etx, cmd)
+			s.looks.begin(etx, cmd, s.table.receiving())
 		}
 		return nil, nil
 	case fnSetCall:

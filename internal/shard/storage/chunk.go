@@ -16,8 +16,8 @@ import (
 //	1, key, value    the row exists
 //
 // Keys and values are preceded by their lengths and are those of the engine, the key without its
-// bucket. A key occurs only once in a chunk. A fresh chunk has only rows that exist, and the
-// destination cannot have any of them yet.
+// bucket. A key occurs only once in a chunk. A fresh chunk has only rows that exist, in the
+// order of their keys, and they come after all that the destination has of the bucket.
 const (
 	rowGone  = 0
 	rowThere = 1
@@ -82,23 +82,33 @@ func chunkArgs(b shard.BucketID, transfer, seq uint64, chunk []byte) []byte {
 // applyChunk adds a chunk to a RECEIVING bucket. The result is an outcome.
 func (s *Storage) applyChunk(tx *Tx, args []byte) ([]byte, error) {
 	in := decoder{b: args}
-	b, transfer, seq := shard.BucketID(in.number()), in.number(), in.number()
-	fresh := in.flag()
+	ev, fresh := in.chunkEvent(), in.flag()
 	if in.bad {
 		return nil, errUnreadable
 	}
+	return s.takeChunk(tx, ev, func(taken *shard.Progress) error { return takeRows(tx, ev.Bucket, &in, fresh, taken) })
+}
+
+// chunkEvent reads what chunkArgs has put before the chunk.
+func (d *decoder) chunkEvent() shard.Event {
+	return shard.Event{Kind: shard.EventChunk, Bucket: shard.BucketID(d.number()), Transfer: d.number(), Seq: d.number()}
+}
+
+// takeChunk applies an EventChunk. If it is the chunk's turn, write adds its rows and counts them.
+func (s *Storage) takeChunk(tx *Tx, ev shard.Event, write func(taken *shard.Progress) error) ([]byte, error) {
+	b := ev.Bucket
 	if err := s.room(b); err != nil {
 		return nil, err
 	}
 	was := s.table.row(b)
-	row, effect, err := was.Step(shard.Event{Kind: shard.EventChunk, Bucket: b, Transfer: transfer, Seq: seq})
+	row, effect, err := was.Step(ev)
 	if err != nil {
 		return nil, err
 	}
 	// A chunk that arrives again has no effect, and its rows must not be written: a later chunk may
 	// have changed or deleted them.
 	if effect == shard.EffectTake {
-		if err := takeRows(tx, b, &in, fresh, &row.Taken); err != nil {
+		if err := write(&row.Taken); err != nil {
 			return nil, err
 		}
 	}

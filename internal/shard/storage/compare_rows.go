@@ -23,10 +23,12 @@ import (
 // differ, not writes in the meantime, moves, or a doubling of bucket_count. This finds what no
 // checksum can; see docs/when-a-disk-lies.md.
 //
+// RECEIVING buckets are left out, because a member may have their rows early; see engine.Ingester.
+//
 // A look is a command that does nothing (fnNothing), so versions that do not know looks ignore it.
 
 const (
-	lookVersion = 1
+	lookVersion = 2
 	// lookBytes limits how many bytes of rows one look reads, and lookParts in how many buckets.
 	lookBytes = 8 << 20
 	lookParts = 4096
@@ -101,7 +103,7 @@ type look struct {
 
 // begin starts a look where it is applied, in place of the one before. It must not affect the rows
 // or the result of the command.
-func (x *looks) begin(tx engine.Tx, cmd *engine.Command) {
+func (x *looks) begin(tx engine.Tx, cmd *engine.Command, except []shard.BucketID) {
 	at, ok := decodeLook(cmd.Args)
 	freezer, can := tx.(engine.Freezer)
 	// A newer version may have logged a look that this one does not understand. Then this member
@@ -131,7 +133,7 @@ func (x *looks) begin(tx engine.Tx, cmd *engine.Command) {
 	// Summing up takes seconds, and must not hold up the commands that follow.
 	x.running.Go(func() {
 		defer cancel()
-		l.sums, l.err = x.sum(ctx, r, at)
+		l.sums, l.err = x.sum(ctx, r, at, except)
 		if err := release(); err != nil {
 			l.err = err
 		}
@@ -151,7 +153,7 @@ func (x *looks) close() {
 }
 
 // sum returns the sums of the rows that a look covers.
-func (x *looks) sum(ctx context.Context, r engine.Reader, at lookAt) (*v1.SumRowsResponse, error) {
+func (x *looks) sum(ctx context.Context, r engine.Reader, at lookAt, except []shard.BucketID) (*v1.SumRowsResponse, error) {
 	resp := &v1.SumRowsResponse{}
 	from := at.from
 	if len(from) == 0 {
@@ -160,7 +162,7 @@ func (x *looks) sum(ctx context.Context, r engine.Reader, at lookAt) (*v1.SumRow
 	began := time.Now()
 	var size, paced uint64
 	var part *v1.SumRowsResponse_Part
-	err := r.Scan(from, nil, false, func(key, value []byte) bool {
+	err := scanExcept(r, from, except, func(key, value []byte) bool {
 		if len(key) < prefixLen {
 			return false // the engine has no such keys
 		}
@@ -195,6 +197,26 @@ func (x *looks) sum(ctx context.Context, r engine.Reader, at lookAt) (*v1.SumRow
 		err = ctx.Err()
 	}
 	return resp, err
+}
+
+// scanExcept scans all rows from a key on, except those of some buckets, which are in order.
+func scanExcept(r engine.Reader, from []byte, except []shard.BucketID, fn func(key, value []byte) bool) error {
+	more := true
+	visit := func(key, value []byte) bool {
+		more = fn(key, value)
+		return more
+	}
+	for _, b := range except {
+		if begin := binary.BigEndian.AppendUint32(nil, uint32(b)); bytes.Compare(from, begin) < 0 {
+			if err := r.Scan(from, begin, false, visit); err != nil || !more {
+				return err
+			}
+		}
+		if end := binary.BigEndian.AppendUint32(nil, uint32(b)+1); bytes.Compare(from, end) < 0 {
+			from = end
+		}
+	}
+	return r.Scan(from, nil, false, fn)
 }
 
 // SumRows waits until this member has finished a look, and returns its result.

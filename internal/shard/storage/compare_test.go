@@ -83,7 +83,7 @@ func TestLook_roundTrip(t *testing.T) {
 	if !ok || out.id != in.id || out.rate != in.rate || out.size != in.size || string(out.from) != "from" {
 		t.Errorf("%+v, %v", out, ok)
 	}
-	for _, bad := range [][]byte{nil, {1}, append(in.encode(), 0), append([]byte{2}, in.encode()[1:]...)} {
+	for _, bad := range [][]byte{nil, {1}, append(in.encode(), 0), append([]byte{lookVersion + 1}, in.encode()[1:]...)} {
 		if _, ok := decodeLook(bad); ok {
 			t.Errorf("%x was read", bad)
 		}

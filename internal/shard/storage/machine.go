@@ -114,7 +114,7 @@ func (s *Storage) enter(tx *Tx, etx engine.Tx, cmd *engine.Command) error {
 		return withDestination(err, s.table.destination(cmd.Bucket))
 	}
 	// If the bucket is being copied, the function's keys are noted as it writes them, and so before
-	// their rows become visible. The copying relies on that order; see send.rounds.
+	// their rows become visible. The copying relies on that order; see send.visibleChanges.
 	tx.capture = s.captures.of(cmd.Bucket)
 	return nil
 }

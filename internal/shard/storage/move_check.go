@@ -23,22 +23,17 @@ const (
 	// list. Each bucket counts visitBytes besides its rows.
 	provenInPause = 4 << 20
 	visitBytes    = 4 << 10
+	// readsPerSend is how many bytes that are only read count as one that is sent.
+	readsPerSend = 8
 )
 
-// countRows returns the number and the sum of a bucket's rows. pace, if not nil, is called with the
-// number of bytes read since the last call, and may wait.
-func countRows(ctx context.Context, x bucketReader, pace func(bytes int)) (p shard.Progress, err error) {
-	unpaced := 0
+// countRows returns the number and the sum of a bucket's rows. more is called with the size of each; it
+// may wait, or end the count.
+func countRows(ctx context.Context, x bucketReader, more func(bytes int) bool) (p shard.Progress, err error) {
 	err = x.scan("", "", func(key, value []byte) bool {
 		p.Rows++
 		p.Sum += rowHash(key, value)
-		if unpaced += len(key) + len(value); unpaced >= chunkBytes {
-			if pace != nil {
-				pace(unpaced)
-			}
-			unpaced = 0
-		}
-		return ctx.Err() == nil
+		return more(len(key)+len(value)) && ctx.Err() == nil
 	})
 	if err == nil {
 		// A cancelled scan stops without an error, and its partial count would look like lost rows.
@@ -90,10 +85,13 @@ func (sd *send) prove(ctx context.Context, moves []*move) error {
 			continue // the next round aborts the move
 		}
 		now := readBucket(view, m.bucket)
-		has, err := countRows(ctx, now, func(bytes int) {
-			if sd.pace != nil {
-				sd.pace.wait(ctx, bytes, sd.s.copyRate.Load())
+		unpaced := 0
+		has, err := countRows(ctx, now, func(bytes int) bool {
+			if unpaced += bytes; unpaced >= readsPerSend*chunkBytes && sd.pace != nil {
+				sd.pace.wait(ctx, unpaced/readsPerSend, sd.s.copyRate.Load())
+				unpaced = 0
 			}
+			return true
 		})
 		if err != nil {
 			return err
@@ -161,16 +159,20 @@ func (s *Storage) receiveCommit(ctx context.Context, req *v1.TransferRequest) ([
 		if row.State != shard.Receiving || row.Transfer != it.GetTransfer() || row.Taken != takenOf(it) || size+visitBytes > int64(left) {
 			continue
 		}
-		left -= int(size) + visitBytes
+		left -= visitBytes
 		var has shard.Progress
 		err := s.eng.View(ctx, func(r engine.Reader) (err error) {
-			has, err = countRows(ctx, readBucket(r, b), nil)
+			// The size leaves out rows that are still in memory, so the bucket may be far larger.
+			has, err = countRows(ctx, readBucket(r, b), func(bytes int) bool {
+				left -= bytes
+				return left >= 0
+			})
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
-		if has.Rows != row.Taken.Rows || has.Sum != row.Taken.Sum {
+		if left >= 0 && (has.Rows != row.Taken.Rows || has.Sum != row.Taken.Sum) {
 			s.opts.Logger.Error("rejecting a bucket whose stored rows do not match those received", "replica_set", s.opts.ReplicaSet, "source", req.GetFrom(), "bucket", b,
 				"rows", has.Rows, "rows_that_came", row.Taken.Rows)
 			// With its own counts instead of the confirmed ones, EventActivate refuses the bucket,

@@ -23,24 +23,29 @@ func TestPacer_allWhoCopyShareARate(t *testing.T) {
 			group.Go(func() {
 				defer p.begin(quick)()
 				for range 16 {
-					p.wait(t.Context(), chunkBytes, defaultCopyRate)
-					p.arrived(time.Now(), time.Millisecond)
+					p.wait(t.Context(), tableBytes, defaultCopyRate)
+					p.arrived(time.Millisecond)
 				}
 			})
 		}
 		group.Wait()
-		want := 63 * chunkBytes * time.Second / defaultCopyRate
+		want := 63 * tableBytes * time.Second / defaultCopyRate
 		if took := time.Since(began); took < want-64*time.Microsecond || took > want+64*time.Microsecond {
 			t.Errorf("64 messages took %v, want %v", took, want)
 		}
 	})
 }
 
-func TestPacer_slowsDownWhileWritesAreSlow(t *testing.T) {
+func TestPacer_slowsDownWhileSyncsCostMoreThanUsual(t *testing.T) {
+	t.Run("fast disk", func(t *testing.T) { slowsDown(t, time.Millisecond, 8*time.Millisecond) })
+	t.Run("slow disk", func(t *testing.T) { slowsDown(t, 12*time.Millisecond, 100*time.Millisecond) })
+}
+
+func slowsDown(t *testing.T, usual, disturbed time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pacer
 		var mu sync.Mutex
-		takes := time.Millisecond
+		takes := usual
 		writesTake := func(d time.Duration) { mu.Lock(); defer mu.Unlock(); takes = d }
 		defer p.begin(func(context.Context) error {
 			mu.Lock()
@@ -52,19 +57,20 @@ func TestPacer_slowsDownWhileWritesAreSlow(t *testing.T) {
 		// copied returns how many messages go in a second.
 		copied := func() (n int) {
 			for end := time.Now().Add(time.Second); time.Now().Before(end); n++ {
-				p.wait(t.Context(), chunkBytes, defaultCopyRate)
-				p.arrived(time.Now(), 3*time.Millisecond)
+				p.wait(t.Context(), tableBytes, defaultCopyRate)
+				p.arrived(3 * time.Millisecond)
 			}
 			return n
 		}
+		copied()
 		fast := copied()
-		writesTake(50 * time.Millisecond)
+		writesTake(disturbed)
 		slow := copied()
-		writesTake(time.Millisecond)
+		writesTake(usual)
 		copied()
 		again := copied()
 		least := int(time.Second / maxPause)
-		if fast < defaultCopyRate/chunkBytes*9/10 || slow > 3*least || slow < least || again < fast*9/10 {
+		if fast < defaultCopyRate/tableBytes*9/10 || slow > 3*least || slow < least || again < fast*9/10 {
 			t.Errorf("in a second %d messages go, %d while writes are slow, and %d afterwards; the least is %d", fast, slow, again, least)
 		}
 	})

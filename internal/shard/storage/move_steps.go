@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
 // maxList is the largest number of buckets that one command changes.
@@ -127,6 +128,10 @@ func (s *Storage) applySteps(tx *Tx, args []byte) ([]byte, error) {
 		// an ABSENT bucket with rows, or a bucket with a part of them.
 		if effects[i] == shard.EffectWipe || was[i].State == shard.Garbage && out[i].row.State == shard.Absent {
 			tx.wipe(it.bucket)
+		}
+		// Nothing uses the rows of a RECEIVING bucket, so it does no harm if they are there too early.
+		if ingester, ok := tx.tx.(engine.Ingester); ok && st.kind == shard.EventReceive {
+			ingester.ExpectTables()
 		}
 		if err := putRow(tx, it.bucket, out[i].row); err != nil {
 			return nil, err

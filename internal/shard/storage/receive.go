@@ -147,17 +147,16 @@ func (s *Storage) receiveChunks(ctx context.Context, req *v1.TransferRequest) ([
 	for i, it := range req.GetItems() {
 		b, transfer, seq := shard.BucketID(it.GetBucket()), it.GetTransfer(), it.GetSeq()
 		items[i] = stepItem{bucket: b, transfer: transfer}
-		// A chunk that cannot be decoded would stop every member if it was logged.
-		if !readable(it.GetRows()) {
-			errs[i] = &shard.Error{Code: shard.BucketReceiveData, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: "cannot decode a chunk; the source may be running a newer version"}
+		cmd, err := s.chunkCommand(b, transfer, seq, it.GetRows())
+		if err != nil {
+			errs[i] = &shard.Error{Code: shard.BucketReceiveData, Bucket: b, ReplicaSet: s.opts.ReplicaSet, Reason: err.Error()}
 			continue
 		}
-		args := chunkArgs(b, transfer, seq, it.GetRows())
 		// Messages can overtake each other, but EventChunk refuses a chunk that comes too early. So
 		// a chunk waits here for its predecessors, which costs less than sending it again.
-		err := s.recovery.reorder.enter(ctx, b, transfer, seq, func() shard.Row { return s.table.row(b) }, func() {
+		err = s.recovery.reorder.enter(ctx, b, transfer, seq, func() shard.Row { return s.table.row(b) }, func() {
 			group.Add(1)
-			s.eng.Propose(engine.Command{Function: fnChunk, Args: args}, func(result []byte, err error) {
+			s.eng.Propose(cmd, func(result []byte, err error) {
 				defer group.Done()
 				if err == nil {
 					var one []stepOutcome

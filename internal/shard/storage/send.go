@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,11 +14,11 @@ import (
 
 // Limits and times of moves.
 const (
-	// chunkBytes is roughly the size of a message with rows.
+	// chunkBytes is roughly the size of a message with rows, unless it is one chunk of tableBytes.
 	chunkBytes = 512 << 10
 	// window is how many messages with rows are in flight at once, and chunksAhead how many more
 	// are read in advance.
-	window      = 2
+	window      = 3
 	chunksAhead = 2
 	// A round with at most smallRound keys can be sent while writes wait. After maxRounds, writes
 	// wait for the next one whatever its size, unless it still has more than hopelessKeys.
@@ -263,11 +264,11 @@ func (sd *send) copy(ctx context.Context) error {
 			var stop error
 			x := readBucket(view, m.bucket)
 			err := x.scan("", "", func(key, value []byte) bool {
-				if len(c.b)+len(key)+len(value) > chunkBytes && !c.empty() {
+				if len(c.b)+len(key)+len(value) > tableBytes && !c.empty() {
 					if stop = give(m, &c); stop != nil {
 						return false
 					}
-					c = newChunk(&m.given, true, chunkBytes+4096)
+					c = newChunk(&m.given, true, tableBytes+4096)
 				}
 				c.there(key, value)
 				return true
@@ -288,18 +289,22 @@ func (sd *send) finish(ctx context.Context) error {
 	s := sd.s
 	// Writes wait from here on, so copying does not yield to other traffic any more.
 	sd.unthrottle()
-	pause, cancel := context.WithTimeout(ctx, s.opts.PauseTime)
-	defer cancel()
-	sd.phase("pause")
-	// Writes are refused from the position of the seal in the log, and everything before it is
-	// visible when log returns. So what the captures have now is the complete rest.
-	if err := sd.log(pause, shard.EventSeal); err != nil {
-		return err
-	}
-	changes, _, err := sd.changes()
+	changes, _, err := sd.visibleChanges(ctx)
 	if err != nil {
 		return err
 	}
+	pause, cancel := context.WithTimeout(ctx, s.opts.PauseTime)
+	defer cancel()
+	sd.phase("pause")
+	// One more round travels while the seal is logged. Often nothing is left after it, which spares
+	// the waiting writes a message and a sync at the destination.
+	sealed := sd.log(pause, shard.EventSeal)
+	if err := cmp.Or(sd.delta(pause, changes, s.opts.PauseTime), sealed()); err != nil {
+		return err
+	}
+	// Writes are refused from the position of the seal in the log, and everything before it is
+	// visible. So what the captures have now is the complete rest.
+	changes, _ = sd.changes()
 	if err := sd.delta(pause, changes, s.opts.PauseTime); err != nil {
 		return err
 	}
@@ -319,7 +324,7 @@ func (sd *send) finish(ctx context.Context) error {
 	if sd.drop(); len(sd.moves) == 0 {
 		return nil
 	}
-	if err := sd.log(pause, shard.EventSent); err != nil {
+	if err := sd.log(pause, shard.EventSent)(); err != nil {
 		// It is unknown whether EventSent was logged. The caller tries to abort, which has no
 		// effect on a SENT bucket; in that case the recovery tasks complete the move.
 		return err
@@ -337,25 +342,34 @@ func (sd *send) phase(p string) {
 	}
 }
 
-// log logs an event for all moves. Those for which it is refused are aborted.
-func (sd *send) log(ctx context.Context, kind shard.EventKind) error {
+// log begins to log an event for all moves. wait must be called; it aborts those for which the
+// event is refused.
+func (sd *send) log(ctx context.Context, kind shard.EventKind) (wait func() error) {
 	moves := slices.Clone(sd.moves)
 	st := step{kind: kind}
 	for _, m := range moves {
 		st.items = append(st.items, stepItem{bucket: m.bucket, transfer: m.row.Transfer, taken: m.given})
 	}
 	// All buckets share one command, so their writes wait for a single sync and not for thousands.
-	out, err := sd.s.propose(ctx, st)
-	if err != nil {
-		return err
-	}
-	for i, o := range out {
-		if o.err != nil {
-			sd.abort([]*move{moves[i]}, o.err)
+	var out []stepOutcome
+	done := make(chan error)
+	go func() {
+		var err error
+		out, err = sd.s.propose(ctx, st)
+		done <- err
+	}()
+	return func() error {
+		if err := <-done; err != nil {
+			return err
 		}
+		for i, o := range out {
+			if o.err != nil {
+				sd.abort([]*move{moves[i]}, o.err)
+			}
+		}
+		sd.drop()
+		return nil
 	}
-	sd.drop()
-	return nil
 }
 
 // commit informs the destination that it owns the buckets, and waits for its confirmation. If none

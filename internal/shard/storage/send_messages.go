@@ -180,10 +180,9 @@ func (sd *send) stream(ctx context.Context, timeout time.Duration, produce func(
 			cancel()
 			return
 		}
-		// This is where copying yields to other traffic. In finish there is no pace, because
-		// writes wait.
-		if sd.pace != nil {
-			sd.pace.arrived(time.Now(), f.took)
+		// Only full messages are comparable.
+		if sd.pace != nil && f.b.size >= chunkBytes/2 {
+			sd.pace.arrived(f.took)
 		}
 	}
 	for b := range batches {
@@ -196,6 +195,8 @@ func (sd *send) stream(ctx context.Context, timeout time.Duration, produce func(
 		if err != nil {
 			continue
 		}
+		// This is where copying yields to other traffic. In finish there is no pace, because
+		// writes wait.
 		if sd.pace != nil {
 			sd.pace.wait(ctx, b.size, sd.s.copyRate.Load())
 		}

@@ -12,14 +12,8 @@ import (
 // Each round is shorter than the one before, as long as rows are sent faster than they are written.
 func (sd *send) rounds(ctx context.Context) error {
 	for n := 0; ; n++ {
-		// A key is captured while its write is applied, shortly before the new row becomes visible.
-		// The empty command returns when the rows of all captured keys are visible. Without it, the
-		// view of this round could still have the old row, and the new one would never be sent.
-		changes, count, err := sd.changes()
+		changes, count, err := sd.visibleChanges(ctx)
 		if err != nil {
-			return err
-		}
-		if _, err := sd.s.system(ctx, fnNothing, nil); err != nil {
 			return err
 		}
 		if err := sd.delta(ctx, changes, messageTime); err != nil {
@@ -39,9 +33,19 @@ func (sd *send) rounds(ctx context.Context) error {
 	}
 }
 
+// visibleChanges is changes while writes go on. A key is captured while its write is applied, shortly
+// before the new row becomes visible. The empty command returns when the rows of all captured keys
+// are visible. Without it, the next view could still have the old row, and the new one would never be sent.
+func (sd *send) visibleChanges(ctx context.Context) (changes map[*move]dirty, count int, err error) {
+	if changes, count = sd.changes(); count > 0 {
+		_, err = sd.s.system(ctx, fnNothing, nil)
+	}
+	return changes, count, err
+}
+
 // changes takes what was captured since the last round. A move whose capture is incomplete
 // is aborted.
-func (sd *send) changes() (map[*move]dirty, int, error) {
+func (sd *send) changes() (map[*move]dirty, int) {
 	all, count := map[*move]dirty{}, 0
 	for _, m := range slices.Clone(sd.moves) {
 		d, ok := m.capture.take()
@@ -56,7 +60,7 @@ func (sd *send) changes() (map[*move]dirty, int, error) {
 		}
 	}
 	sd.drop()
-	return all, count, nil
+	return all, count
 }
 
 // delta sends the current rows of the changed keys. To keep the sum, it needs to know what the

@@ -33,7 +33,7 @@ type Options struct {
 	// move is cancelled (default 1.5 s).
 	PauseTime time.Duration
 	// CopyRate limits how many bytes of rows are sent to other replica sets per second (default
-	// 90 MiB). Copying slows down further by itself when writes here, or messages to the
+	// 320 MiB). Copying slows down further by itself when writes here, or messages to the
 	// destinations, become slow.
 	CopyRate int64
 	// MaxReceiving is how many buckets may be RECEIVING at the same time (default 4096).

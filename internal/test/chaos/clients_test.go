@@ -229,11 +229,12 @@ func (h *history) readAll(ctx context.Context, r *router.Router) error {
 	return nil
 }
 
-// fill puts rows into some buckets, so that moves take a while.
+// fill puts rows into some buckets, so that moves take a while and ingest tables, for which the rows must not compress.
 func fill(ctx context.Context, r *router.Router, bytes int) error {
-	value := make([]byte, 8<<10)
+	value := make([]byte, 32<<10)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value)
 	for b := shard.BucketID(1); b <= buckets; b++ {
-		n := 2
+		n := 1
 		if b%10 == 0 {
 			n = bytes / len(value)
 		}

@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -62,6 +63,21 @@ type cluster struct {
 	closing     bool
 	fatal       []error // why processes ended by themselves
 	broken      error   // why one did not start again
+
+	ingestedBefore atomic.Int64 // by processes that have ended
+}
+
+// ingested returns how many bytes of tables all members have ingested.
+func (c *cluster) ingested() int64 {
+	sum := c.ingestedBefore.Load()
+	for _, n := range c.nodes {
+		n.mu.Lock()
+		if n.run != nil {
+			sum += n.run.engine.Ingested()
+		}
+		n.mu.Unlock()
+	}
+	return sum
 }
 
 // node is a member of a replica set: a directory and a name that outlive its process.
@@ -332,6 +348,7 @@ func (n *node) kill(rnd *rand.Rand) (torn int, err error) {
 	n.run = nil
 	n.c.net.up(n.id, "")
 	p.disk.die()
+	n.c.ingestedBefore.Add(p.engine.Ingested())
 	p.grpc.Stop()
 	<-p.ended
 	p.router.Close()

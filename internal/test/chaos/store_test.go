@@ -66,7 +66,7 @@ func runStore(t *testing.T, seed uint64, lasts time.Duration) {
 		t.Fatal(err)
 	}
 	defer c.close()
-	if err := fill(ctx, c.clients[0], 1<<20); err != nil {
+	if err := fill(ctx, c.clients[0], 3<<20); err != nil {
 		t.Fatal(err)
 	}
 	h := newHistory()
@@ -90,6 +90,7 @@ func runStore(t *testing.T, seed uint64, lasts time.Duration) {
 	l.stop()
 	say("the clients have stopped")
 	t.Logf("seed %d, %v\n%s\n%s", seed, harmed.Round(time.Second), n.report(), h.report())
+	t.Logf("%d MiB were ingested as tables", c.ingested()>>20)
 	ended, err := c.endings()
 	for _, e := range ended {
 		t.Logf("a process ended by itself: %v", e)

@@ -158,10 +158,14 @@ func (r *run) ballast(tasks int) (check func()) {
 	r.setQueue(name, 8)
 	recorder := history.NewRecorder() // of no interest: the count says all
 	c := newClient(r.fork(), recorder, r.nodes, name, "ballast", callTime)
+	noise := rand.NewChaCha8([32]byte{})
 	for left := tasks; left > 0; left -= perAdd {
 		var specs []*v1.TaskSpec
 		for range min(left, perAdd) {
-			specs = append(specs, recorded.NewTask(32<<10))
+			// Moves ingest tables only if the rows do not compress to little.
+			spec := recorded.NewTask(64 << 10)
+			_, _ = noise.Read(spec.Payload)
+			specs = append(specs, spec)
 		}
 		if len(c.add(r.ctx, specs...)) > 0 {
 			r.fault("the other queue cannot be filled")
@@ -208,7 +212,11 @@ func (r *run) send(to string) {
 		}
 		return err
 	})
-	r.say("buckets to %s: %d moved, %d not, %v", to, moved, failed, err)
+	ingested := 0.0
+	for _, n := range r.nodes {
+		ingested += n.metric("switchyard_store_ingested_bytes_total")
+	}
+	r.say("buckets to %s: %d moved, %d not, %v; running nodes have ingested %.0f MiB", to, moved, failed, err, ingested/(1<<20))
 }
 
 func rebalance(r *run) {

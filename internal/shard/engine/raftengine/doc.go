@@ -18,7 +18,8 @@
 // Every Pebble batch also contains the index of the last log entry in it. Pebble writes its
 // tables in the order of the batches, so after a crash the rows are those of some prefix of
 // the log, and the index says which. The engine resumes from there and applies the rest of
-// the log. No entry is ever applied twice.
+// the log. No entry is ever applied twice. Only ingested tables can be ahead of that index;
+// see engine.Ingester and ingest.go.
 //
 // A snapshot is a Pebble checkpoint: hard links to the tables, not a copy of the rows. One
 // is taken after a certain number of logged bytes, and always after the rows were flushed.

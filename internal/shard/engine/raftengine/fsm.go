@@ -24,6 +24,8 @@ type fsm struct {
 	batch *pebble.Batch
 	names engine.Names
 	cmd   engine.Command
+	index uint64 // of cmd
+	gate  tableGate
 
 	// timer runs while a batch is committed. Pebble makes commits wait when the disk cannot keep up
 	// with its flushes, so this is where a stalled disk shows.
@@ -140,7 +142,7 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 			}
 			break
 		}
-		f.cmd.Args = l.Data
+		f.cmd.Args, f.index = l.Data, l.Index
 		value, err := f.e.opts.Machine.Apply(&f.tx, &f.cmd)
 		f.cmd.Args = nil
 		relErr := f.tx.release()

@@ -135,7 +135,7 @@ func (f *fsm) restart(db *pebble.DB, at position) error {
 		return err
 	}
 	f.db, f.batch, f.at = db, newBatch(db), at
-	f.tx.src = db
+	f.tx.src, f.gate = db, tableGate{}
 	f.stretches.Store(&stretches)
 	f.appliedTerm.Store(at.term)
 	f.applied.Store(at.index)
@@ -146,14 +146,15 @@ func (f *fsm) restart(db *pebble.DB, at position) error {
 	return nil
 }
 
-// removeStrayRows removes the directories of rows that a crash has left beside the one in use.
+// removeStrayRows removes the directories of rows that a crash has left beside the one in use, and a
+// table that was about to be ingested.
 func (e *Engine) removeStrayRows(dir string) error {
 	names, err := e.fs.List(dir)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if strings.HasPrefix(name, rowsDir) && name != e.meta.Load().rowsName() {
+		if name == ingestName || strings.HasPrefix(name, rowsDir) && name != e.meta.Load().rowsName() {
 			if err := e.fs.RemoveAll(e.fs.PathJoin(dir, name)); err != nil {
 				return err
 			}

@@ -341,6 +341,7 @@ func (e *Engine) openLog(dir string, at position) error {
 		FS:           e.opts.logFS,
 		Logger:       e.opts.Logger,
 		OnSync:       func(d time.Duration) { e.metrics.syncTime.observe(d.Seconds()) },
+		Sideload:     e.sideloads,
 		Room:         e.room.segment,
 		OnFull:       e.logFull,
 	})

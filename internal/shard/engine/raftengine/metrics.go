@@ -14,6 +14,7 @@ type metrics struct {
 	applyEntries atomic.Int64
 	commits      atomic.Int64
 	commitBytes  atomic.Int64
+	ingested     atomic.Int64
 	stalls       atomic.Int64
 	snapshots    atomic.Int64
 	snapshotFail atomic.Int64
@@ -106,6 +107,7 @@ var (
 	descApplyEntry = desc("apply_entries_total", "Log entries applied.")
 	descCommits    = desc("row_batches_total", "Row batches committed.")
 	descCommitB    = desc("row_batch_bytes_total", "Bytes committed in row batches.")
+	descIngested   = desc("ingested_bytes_total", "Bytes of moved buckets that were ingested as tables.")
 	descStalls     = desc("write_stalls_total", "Row write stalls.")
 	descSnapshots  = desc("snapshots_total", "Snapshots taken.")
 	descSnapFail   = desc("snapshot_failures_total", "Snapshots that failed.")
@@ -156,6 +158,7 @@ func (e *Engine) Collect(ch chan<- prometheus.Metric) {
 	count(descApplyEntry, m.applyEntries.Load())
 	count(descCommits, m.commits.Load())
 	count(descCommitB, m.commitBytes.Load())
+	count(descIngested, e.Ingested())
 	count(descStalls, m.stalls.Load())
 	count(descSnapshots, m.snapshots.Load())
 	count(descSnapFail, m.snapshotFail.Load())

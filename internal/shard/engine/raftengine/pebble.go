@@ -38,16 +38,22 @@ func (e *Engine) pebbleOptions(fsys vfs.FS, r *rows) *pebble.Options {
 		EventListener: e.pebbleEvents(r),
 	}
 	po.TargetFileSizes[0] = 8 << 20
-	for i := range po.Levels {
-		po.Levels[i].BlockSize = 16 << 10
-		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
-		po.Levels[i].FilterType = pebble.TableFilter
-	}
+	setTableLayout(po)
+	// Pebble would rely on its own write-ahead log for a table that waits among the memtables.
+	po.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	// Tables with many tombstones are compacted even if nothing else requires it.
 	po.Experimental.NumDeletionsThreshold = 64
 	po.Experimental.DeletionSizeRatioThreshold = 0.3
 	po.Experimental.TombstoneDenseCompactionThreshold = 0.05
 	return po
+}
+
+func setTableLayout(po *pebble.Options) {
+	for i := range po.Levels {
+		po.Levels[i].BlockSize = 16 << 10
+		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		po.Levels[i].FilterType = pebble.TableFilter
+	}
 }
 
 // pebbleEvents returns a listener that stops the engine where it must. Pebble calls it while

@@ -58,10 +58,8 @@ func verifyBlocks(f vfs.File, pace func(bytes int) error) error {
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	o := pebble.Options{Logger: noLog{}}
-	o.EnsureDefaults()
 	// NewReader and Layout verify what they read: the footer, the properties and the indexes.
-	r, err := sstable.NewReader(context.Background(), readable, o.MakeReaderOptions())
+	r, err := sstable.NewReader(context.Background(), readable, tableOptions().MakeReaderOptions())
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}

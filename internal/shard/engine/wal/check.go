@@ -54,15 +54,6 @@ func Check(dir string, fs FS) (*Report, error) {
 	return c.report(), nil
 }
 
-func scanDir(fs FS, dir string) (*segmentFiles, *chain, error) {
-	files, err := listFiles(fs, dir)
-	if err != nil {
-		return nil, nil, fmt.Errorf("write-ahead log: cannot list its directory: %w", err)
-	}
-	c, err := scanChain(dir, files, func(path string) (File, error) { return fs.Open(path, false) })
-	return files, c, err
-}
-
 // CheckStable reads the stable store beside the log in dir and changes nothing. mustExist is for a log with entries: see
 // StableOptions. Damage is a CorruptionError. fs is nil for the machine's.
 func CheckStable(dir string, fs FS, mustExist bool) error {
@@ -87,7 +78,7 @@ func (c *chain) report() *Report {
 	rec := c.recovery()
 	r := &Report{
 		Dir: c.dir, OK: c.damage == nil, FirstIndex: rec.FirstIndex, LastIndex: rec.LastIndex, Clean: rec.Clean && c.damage == nil,
-		Bytes: c.bytes, Leftovers: c.stale,
+		Bytes: rec.Bytes, Leftovers: c.stale,
 	}
 	if c.unbegun != nil {
 		r.Leftovers = append(r.Leftovers, c.unbegun.name)
@@ -129,7 +120,7 @@ var ErrNoRepair = errors.New("this damage cannot be repaired by truncation")
 
 // Repair cuts a damaged log off before the first frame that cannot be read, and so LOSES ACKNOWLEDGED ENTRIES. It is for a
 // person to decide, when there is neither a replica nor a backup. What is cut off is kept beside the log in files that end
-// in .bad. A log that is not damaged is left as it is. Nobody may use the directory at the same time. fs is nil for the
+// in .bad, without its side files. A log that is not damaged is left as it is. Nobody may use the directory at the same time. fs is nil for the
 // machine's.
 //
 // A state that has applied entries which are cut off stays ahead of the log: Open with its MustHave goes on refusing.
@@ -173,6 +164,9 @@ func Repair(dir string, fs FS) (*Repaired, error) {
 	}
 	if err == nil {
 		err = fs.SyncDir(dir)
+	}
+	if err == nil {
+		err = deleteAgain(fs, dir, out)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write-ahead log: repair: %w", err)

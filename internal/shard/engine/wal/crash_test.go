@@ -132,6 +132,7 @@ type life struct {
 func (f *life) open() {
 	opt := f.opt
 	opt.FS = f.fs
+	opt.Sideload = func(e *raft.Log) bool { return len(e.Data)%8 == 1 }
 	opt.MustHave = f.past[0].last
 	for _, m := range f.past {
 		opt.MustHave = min(opt.MustHave, m.last)
@@ -139,6 +140,7 @@ func (f *life) open() {
 	l, rec, err := Open("/wal", opt)
 	require.NoError(f.t, err)
 	require.GreaterOrEqual(f.t, rec.TornBytes, int64(0))
+	require.Len(f.t, l.sides, countSides(f.t, f.fs), "side files without an entry")
 	var diffs []error
 	for i := len(f.past) - 1; i >= 0; i-- {
 		err := f.past[i].diff(l)

@@ -23,6 +23,10 @@
 // an entry's data holds is never taken for a frame. "synced" is the highest frame number that was known to be durable when
 // the frame was written.
 //
+// The data of an entry that Options.Sideload picks is in a side file (.side), and its frame has the file's name, length
+// and CRC-32C. The file is durable before the frame is written, and removed after the entry is deleted. Open verifies all
+// side files, treats a damaged one like a damaged frame, and removes those that no entry refers to.
+//
 // # What Open accepts
 //
 // Open reads all frames. At the first place k where frame number k cannot be read:

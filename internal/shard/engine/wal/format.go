@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// formatVersion is written into every segment header. A log of a newer version is refused.
-const formatVersion = 1
+// formatVersion is written into every segment header. A log of a newer version is refused. Version 2 added side files.
+const formatVersion = 2
 
 const (
 	segmentMagic      = 0x3130474f4c595753 // "SWYLOG01" in the file

@@ -44,6 +44,7 @@ type Log struct {
 	mu     sync.RWMutex
 	segs   []*segment
 	index  sparseIndex
+	sides  sideFiles
 	bounds bounds
 	epoch  uint64 // counts deletions at the end
 
@@ -127,6 +128,10 @@ func (l *Log) store(logs []*raft.Log, settle bool) error {
 		return err
 	}
 	if err := l.checkNew(logs); err != nil {
+		return err
+	}
+	logs, err := l.sideload(logs)
+	if err != nil {
 		return err
 	}
 	l.pending = l.pending[:0]
@@ -300,6 +305,9 @@ func (l *Log) publish(b bounds) {
 // DeleteRange deletes the entries from min to max, which must include the first or the last one; what is not in the log is
 // ignored. It is durable when it returns. Files that hold no other entries are used again or removed.
 func (l *Log) DeleteRange(min, max uint64) error {
+	// Removing files takes a while, so writers do not wait for it.
+	var obsolete sideFiles
+	defer func() { l.removeSides(obsolete) }()
 	l.w.Lock()
 	defer l.w.Unlock()
 	if err := l.beginWrite(); err != nil {
@@ -331,6 +339,9 @@ func (l *Log) DeleteRange(min, max uint64) error {
 		return err
 	}
 	l.publish(b)
+	l.mu.Lock()
+	l.sides, obsolete = l.sides.split(b)
+	l.mu.Unlock()
 	for _, s := range l.trim(b) {
 		s.dropped.Store(true)
 		l.release(s)

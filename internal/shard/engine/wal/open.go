@@ -13,7 +13,7 @@ type Recovery struct {
 	Clean                 bool
 	FirstIndex, LastIndex uint64 // 0 for an empty log
 	Segments              int
-	Bytes                 int64 // of the frames read
+	Bytes                 int64 // of the frames and side files read
 	// TornBytes is the length of an unfinished write that was cut off the end of TornFile at TornOffset: it was never
 	// acknowledged as durable. 0 if there was none.
 	TornBytes  int64
@@ -33,11 +33,7 @@ func Open(dir string, opt Options) (*Log, *Recovery, error) {
 	if err := opt.FS.MkdirAll(dir); err != nil {
 		return nil, nil, fmt.Errorf("write-ahead log: cannot create its directory: %w", err)
 	}
-	files, err := listFiles(opt.FS, dir)
-	if err != nil {
-		return nil, nil, fmt.Errorf("write-ahead log: cannot list its directory: %w", err)
-	}
-	c, err := scanChain(dir, files, func(path string) (File, error) { return opt.FS.Open(path, false) })
+	files, c, err := scanDir(opt.FS, dir)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -45,20 +41,29 @@ func Open(dir string, opt Options) (*Log, *Recovery, error) {
 	if c.damage != nil {
 		return nil, nil, c.damage
 	}
-	l := &Log{dir: dir, opt: opt, fs: opt.FS, dirty: make(chan struct{}, 1), stop: make(chan struct{})}
-	if err := l.adopt(c, files); err != nil {
-		l.closeFiles()
-		return nil, nil, fmt.Errorf("write-ahead log: cannot recover the existing log in %s: %w", dir, err)
+	l, err := openChain(c, files, opt)
+	if err != nil {
+		return nil, nil, err
 	}
 	rec := c.recovery()
 	rec.Took = time.Since(start)
+	return l, rec, nil
+}
+
+// openChain opens a log whose frames are intact.
+func openChain(c *chain, files *segmentFiles, opt Options) (*Log, error) {
+	l := &Log{dir: c.dir, sides: c.sides, opt: opt, fs: opt.FS, dirty: make(chan struct{}, 1), stop: make(chan struct{})}
+	if err := l.adopt(c, files); err != nil {
+		l.closeFiles()
+		return nil, fmt.Errorf("write-ahead log: cannot recover the existing log in %s: %w", c.dir, err)
+	}
 	l.spares.signal()
 	go l.spares.run()
 	if opt.Durability == DurabilityInterval {
 		l.done.Add(1)
 		go l.syncEvery()
 	}
-	return l, rec, nil
+	return l, nil
 }
 
 // mustHave turns a log that ends too early into damage.
@@ -76,7 +81,7 @@ func (c *chain) mustHave(index uint64) {
 }
 
 func (c *chain) recovery() *Recovery {
-	r := &Recovery{Clean: c.clean || c.lastSeq == 0 && c.unbegun == nil, Segments: len(c.segs), Bytes: c.bytes}
+	r := &Recovery{Clean: c.clean || c.lastSeq == 0 && c.unbegun == nil, Segments: len(c.segs), Bytes: c.bytes + c.sides.bytes()}
 	if n := len(c.segs); n > 0 && c.segs[n-1].sealed && c.unbegun == nil {
 		r.Clean = true
 	}
@@ -97,7 +102,7 @@ func (c *chain) recovery() *Recovery {
 // adopt brings the directory into order and takes over its segments.
 func (l *Log) adopt(c *chain, files *segmentFiles) error {
 	// Nothing is removed before the last segment is fixed: a failure until then leaves all that was found.
-	var doomed []string
+	doomed := c.orphans(files)
 	doomed = append(doomed, files.temps...)
 	doomed = append(doomed, c.stale...)
 	if c.unbegun != nil {

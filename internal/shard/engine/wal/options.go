@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // Durability says when an entry survives a power cut. Any of them survives the end of the process.
@@ -57,6 +59,8 @@ type Options struct {
 	// state it feeds. A log that ends before it is damaged, even where its end looks like an unfinished write. 0 for none;
 	// pass 0 when the state up to that index came with a snapshot from elsewhere.
 	MustHave uint64
+	// Sideload picks the entries whose data is kept in a file of its own, nil for none; see Log.SideFile. It must be quick.
+	Sideload func(*raft.Log) bool
 	// FS is the file system, nil for the machine's.
 	FS FS
 	// Logger gets what a person should know, nil for none.

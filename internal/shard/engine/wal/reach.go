@@ -1,13 +1,21 @@
 package wal
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
-// scanChain reads all segments. Damage is reported in the chain, not as an error: an error means that a file cannot be read
+// scanFrames reads all segments. Damage is reported in the chain, not as an error: an error means that a file cannot be read
 // or is of a newer version. It changes nothing.
-func scanChain(dir string, files *segmentFiles, open openFunc) (*chain, error) {
-	c, err := scanToDamage(dir, files, open)
+func scanFrames(fs FS, dir string, badSide sideFile) (*segmentFiles, *chain, error) {
+	files, err := listFiles(fs, dir)
+	if err != nil {
+		return nil, nil, fmt.Errorf("write-ahead log: cannot list its directory: %w", err)
+	}
+	open := func(path string) (File, error) { return fs.Open(path, false) }
+	c, err := scanToDamage(dir, files, open, badSide)
 	if err != nil || c.damaged == nil {
-		return c, err
+		return files, c, err
 	}
 	// The newest segment with entries says how much is lost.
 	for _, s := range slices.Backward(files.segs) {
@@ -19,7 +27,7 @@ func scanChain(dir string, files *segmentFiles, open openFunc) (*chain, error) {
 			break
 		}
 	}
-	return c, nil
+	return files, c, nil
 }
 
 // lastIndexIn returns the last entry that a segment shows to have been written. It is a lower bound, so

@@ -29,6 +29,14 @@ type readCache struct {
 
 // GetLog fills out with the entry at index, or returns raft.ErrLogNotFound. The entry's bytes are its own.
 func (l *Log) GetLog(index uint64, out *raft.Log) error {
+	if err := l.getStored(index, out); err != nil {
+		return err
+	}
+	return l.readSide(out)
+}
+
+// getStored returns an entry as its frame has it.
+func (l *Log) getStored(index uint64, out *raft.Log) error {
 	if err := l.usable(); err != nil {
 		return err
 	}

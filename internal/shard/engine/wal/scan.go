@@ -7,31 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"sort"
-	"strconv"
-	"strings"
 )
-
-// Names in the directory: numbered segments, prepared files for future segments (of zeros, or recycled), files being made.
-const (
-	extSegment  = ".seg"
-	extZero     = ".zero"
-	extRecycled = ".old"
-	extTemp     = ".tmp"
-	extBad      = ".bad"
-)
-
-func segmentName(seq uint64) string { return fmt.Sprintf("%016x%s", seq, extSegment) }
-
-// parseName returns the number in a file name of ours.
-func parseName(name, ext string) (uint64, bool) {
-	hex, ok := strings.CutSuffix(name, ext)
-	if !ok || len(hex) != 16 {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(hex, 16, 64)
-	return n, err == nil
-}
 
 // readChunk is how much recovery reads at once.
 const readChunk = 1 << 20
@@ -116,53 +92,19 @@ type chain struct {
 	index    sparseIndex
 	tornAt   *scanned // the segment with an unfinished write at its end
 	damage   *CorruptionError
-	damaged  *scanned // the segment that damage is about, nil if it is missing
-	bytes    int64    // of all frames
-	buf      []byte   // read into
+	damaged  *scanned  // the segment that damage is about, nil if it is missing
+	bytes    int64     // of all frames
+	buf      []byte    // read into
+	sides    sideFiles // of the entries within bounds
+	badSide  sideFile  // known to be damaged, so the scan ends at its frame
 }
 
 // openFunc opens a segment for the scan.
 type openFunc func(path string) (File, error)
 
-// segmentFiles sorts a directory's files by what they are.
-type segmentFiles struct {
-	segs    []*scanned
-	spares  []FileInfo
-	temps   []string
-	highest uint64 // number among spares and temps
-}
-
-func listFiles(fs FS, dir string) (*segmentFiles, error) {
-	files, err := fs.List(dir)
-	if err != nil {
-		return nil, err
-	}
-	out := &segmentFiles{}
-	for _, f := range files {
-		if seq, ok := parseName(f.Name, extSegment); ok {
-			out.segs = append(out.segs, &scanned{seq: seq, name: f.Name, path: filepath.Join(dir, f.Name), size: f.Size})
-			continue
-		}
-		for _, ext := range []string{extZero, extRecycled, extTemp} {
-			n, ok := parseName(f.Name, ext)
-			if !ok {
-				continue
-			}
-			out.highest = max(out.highest, n)
-			if ext == extTemp {
-				out.temps = append(out.temps, f.Name)
-			} else {
-				out.spares = append(out.spares, f)
-			}
-		}
-	}
-	sort.Slice(out.segs, func(i, j int) bool { return out.segs[i].seq < out.segs[j].seq })
-	return out, nil
-}
-
-// scanToDamage is scanChain up to the first damage.
-func scanToDamage(dir string, files *segmentFiles, open openFunc) (*chain, error) {
-	c := &chain{dir: dir}
+// scanToDamage is scanFrames up to the first damage.
+func scanToDamage(dir string, files *segmentFiles, open openFunc, badSide sideFile) (*chain, error) {
+	c := &chain{dir: dir, badSide: badSide}
 	segs := files.segs
 	// A gap in the numbers: what lies before it was being deleted when the process ended, or else it is found missing below.
 	for i := len(segs) - 1; i > 0; i-- {
@@ -362,6 +304,11 @@ func (c *chain) frames(s *scanned, w *window) error {
 		}
 		if err != nil {
 			c.corrupt(s, s.end, err.Error())
+			return nil
+		}
+		if !c.noteSides(&h, b, next) {
+			c.damage, c.damaged = c.badSide.damage(c.dir), s
+			c.damage.NextIndex = h.first
 			return nil
 		}
 		c.accept(s, &h, next)

@@ -6,7 +6,7 @@ import "log/slog"
 type Status struct {
 	FirstIndex, LastIndex uint64 // 0 for an empty log
 	Segments              int
-	Bytes                 int64 // of the segments
+	Bytes                 int64 // of the segments and side files
 	SpareBytes            int64 // of files prepared for the next segments
 	UnsyncedBytes         int64
 	// LowSpace is why the next segment cannot be prepared, nil if it can.
@@ -27,7 +27,7 @@ func (l *Log) Status() Status {
 	if !l.bounds.empty() {
 		st.FirstIndex, st.LastIndex = l.bounds.first, l.bounds.last
 	}
-	st.Segments = len(l.segs)
+	st.Segments, st.Bytes = len(l.segs), l.sides.bytes()
 	for _, s := range l.segs {
 		st.Bytes += s.size
 	}

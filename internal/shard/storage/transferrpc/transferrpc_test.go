@@ -2,6 +2,7 @@ package transferrpc_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -66,6 +67,7 @@ const bucket = shard.BucketID(5)
 func fill(t testing.TB, r *router.Router, rows, size int) {
 	t.Helper()
 	value := make([]byte, size)
+	rand.Read(value) // tables that compress to little are not ingested
 	next := make(chan int, rows)
 	for i := range rows {
 		next <- i

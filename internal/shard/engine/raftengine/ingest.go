@@ -1,0 +1,179 @@
+package raftengine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/hashicorp/raft"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+)
+
+// A table is the data of an ordinary log entry, so Raft alone brings it to every member. The log keeps it in a side
+// file, and Pebble takes a hard link to that file: the rows are written once. Each member is free to write the table's
+// rows one by one instead, with the same result, and does so whenever linking is not possible at once.
+
+const (
+	// ingestName is the link that is handed to Pebble, which removes it.
+	ingestName = "ingest.tmp"
+	// minIngestBytes is the size from which a table is worth a file and its syncs.
+	minIngestBytes = 128 << 10
+	// tableFormat is part of the log's format, so it must not follow Pebble's newest.
+	tableFormat = sstable.TableFormatPebblev7
+)
+
+var (
+	_ engine.TableMaker = (*Engine)(nil)
+	_ engine.Ingester   = (*tx)(nil)
+)
+
+// tableOptions are for reading and writing tables outside of a store.
+var tableOptions = sync.OnceValue(func() *pebble.Options {
+	o := &pebble.Options{Logger: noLog{}}
+	setTableLayout(o)
+	o.EnsureDefaults()
+	return o
+})
+
+// tableBuffer collects a table in memory.
+type tableBuffer struct{ data []byte }
+
+var tableBuffers = sync.Pool{New: func() any { return new(tableBuffer) }}
+
+func (b *tableBuffer) Write(p []byte) error {
+	b.data = append(b.data, p...)
+	return nil
+}
+func (*tableBuffer) Finish() error { return nil }
+func (*tableBuffer) Abort()        {}
+
+// MakeTable implements engine.TableMaker.
+func (e *Engine) MakeTable(rows iter.Seq2[[]byte, []byte]) ([]byte, error) {
+	buf := tableBuffers.Get().(*tableBuffer)
+	defer tableBuffers.Put(buf)
+	buf.data = buf.data[:0]
+	w := sstable.NewWriter(buf, tableOptions().MakeWriterOptions(0, tableFormat))
+	for key, value := range rows {
+		if err := w.Set(key, value); err != nil {
+			return nil, errors.Join(err, w.Close())
+		}
+	}
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+	return append([]byte(nil), buf.data...), nil
+}
+
+// sideloads reports whether the log should keep the data of an entry in a file of its own.
+func (e *Engine) sideloads(l *raft.Log) bool {
+	return len(l.Data) >= minIngestBytes && l.Type == raft.LogCommand && engine.HasTable(l.Extensions) && e.room.now() == roomAmple
+}
+
+// tableGate keeps tables out of Pebble until the latest command that called ExpectTables is durable in the rows. The
+// zero value is open, which is right for rows that have just been read from the disk.
+type tableGate struct {
+	shut    bool
+	flushed <-chan struct{}
+}
+
+// open reports whether a table may be ingested. It starts the flush, so moves without tables cause none, and does
+// not wait for it, because all other commands would wait too.
+func (g *tableGate) open(db *pebble.DB) (_ bool, err error) {
+	if g.shut && g.flushed == nil {
+		g.flushed, err = db.AsyncFlush()
+		return false, err
+	}
+	select {
+	case <-g.flushed:
+		*g = tableGate{}
+	default:
+	}
+	return !g.shut, nil
+}
+
+// ExpectTables implements engine.Ingester.
+func (t *tx) ExpectTables() { t.f.gate = tableGate{shut: true} }
+
+// Ingest implements engine.Ingester.
+func (t *tx) Ingest() error {
+	// What earlier commands wrote, a deletion of this range above all, must be older than the table.
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	t.begin()
+	linked, err := t.f.linkTable()
+	if err == nil && !linked {
+		err = t.putTable(t.f.cmd.Args)
+	}
+	t.inside = false
+	return t.note(err)
+}
+
+// linkTable gives the side file of the current entry to Pebble, and reports whether that was possible.
+func (f *fsm) linkTable() (bool, error) {
+	e := f.e
+	if e.wal == nil {
+		return false, nil
+	}
+	path, ok := e.wal.SideFile(f.index, f.cmd.Args)
+	if !ok {
+		return false, nil
+	}
+	if open, err := f.gate.open(f.db); !open {
+		return false, err
+	}
+	// The rows on disk must never have what the log on disk lacks.
+	if err := e.log.Sync(); err != nil {
+		return false, fmt.Errorf("log: %w", err)
+	}
+	link := e.fs.PathJoin(e.dir, ingestName)
+	if err := e.fs.Link(path, link); err != nil {
+		// The log may be on another file system, for example.
+		e.opts.Logger.Debug("cannot link a table; writing its rows instead", "error", err)
+		return false, nil
+	}
+	f.timer.begin()
+	err := f.db.Ingest(context.Background(), []string{link})
+	f.timer.end()
+	if errors.Is(err, syscall.ENOSPC) {
+		return false, e.fs.RemoveAll(link)
+	}
+	if err != nil {
+		return false, fmt.Errorf("rows: %w", err)
+	}
+	e.metrics.ingested.Add(int64(len(f.cmd.Args)))
+	return true, nil
+}
+
+// putTable writes the rows of a table like those of any other command.
+func (t *tx) putTable(table []byte) (err error) {
+	r, err := sstable.NewMemReader(table, tableOptions().MakeReaderOptions())
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, it.Close()) }()
+	for row := it.First(); row != nil; row = it.Next() {
+		value, _, err := row.Value(nil)
+		if err != nil {
+			return err
+		}
+		k, v := t.Put(len(row.K.UserKey), len(value))
+		copy(k, row.K.UserKey)
+		copy(v, value)
+	}
+	return it.Error()
+}
+
+// Ingested returns how many bytes of tables have become rows without being written again, since Open.
+func (e *Engine) Ingested() int64 { return e.metrics.ingested.Load() }
