@@ -113,6 +113,10 @@ func TestApply_readErrorOnOneMemberNeverMakesReplicasDiffer(t *testing.T) {
 				}
 				victim.Store(nil)
 				struck.Kill()
+				// Without a master that can spare it, a damaged member would start with its log alone.
+				if _, err := c.Master(ctx, "a"); err != nil {
+					t.Fatal(err)
+				}
 				if err := struck.Start(ctx); err != nil {
 					t.Fatal(err)
 				}
