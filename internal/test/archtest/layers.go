@@ -162,7 +162,7 @@ var Switchyard = Rules{
 		"store/space":              {"store", "internal/crud"},
 		"store/storetest":          {"store", "server"},
 		"retry/grpcretry":          {"balance/grpcbalance"},
-		"clientmetrics":            {"httpclient", "retry/grpcretry"},
+		"clientmetrics":            {"httpclient", "retry/grpcretry"}, // only its tests
 		"retry/pace":               {"retry"},
 		"cmd":                      {"cmd"},
 	},
