@@ -26,6 +26,9 @@ func auditSubject(req, resp any) any {
 	if made, _ := resp.(*v1.CreateKeyResponse); made != nil {
 		return made.GetKey()
 	}
+	if reloaded, _ := resp.(*v1.ReloadConfigResponse); reloaded != nil {
+		return reloaded // the request is empty
+	}
 	return req
 }
 

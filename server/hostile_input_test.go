@@ -86,3 +86,15 @@ func TestLeaseToken_withAnotherTaskIDIsRefused(t *testing.T) {
 	require.Equal(t, reason.InvalidLeaseToken, done.GetResults()[0].GetError().GetReason())
 	require.Nil(t, done.GetResults()[1].GetError())
 }
+
+func TestErrors_doNotEchoLargeValues(t *testing.T) {
+	s := start(t, newTinyCore(), nil)
+	for _, field := range []string{"id", "kind", "delay", "runAt", "priority", "payload", "fairnessKey"} {
+		body := `{"tasks":[{"kind":"k"},{"` + field + `":"` + strings.Repeat("\x7f", 20_000) + `"}]}`
+		resp, err := http.ReadResponse(bufio.NewReader(hostile.Send(t, s.Addr(), hostile.HTTP("POST "+addPath, []byte(body), 0))), nil)
+		require.NoError(t, err)
+		n, err := io.Copy(io.Discard, resp.Body)
+		require.NoError(t, err)
+		require.Less(t, n, int64(4096), field)
+	}
+}

@@ -289,5 +289,6 @@ func plainError(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return errors.New("unexpected end of the document")
 	}
-	return errors.New(position.ReplaceAllString(err.Error(), ""))
+	// protojson quotes the whole of an invalid value.
+	return errors.New(position.ReplaceAllString(fmt.Sprintf("%.300s", err), ""))
 }

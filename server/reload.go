@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"reflect"
 	"strings"
 
@@ -12,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -75,6 +78,13 @@ func (s *Server) SetConfigSource(load func() (Config, error)) {
 // [Setting.Reloadable], the error says so and the node continues as before. log.level can only change if the node's
 // logger came from [Config.NewLogger]. Reload is safe for concurrent use.
 func (s *Server) Reload() ([]Change, error) {
+	changes, err := s.reloadAndLog()
+	// Calls of operators are audited on their way in. A signal does not pass there.
+	s.audit.Record(&access.Identity{Name: "local process"}, netip.IPv6Loopback(), "ReloadConfig", changesProto(changes), reloadError(err))
+	return changes, err
+}
+
+func (s *Server) reloadAndLog() ([]Change, error) {
 	s.reloading.Lock()
 	defer s.reloading.Unlock()
 	changes, err := s.reload()
@@ -105,6 +115,12 @@ func (s *Server) reload() ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Whoever has replaced a leaked key must not be left to believe that it is gone.
+	if key, err := rootKey(next.Access.RootKeyFile); err != nil {
+		return nil, err
+	} else if sha256.Sum256([]byte(key)) != s.rootKeySum {
+		return nil, errors.New("the new key in access.root_key_file needs a restart; the old one is still valid")
+	}
 	// This is the last step that can be refused, so it comes before the others.
 	if next.Log.Level != old.Log.Level {
 		h, ok := s.logger.Handler().(leveledHandler)
@@ -112,6 +128,8 @@ func (s *Server) reload() ([]Change, error) {
 			return nil, errors.New("log.level is decided by the program that runs this node")
 		}
 		level, _ := next.Log.level() // validated above
+		// Above the level audit, the log loses the audit events, beginning with this reload's.
+		s.logger.Warn("changing the log level", "from", old.Log.Level, "to", next.Log.Level)
 		h.level.Set(level)
 	}
 	s.frontend.SetLimits(next.Limits)
@@ -165,13 +183,21 @@ func (s *Server) operators() v1.ClusterServiceServer {
 
 // ReloadConfig implements v1.ClusterServiceServer.
 func (o operators) ReloadConfig(context.Context, *v1.ReloadConfigRequest) (*v1.ReloadConfigResponse, error) {
-	changes, err := o.server.Reload()
-	if err != nil {
-		return nil, reason.New(codes.FailedPrecondition, shard.InvalidConfig.String(), nil, "%v", err)
-	}
+	changes, err := o.server.reloadAndLog()
+	return changesProto(changes), reloadError(err)
+}
+
+func changesProto(changes []Change) *v1.ReloadConfigResponse {
 	resp := &v1.ReloadConfigResponse{}
 	for _, c := range changes {
 		resp.Changes = append(resp.Changes, &v1.SettingChange{Setting: c.Setting, From: c.From, To: c.To})
 	}
-	return resp, nil
+	return resp
+}
+
+func reloadError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return reason.New(codes.FailedPrecondition, shard.InvalidConfig.String(), nil, "%v", err)
 }

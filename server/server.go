@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
 	"github.com/switchyard-dev/switchyard/internal/budget"
@@ -65,6 +67,7 @@ type Server struct {
 	core     core
 	frontend *frontend.Frontend
 	tokens   *tokens.Verifier // nil without an issuer
+	audit    *audit.Log
 	health   *health.Server
 	grpc     *grpc.Server
 	link     *link.Server
@@ -74,9 +77,10 @@ type Server struct {
 
 	listeners []*listener // the public one, then the admin one if it is separate
 
-	current   atomic.Pointer[Config] // as of the last Reload
-	reloading sync.Mutex
-	source    func() (Config, error) // guarded by reloading
+	current    atomic.Pointer[Config] // as of the last Reload
+	reloading  sync.Mutex
+	source     func() (Config, error) // guarded by reloading
+	rootKeySum [sha256.Size]byte
 
 	status   atomic.Pointer[error] // why the node was not ready at the last look
 	stopping atomic.Bool
@@ -150,7 +154,8 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s.tokens = gate.tokens
+	root, _ := rootKey(config.Access.RootKeyFile) // the core has reported any error
+	s.tokens, s.audit, s.rootKeySum = gate.tokens, gate.audit, sha256.Sum256([]byte(root))
 	if err := s.refuseOpen(gate); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}

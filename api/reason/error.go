@@ -37,8 +37,15 @@ func sprintf(format string, args ...any) string {
 	if len(args) == 0 && strings.IndexByte(format, '%') < 0 {
 		return format
 	}
-	return fmt.Sprintf(format, args...)
+	text := fmt.Sprintf(format, args...)
+	if len(text) > maxMessage {
+		return strings.ToValidUTF8(text[:maxMessage], "") + "…"
+	}
+	return text
 }
+
+// maxMessage limits the bytes of a message, which may quote a request of any size.
+const maxMessage = 16 << 10
 
 // Error returns "message (REASON)".
 func (e *Error) Error() string { return e.message + " (" + e.reason + ")" }

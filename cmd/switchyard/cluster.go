@@ -199,7 +199,7 @@ func (a *app) bootstrap(c *cobra.Command, req *v1.BootstrapClusterRequest, dryRu
 	if a.json() {
 		return a.printPlan(plan)
 	}
-	_, err = fmt.Fprintf(a.stdout, "created the store of cluster %s: %s, %s\n", plan.GetClusterId(), plural(len(plan.GetReplicaSets()), "replica set"), plural(int64(plan.GetBucketCount()), "bucket"))
+	_, err = fmt.Fprintf(a.stdout, "bootstrapped cluster %s: %s, %s\n", plan.GetClusterId(), plural(len(plan.GetReplicaSets()), "replica set"), plural(int64(plan.GetBucketCount()), "bucket"))
 	return err
 }
 

@@ -37,20 +37,21 @@ func newClusterInitCommand(a *app) *cobra.Command {
 		Short: "Write the configuration of a new cluster, optionally around existing data",
 		Long: `Write a directory for each node of a new cluster with one replica set. Each
 argument is the address of a node for clients; the node also uses the five ports
-above it. Without arguments, the cluster has three nodes on this machine.
+above it. Without arguments, the cluster has three nodes on one machine: at
+--address, and 10 and 20 ports above it.
 
 With --from, the first node takes over the data directory of a single server,
 such as "switchyard dev". That server can keep running meanwhile: this command
 does not change its directory.
 
-If other machines can reach the nodes, they get certificates and a secret for
-their traffic with each other, and a root key for clients.`,
+The nodes get certificates and a secret for their traffic with each other. If
+other machines can reach them, they also get a root key for clients.`,
 		Example: `  switchyard cluster init --from switchyard-data
   switchyard cluster init --dir /srv/switchyard 10.0.0.1:7480 10.0.0.2:7480 10.0.0.3:7480`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				args = []string{server.DefaultListen, "127.0.0.1:7490", "127.0.0.1:7500"}
+				args = threeFrom(a.address)
 			}
 			if err := l.addNodes(args); err != nil {
 				return usageOf(c, err)
@@ -85,6 +86,18 @@ func (n nodeAddress) plus(offset int) string {
 	return net.JoinHostPort(n.host, strconv.Itoa(n.port+offset))
 }
 
+// parseNodeAddress returns no host or no port for an invalid address.
+func parseNodeAddress(address string) nodeAddress {
+	host, text, _ := net.SplitHostPort(address)
+	port, _ := strconv.Atoi(text)
+	return nodeAddress{host, port}
+}
+
+func threeFrom(address string) []string {
+	first := parseNodeAddress(address)
+	return []string{address, first.plus(10), first.plus(20)}
+}
+
 func nodeName(i int) string { return "n" + strconv.Itoa(i+1) }
 
 func (l *layout) path(i int, name string) string { return filepath.Join(l.dir, nodeName(i), name) }
@@ -97,8 +110,8 @@ func (l *layout) addNodes(addresses []string) error {
 	}
 	l.exposed = !server.IsLoopback(addresses[0])
 	for _, address := range addresses {
-		host, text, _ := net.SplitHostPort(address) // after an error, both are empty
-		port, _ := strconv.Atoi(text)
+		node := parseNodeAddress(address)
+		host, port := node.host, node.port
 		overlaps := func(n nodeAddress) bool { return n.host == host && max(n.port-port, port-n.port) < portsPerNode }
 		switch {
 		case host == "" || net.ParseIP(host).IsUnspecified() || port < 1 || port > 1<<16-portsPerNode:
@@ -108,7 +121,7 @@ func (l *layout) addNodes(addresses []string) error {
 		case slices.ContainsFunc(l.nodes, overlaps):
 			return fmt.Errorf("%s is too close to another node on its host; each node needs %d ports", address, portsPerNode)
 		}
-		l.nodes = append(l.nodes, nodeAddress{host, port})
+		l.nodes = append(l.nodes, node)
 	}
 	return nil
 }
@@ -138,7 +151,7 @@ func (l *layout) write() (err error) {
 			return err
 		}
 	}
-	if err := writePrivate(files); err != nil || !l.exposed {
+	if err := writePrivate(files); err != nil {
 		return err
 	}
 	return l.writeCredentials()
@@ -163,9 +176,10 @@ func (l *layout) config(i int) map[string]any {
 	config := map[string]any{
 		"listen": n.plus(0), "data_dir": data, "bucket_count": l.buckets, "node": map[string]any{"name": nodeName(i)}, "cluster": cluster,
 	}
+	// Even on loopback, because any user of the machine could otherwise join the cluster and bypass its keys.
+	cluster["secret"] = l.secret
+	cluster["tls"] = server.TLSConfig{Cert: l.path(i, "node.pem"), Key: l.path(i, "node-key.pem"), CA: l.path(i, caFile)}
 	if l.exposed {
-		cluster["secret"] = l.secret
-		cluster["tls"] = server.TLSConfig{Cert: l.path(i, "node.pem"), Key: l.path(i, "node-key.pem"), CA: l.path(i, caFile)}
 		config["access"] = map[string]any{"root_key_file": l.path(i, "root.key")}
 	}
 	return config
@@ -197,7 +211,10 @@ func (l *layout) writeCredentials() error {
 			return err
 		}
 		files[l.path(i, "node.pem")], files[l.path(i, "node-key.pem")] = made.Cert, made.Key
-		files[l.path(i, caFile)], files[l.path(i, "root.key")] = ca.Cert, []byte(rootKey+"\n")
+		files[l.path(i, caFile)] = ca.Cert
+		if l.exposed {
+			files[l.path(i, "root.key")] = []byte(rootKey + "\n")
+		}
 	}
 	return writePrivate(files)
 }
@@ -223,11 +240,14 @@ func (a *app) printLayout(l *layout) error {
 	if a.json() {
 		return a.printJSON(map[string]any{"cluster_id": l.id, "configs": configs})
 	}
+	fmt.Fprintf(a.stdout, "Traffic between the nodes is encrypted; their certificates expire in %d days.\n", certDays)
 	if l.exposed {
-		fmt.Fprintf(a.stdout, "Copy each node's directory in %s to the same path on its machine.\nClients will need an API key. The certificates expire in %d days.\n", l.dir, certDays)
+		fmt.Fprintf(a.stdout, "Copy each node's directory in %s to the same path on its machine.\n", l.dir)
+		fmt.Fprintln(a.stdout, "Clients need an API key. Their traffic is NOT encrypted until you set tls.cert and tls.key to node.pem and node-key.pem.")
 	}
 	if l.from != "" {
-		fmt.Fprintf(a.stdout, "Stop the server that uses %s just before you start n1.\n", l.from)
+		fmt.Fprintln(a.stdout, "Stored API keys carry over, but settings do NOT. If access.* or tls.* protect the server, add them to every node's file first.")
+		fmt.Fprintf(a.stdout, "Stop the server that uses %s just before you start n1, which listens only on %s.\n", l.from, l.nodes[0].plus(0))
 	}
 	fmt.Fprint(a.stdout, "Start the nodes:\n\n")
 	for _, config := range slices.Backward(configs) {

@@ -174,5 +174,8 @@ func dialProblem(text string) string {
 			text = text[i+len(before):]
 		}
 	}
+	if strings.Contains(text, "error reading server preface") {
+		return "it closed the connection (if it uses TLS, use https:// or --ca)"
+	}
 	return strings.Trim(text, `"`)
 }

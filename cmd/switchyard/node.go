@@ -211,7 +211,7 @@ func serverProblem(cfg server.Config, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, syscall.EADDRINUSE):
-		err = fmt.Errorf("%w; another server may be using this address; choose another one with --listen or the setting listen", err)
+		err = fmt.Errorf("%w; another server may be using this address; stop it, or choose another one with --listen or the setting listen", err)
 	// The sentence alone: all else that the error has collected on its way is the same in other words.
 	case errors.Is(err, syscall.ENOSPC):
 		code = exitStore

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +21,9 @@ server's log. In a cluster, reload each node.`,
 		Example: `  switchyard reload`,
 		Args:    exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
+			if a.adminAddress == "" && strings.Contains(a.address, ",") || strings.Contains(a.adminAddress, ",") {
+				return usagef("reload concerns one node; run it for each, with a single address")
+			}
 			return a.callCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
 				resp, err := cc.ReloadConfig(ctx, &v1.ReloadConfigRequest{})
 				if err != nil {

@@ -52,13 +52,16 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 	}
 	all := req.Tasks
 	results, err := fulfil(ctx, f, &c, req, &req.Tasks, bad, f.backend.AddTasks, func(i int, err error) *v1.AddTasksResponse_Result {
-		return &v1.AddTasksResponse_Result{Id: all[i].GetId(), Error: reason.Item(err)}
+		return &v1.AddTasksResponse_Result{Id: cut(all[i].GetId(), echoedIDBytes), Error: reason.Item(err)}
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &v1.AddTasksResponse{Results: results}, nil
 }
+
+// echoedIDBytes limits how much of an invalid ID is repeated in its result.
+const echoedIDBytes = 100
 
 // pollMargin is how long before the caller's deadline a poll ends, at most.
 const pollMargin = 500 * time.Millisecond

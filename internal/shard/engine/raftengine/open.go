@@ -183,7 +183,9 @@ func (e *Engine) open(ctx context.Context) error {
 	if err := e.begin(dir, at); err != nil {
 		return err
 	}
-	if err := e.startRaft(at); err != nil {
+	if err := e.startRaft(at); errors.Is(err, shard.InvalidConfig) {
+		return err
+	} else if err != nil {
 		return &shard.Error{Code: shard.StoreFailed, Err: err}
 	}
 	if e.found != nil {

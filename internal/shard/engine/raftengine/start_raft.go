@@ -110,7 +110,7 @@ func (e *Engine) startRaft(at position) error {
 		// No other master can exist, so waiting for one would only delay the start.
 		return e.electNow()
 	case len(servers) > 1 && e.opts.Transport == nil:
-		return errors.New("the directory belongs to a member of a replicated group; start it with its cluster configuration")
+		return badDirectory(e.dir, "it belongs to a node of a cluster; start it with its cluster configuration")
 	}
 	return e.setElectionTimeout()
 }

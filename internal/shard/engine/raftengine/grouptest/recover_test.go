@@ -319,7 +319,7 @@ type replaying struct {
 }
 
 func (r replaying) Apply(tx engine.Tx, cmd *engine.Command) ([]byte, error) {
-	if text, err := os.ReadFile(r.meta); err != nil || bytes.Contains(text, []byte(`"replicated group"`)) {
+	if text, err := os.ReadFile(r.meta); err != nil || bytes.Contains(text, []byte(`"several"`)) {
 		r.t.Errorf("others are said to have the data: %s %v", text, err)
 	}
 	return r.list.Apply(tx, cmd)
