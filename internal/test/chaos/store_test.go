@@ -66,7 +66,12 @@ func runStore(t *testing.T, seed uint64, lasts time.Duration) {
 		t.Fatal(err)
 	}
 	defer c.close()
-	if err := fill(ctx, c.clients[0], 3<<20); err != nil {
+	// The short form has just enough for a second table, because the first of a move is written row by row.
+	size := 1280 << 10
+	if *durationFlag > 0 {
+		size = 3 << 20
+	}
+	if err := fill(ctx, c.clients[0], size); err != nil {
 		t.Fatal(err)
 	}
 	h := newHistory()

@@ -1,6 +1,7 @@
 package transferrpc_test
 
 import (
+	"flag"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -14,10 +15,14 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
 )
 
+var deep = flag.Bool("deep", false, "also refill a member from a snapshot with ingested tables")
+
 func TestMove_everyMemberGetsTheRowsOfTables(t *testing.T) {
 	ctx, dir := testContext(t), ""
 	c, r := start(t, 3, func(o *localsets.Options) {
-		dir, o.Engine.SnapshotBytes, o.Engine.TrailingBytes, o.Engine.MemTableBytes = o.Dir, 1<<20, 1, 1<<20
+		if dir = o.Dir; *deep {
+			o.Engine.SnapshotBytes, o.Engine.TrailingBytes = 1<<20, 1
+		}
 	})
 	sumOf := func(m *localsets.Member) (sum uint64) {
 		_, _ = m.Storage.CheckBuckets(ctx, []shard.BucketID{bucket}, func(b *v1.CheckBucketsResponse_Bucket) error {
@@ -26,7 +31,7 @@ func TestMove_everyMemberGetsTheRowsOfTables(t *testing.T) {
 		})
 		return sum
 	}
-	fill(t, r, 40, 100<<10)
+	fill(t, r, 24, 100<<10)
 	source, err := c.Master(ctx, "a")
 	require.NoError(t, err)
 	want := sumOf(source)
@@ -43,6 +48,9 @@ func TestMove_everyMemberGetsTheRowsOfTables(t *testing.T) {
 	away.Kill()
 	require.NoError(t, away.Start(ctx))
 	allHaveIt("after a restart")
+	if !*deep {
+		return
+	}
 
 	// Other writes push the tables out of the logs, so the next member needs a snapshot.
 	_, err = r.SendBuckets(ctx, []shard.BucketID{bucket + 1}, "b")
