@@ -19,8 +19,10 @@ func (e *Engine) pebbleOptions(fsys vfs.FS, r *rows) *pebble.Options {
 		Logger:             pebbleLog{e},
 		FormatMajorVersion: pebble.FormatNewest,
 		DisableWAL:         true, // the Raft log is the write-ahead log
-		CacheSize:          o.CacheBytes,
-		MemTableSize:       o.MemTableBytes,
+		// Pebble takes the memtables out of the cache: the current one, and one that it keeps for reuse.
+		// Without room for them, a store that has seen many writes would cache nothing.
+		CacheSize:    o.CacheBytes + 2*int64(o.MemTableBytes),
+		MemTableSize: o.MemTableBytes,
 		// While a flush waits for a busy disk, a few more memtables keep applying from stopping
 		// immediately.
 		MemTableStopWritesThreshold: 4,
