@@ -1,17 +1,14 @@
 package switchyard
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/retry"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -43,15 +40,7 @@ func (c *Client) retrier(op string) *retry.Retrier {
 	if r, ok := c.retriers.Load(op); ok {
 		return r.(*retry.Retrier)
 	}
-	var observer retry.Observer
-	if c.opts.observe != nil {
-		observer = c.opts.observe(op)
-	}
-	policy := retry.Policy{Retry: backoffRule{backoff: c.opts.backoff}, Throttle: throttle}
-	made, err := retry.NewRetrier(policy, cmp.Or(c.opts.budget, retry.InfiniteBudget()), observer, rand.Float64)
-	if err != nil {
-		panic(err) // Nothing that it checks comes from the user.
-	}
+	made := pace.Group{Budget: c.opts.budget, Observe: c.opts.observe}.Retrier(op, backoffRule{backoff: c.opts.backoff}, throttle)
 	r, _ := c.retriers.LoadOrStore(op, made)
 	return r.(*retry.Retrier)
 }
@@ -62,16 +51,14 @@ func (c *Client) retrier(op string) *retry.Retrier {
 type attempts struct {
 	client *Client
 	op     string
-	start  time.Duration
-	call   retry.Call
-
-	begun, ended bool
+	call   pace.Call
 }
 
 func (c *Client) attempts(op string) attempts {
 	a := attempts{client: c, op: op}
 	if c.opts.countsCalls() {
-		a.start = balance.SystemClock()
+		a.call.Retrier = c.retrier(op)
+		a.call.Start()
 	}
 	return a
 }
@@ -89,31 +76,25 @@ func (a *attempts) againBefore(ctx context.Context, deadline time.Time, err erro
 	if refusedForNow(err) {
 		outcome.Class = retry.Requeueable
 	}
-	if d := a.done(outcome, deadline); d.Again() && pace.Sleep(ctx, d.Wait) {
-		a.call.Attempt(balance.SystemClock())
+	a.call.Retrier = a.client.retrier(a.op)
+	if d := a.call.Done(outcome, deadline); d.Again() && pace.Sleep(ctx, d.Wait) {
+		a.call.Resume()
 		return true
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		outcome.Class = retry.Ignored
 	}
-	a.finish(outcome.Class)
+	a.call.EndAs(outcome.Class, err)
 	return false
 }
 
 // end records the last attempt, unless the call has ended already.
 func (a *attempts) end(err error) {
-	if a.ended || !a.client.opts.countsCalls() {
-		a.ended = true
-		return
+	if status.Code(err) == codes.Canceled {
+		a.call.EndAs(retry.Ignored, err)
+	} else {
+		a.call.End(err)
 	}
-	class := retry.Failed
-	if err == nil {
-		class = retry.Success
-	} else if errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled {
-		class = retry.Ignored
-	}
-	a.done(retry.Outcome{Class: class, Err: err}, time.Time{})
-	a.finish(class)
 }
 
 // polled records a poll, and waits if it has failed or was cut short: a server that does not let
@@ -128,24 +109,7 @@ func (a *attempts) polled(ctx context.Context, err error, cutShort bool) bool {
 
 // nextPoll starts a new call, unless the poll is the retry of one that failed.
 func (a *attempts) nextPoll() {
-	if a.ended {
+	if a.call.Ended() {
 		*a = a.client.attempts(a.op)
 	}
-}
-
-func (a *attempts) done(outcome retry.Outcome, deadline time.Time) retry.Decision {
-	now := balance.SystemClock()
-	if !a.begun {
-		end := retry.NoDeadline
-		if !deadline.IsZero() {
-			end = now + min(time.Until(deadline), retry.Unlimited/2) // The sum must not overflow.
-		}
-		a.call, a.begun = a.client.retrier(a.op).Begin(a.start, end), true
-	}
-	return a.call.Done(now, outcome)
-}
-
-func (a *attempts) finish(class retry.Class) {
-	a.call.End(balance.SystemClock(), class)
-	a.ended = true
 }

@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -57,6 +59,28 @@ func TestDial_severalAddresses(t *testing.T) {
 		if _, err := client.Add(t.Context(), "q", Task{Kind: "k"}); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestDial_balancesOverAllAddresses(t *testing.T) {
+	for _, kind := range []string{"dns", "list"} {
+		t.Run(kind, func(t *testing.T) {
+			a, b := startFake(t), startFake(t)
+			dns := manual.NewBuilderWithScheme("dns")
+			dns.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: a.address}, {Addr: b.address}}})
+			targets := map[string]string{"dns": "dns:///nodes.test:7480", "list": a.address + "," + b.address}
+			client, err := Dial(targets[kind], WithGRPC(grpc.WithResolvers(dns)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer client.Close()
+			await.True(t, "both servers get adds", func() bool {
+				if _, err := client.Add(t.Context(), "q", Task{Kind: "k"}); err != nil {
+					t.Fatal(err)
+				}
+				return a.count("AddTasks") > 2 && b.count("AddTasks") > 2
+			})
+		})
 	}
 }
 

@@ -134,10 +134,15 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 			return nil, err
 		}
 	}
+	retries, balancers, err := clientStack(reg)
+	if err != nil {
+		return nil, err
+	}
 	lift := n.fenceStart(t) // before any router hears of this member's buckets
 	if n.router, err = router.New(router.Options{
 		Topology: t, Local: n.server, ClusterID: c.Cluster.ID, BucketCount: uint32(c.BucketCount),
 		Zone: c.Node.Zone, Dial: security.dial, Secure: security.secure, Logger: logger,
+		Retries: retries, Balancers: balancers,
 	}); err != nil {
 		return nil, err
 	}

@@ -81,3 +81,19 @@ func TestMetrics_ofAllTasksAreAtOneNodeOfACluster(t *testing.T) {
 	delete(c.nodes, first)
 	counting()
 }
+
+func TestMetrics_showRetriesBetweenNodes(t *testing.T) {
+	c := newTestCluster(t)
+	c.add("n1", "s1", allRoles...)
+	c.bootstrap(c.nodes["n1"])
+	wanted := []string{`switchyard_client_retry_budget{client="node"}`, `{balancer="s1",`}
+	for _, method := range []string{"owner", "partition_counts", "master_lost", "store", "store_map", "store_admin", "admin"} {
+		wanted = append(wanted, `switchyard_client_retries_total{client="node",method="`+method+`"}`)
+	}
+	for _, want := range wanted {
+		await.True(t, want, func() bool {
+			_, body := get(t, c.nodes["n1"].Server, "/metrics")
+			return strings.Contains(body, want)
+		})
+	}
+}

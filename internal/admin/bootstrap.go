@@ -168,7 +168,9 @@ func (s *Service) ask(ctx context.Context, set string, nodes []membership.Node) 
 }
 
 // onMember calls fn with one member. It gives the router time to hear of it.
-func (s *Service) onMember(ctx context.Context, set, id string, fn func(context.Context, v1.StorageServiceClient) error) error {
+func (s *Service) onMember(ctx context.Context, set, id string, fn func(context.Context, v1.StorageServiceClient) error) (err error) {
+	call := pace.Call{Retrier: s.retrier}
+	defer func() { call.End(err) }()
 	wait, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	for {
@@ -179,7 +181,7 @@ func (s *Service) onMember(ctx context.Context, set, id string, fn func(context.
 		if !errors.Is(err, shard.UnreachableReplica) && !errors.Is(err, shard.NoSuchReplicaSet) {
 			return err
 		}
-		if !pace.Sleep(wait, retryPause) {
+		if !call.Again(wait, err) {
 			return err
 		}
 	}
@@ -195,12 +197,14 @@ func (s *Service) info(ctx context.Context, set, id string) (info *v1.StorageInf
 }
 
 // make makes a replica set, with all that is known of the others.
-func (s *Service) make(ctx context.Context, p Planned, names setNames) error {
+func (s *Service) make(ctx context.Context, p Planned, names setNames) (err error) {
 	req := &v1.BootstrapStorageRequest{
 		ClusterId: s.clusterID, BucketCount: s.router.BucketCount(), ReplicaSet: p.Name, Weight: p.Weight, Drained: p.Weight == 0,
 		Buckets: rangesOf(spansOf(slices.Clone(p.Buckets))), Members: p.message().GetMembers(),
 		ReplicaSets: names.listed, RemovedReplicaSets: names.removed, Generations: names.generations,
 	}
+	call := pace.Call{Retrier: s.retrier}
+	defer func() { call.End(err) }()
 	for unsure := false; ; {
 		// One that has begun already has a master; else any member will do, and it is always the same.
 		at := p.Members[0].ID
@@ -224,7 +228,7 @@ func (s *Service) make(ctx context.Context, p Planned, names setNames) error {
 		}
 		unsure = unsure || errors.Is(err, shard.OutcomeUnknown)
 		// Somebody else has become master meanwhile.
-		if !pace.Sleep(ctx, retryPause) {
+		if !call.Again(ctx, err) {
 			return err
 		}
 	}

@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -118,7 +120,7 @@ func (s *Service) change(ctx context.Context, set string, buckets []shard.Bucket
 		err := once()
 		// What is not by force may be done again.
 		if change != v1.BucketChange_BUCKET_CHANGE_FORCE_CREATE && change != v1.BucketChange_BUCKET_CHANGE_FORCE_DROP && errors.Is(err, shard.OutcomeUnknown) {
-			err = retry(ctx, once)
+			err = s.retry(ctx, once)
 		}
 		if err != nil {
 			return err
@@ -278,6 +280,8 @@ func (m *sending) sendList(ctx context.Context, part []shard.BucketID) (map[shar
 	if err != nil {
 		return nil, err
 	}
+	call := pace.Call{Retrier: m.s.sendRetrier}
+	defer func() { call.End(cmp.Or(slices.Collect(maps.Values(failed))...)) }()
 	for try := 0; try < sendTries && ctx.Err() == nil; try++ {
 		var again []shard.BucketID
 		for b, err := range failed {
@@ -288,7 +292,7 @@ func (m *sending) sendList(ctx context.Context, part []shard.BucketID) (map[shar
 		if len(again) == 0 {
 			break
 		}
-		if !pace.Sleep(ctx, sendPause) {
+		if !call.Again(ctx, failed[again[0]]) {
 			return failed, nil
 		}
 		p := m.s.look(ctx)

@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 const (
@@ -55,6 +56,8 @@ type Service struct {
 	internal  func(string) bool
 	repair    RepairFunc
 	log       *slog.Logger
+
+	retrier, sendRetrier *retry.Retrier
 }
 
 // New makes the service of a node.
@@ -68,7 +71,9 @@ func New(o Options) (*Service, error) {
 	if o.Forget == nil {
 		o.Forget = func(string) {}
 	}
-	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, repair: o.RepairQueue, log: o.Logger}, nil
+	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, repair: o.RepairQueue, log: o.Logger,
+		retrier:     o.Router.Retries().Doubling("admin", retryPause, retryPause),
+		sendRetrier: o.Router.Retries().Doubling("admin", sendPause, sendPause)}, nil
 }
 
 // Register makes r serve the service.

@@ -32,13 +32,11 @@ func (s *Service) changeSet(ctx context.Context, name string, fn func(context.Co
 }
 
 // retry repeats what may be done more than once, when it is not known whether it was done.
-func retry(ctx context.Context, do func() error) error {
+func (s *Service) retry(ctx context.Context, do func() error) error {
+	call := pace.Call{Retrier: s.retrier}
 	for {
-		err := do()
-		if !errors.Is(err, shard.OutcomeUnknown) {
-			return err
-		}
-		if !pace.Sleep(ctx, retryPause) {
+		if err := do(); !errors.Is(err, shard.OutcomeUnknown) || !call.Again(ctx, err) {
+			call.End(err)
 			return err
 		}
 	}
@@ -64,7 +62,7 @@ func (s *Service) UpdateReplicaSet(ctx context.Context, req *v1.UpdateReplicaSet
 			}
 			return err
 		}
-		err := retry(ctx, func() error { return s.changeSet(ctx, req.GetName(), set) })
+		err := s.retry(ctx, func() error { return s.changeSet(ctx, req.GetName(), set) })
 		if err == nil {
 			s.log.Info("replica set changed", "replica_set", req.GetName(), "change", req.String())
 		}

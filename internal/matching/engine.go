@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 // Options configure an Engine.
@@ -105,6 +106,8 @@ type Engine struct {
 
 	janitorStop chan struct{}
 	janitorDone chan struct{}
+
+	masterRetrier *retry.Retrier // for requests that the loss of a master has cut short
 }
 
 // New makes an engine. Stop it before its store.
@@ -159,6 +162,7 @@ func New(o Options) (*Engine, error) {
 		o.Peers = localPeers{e}
 	}
 	e.peers = o.Peers
+	e.masterRetrier = o.Router.Retries().Doubling("master_lost", firstRetry, lastRetry)
 	e.Queues, err = queues.New(queues.Options{
 		Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
 		Now: func() int64 { return e.now() }, Quota: o.Quota,

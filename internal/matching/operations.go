@@ -177,7 +177,7 @@ func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionReque
 	}
 	var before uint64 // tasks added later stay
 	purge := func(find findTasks) error {
-		pause := pace.Doubling(firstRetry, lastRetry)
+		call := pace.Call{Retrier: e.masterRetrier}
 		for {
 			var r *partition.Remove
 			found, err := e.withTasks(ctx, id, find, func(tasks []rows.StoredTask, look uint64) partition.AnyRequest {
@@ -185,17 +185,15 @@ func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionReque
 				return r
 			})
 			before = cmp.Or(before, found.before)
-			switch {
-			case masterLost(err) && pause.Sleep(ctx):
+			if masterLost(err) && call.Again(ctx, err) {
 				// If the caller had to try again, the purge would begin anew, and take what was added
 				// since.
 				continue
-			case err != nil:
-				return err
-			case len(found.tasks) == 0:
-				return nil
 			}
-			pause.Reset()
+			if call.End(err); err != nil || len(found.tasks) == 0 {
+				return err
+			}
+			call = pace.Call{Retrier: e.masterRetrier}
 			resp.Purged += int64(r.Removed)
 		}
 	}

@@ -86,7 +86,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	var passed []*v1.AddTasksResponse_Result // of items whose home is another partition
 	var counts *v1.PartitionCounts
 	var unsure error // of an earlier try, which may have got through
-	for pause := pace.Doubling(firstRetry, lastRetry); ; {
+	call := pace.Call{Retrier: e.masterRetrier}
+	defer func() { call.End(err) }()
+	for {
 		counts, err = e.enter(ctx, preq.GetHeader(), id, opWrite, func(o *runner) error {
 			var err error
 			passed, err = e.addAtHome(ctx, o, preq, a, passed)
@@ -109,7 +111,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		if errors.Is(err, shard.OutcomeUnknown) {
 			unsure = err
 		}
-		if !pause.Sleep(ctx) {
+		if !call.Again(ctx, err) {
 			return nil, ctx.Err()
 		}
 	}

@@ -8,4 +8,6 @@
 //			return err
 //		}
 //	}
+//
+// For requests, use [Call] instead: it adds a budget and metrics to such a loop.
 package pace

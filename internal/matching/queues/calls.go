@@ -86,15 +86,17 @@ func (q *Queues) AnswerCalls(ctx context.Context, req *v1.AnswerCallsRequest) (*
 
 // CallAt is at for calls: they are tried again only when it is sure that no worker has
 // them.
-func (q *Queues) CallAt(ctx context.Context, id routing.Partition, fn func(v1.MatchingServiceServer) error) error {
-	for pause := pace.Doubling(firstPause, lastPause); ; {
+func (q *Queues) CallAt(ctx context.Context, id routing.Partition, fn func(v1.MatchingServiceServer) error) (err error) {
+	call := pace.Call{Retrier: q.ownerRetrier}
+	defer func() { call.End(err) }()
+	for {
 		peer, _, err := q.peers.Owner(id)
 		if err == nil {
 			if err = fn(peer); reason.Of(err) != reason.PartitionMoved {
 				return err
 			}
 		}
-		if !pause.Sleep(ctx) {
+		if !call.Again(ctx, err) {
 			return err
 		}
 	}

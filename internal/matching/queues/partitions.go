@@ -37,9 +37,10 @@ const (
 // or is on a node that cannot be reached.
 func (q *Queues) callOwner(ctx context.Context, id routing.Partition, fn func(v1.MatchingServiceServer) error) (err error) {
 	var unsure error // of a try that may have taken effect
-	defer func() { err = orUnsure(err, unsure) }()
+	call := pace.Call{Retrier: q.ownerRetrier}
+	defer func() { err = orUnsure(err, unsure); call.End(err) }()
 	var giveUp time.Time
-	for pause := pace.Doubling(firstPause, lastPause); ; {
+	for {
 		var peer v1.MatchingServiceServer
 		var local bool
 		if peer, local, err = q.peers.Owner(id); err == nil {
@@ -69,7 +70,7 @@ func (q *Queues) callOwner(ctx context.Context, id routing.Partition, fn func(v1
 		} else if time.Now().After(giveUp) {
 			return err
 		}
-		if !pause.Sleep(ctx) {
+		if !call.Again(ctx, err) {
 			return err
 		}
 	}

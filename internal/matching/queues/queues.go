@@ -24,6 +24,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Options configure Queues.
@@ -60,6 +62,8 @@ type Queues struct {
 	partitions int
 	now        func() int64 // wall clock, unix nanoseconds
 	table      queueTable
+
+	ownerRetrier, countsRetrier *retry.Retrier
 }
 
 // New makes Queues. It needs no stopping.
@@ -83,6 +87,12 @@ func New(o Options) (*Queues, error) {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
 	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now}
+	var retries pace.Group
+	if o.Router != nil {
+		retries = o.Router.Retries()
+	}
+	q.ownerRetrier = retries.Doubling("owner", firstPause, lastPause)
+	q.countsRetrier = retries.Retrier("partition_counts", countsRule, CountsPause)
 	q.SetAutoCreate(o.AutoCreateQueues)
 	return q, nil
 }

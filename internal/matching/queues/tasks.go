@@ -4,25 +4,26 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/retry"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // The calls of TaskService: which partition each goes to.
 
-// maxCountTries is how often a call tries again whose counts were out of date.
-const maxCountTries = 4
+// countsRule retries a call whose counts were out of date, the first time at once.
+var countsRule = retry.Limit(retry.Every(retry.Linear(0, CountsPause/2, retry.Unlimited)), 4)
 
 // balanced runs fn for the partitions that choose picks by the queue's counts, and
 // again when they turn out to be out of date. create: see partitionsOf.
 func (q *Queues) withCounts(ctx context.Context, namespace, queue string, create bool, fn func(*queueEntry, *known) error) (err error) {
 	var unsure error
-	defer func() { err = orUnsure(err, unsure) }()
-	for tries := 0; ; tries++ {
+	call := pace.Call{Retrier: q.countsRetrier}
+	defer func() { err = orUnsure(err, unsure); call.End(err) }()
+	for {
 		e, k, err := q.partitionsOf(ctx, namespace, queue, create)
 		if err != nil {
 			return err
@@ -45,13 +46,8 @@ func (q *Queues) withCounts(ctx context.Context, namespace, queue string, create
 		}
 		// Counts can change while a call is under way, and a partition may hear of it a
 		// moment after another.
-		if tries == maxCountTries || ctx.Err() != nil {
+		if !call.Again(ctx, err) {
 			return err
-		}
-		if tries > 0 {
-			if !pace.Sleep(ctx, time.Duration(tries)*CountsPause/2) {
-				return err
-			}
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // OnMaster calls fn with a client for the master of a replica set, for operations that are not
@@ -78,19 +79,21 @@ func (r *Router) OnMember(ctx context.Context, replicaSet, id string, fn func(co
 }
 
 // onMaster is OnMaster. again means that fn may be repeated even if its outcome is unknown.
-func (r *Router) onMaster(ctx context.Context, s *replicaSet, again bool, fn func(context.Context, v1.StorageServiceClient) error) error {
+func (r *Router) onMaster(ctx context.Context, s *replicaSet, again bool, fn func(context.Context, v1.StorageServiceClient) error) (err error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, r.opts.CallTimeout)
 		defer cancel()
 	}
 	start := time.Now()
-	pause := r.pause()
-	var t try
+	call := pace.Call{Retrier: r.adminRetrier}
+	defer func() { call.End(err) }()
+	t := try{set: s}
+	defer r.waits.leave(&t.waiter, 0)
 	for {
 		// This is read before the attempt, so that a new master that is announced in the meantime
 		// ends the pause below.
-		seq := s.seq.Load()
+		t.seq, t.setSeq = r.seqs[0].Load(), s.seq.Load()
 		m := s.master.Load()
 		if m == nil {
 			t.err = s.noMaster(0)
@@ -117,20 +120,11 @@ func (r *Router) onMaster(ctx context.Context, s *replicaSet, again bool, fn fun
 		if lost := s.noMajority(0); lost != nil {
 			return t.sure(lost)
 		}
-		// The channel is taken before the number is compared, so that no news can get lost
-		// in between.
-		if news := s.changes.wait(); s.seq.Load() == seq {
-			timer := time.NewTimer(pause.Next())
-			select {
-			case <-timer.C:
-			case <-news:
-			case <-ctx.Done():
-			}
-			timer.Stop()
-		}
-		if ctx.Err() != nil {
+		pause, _ := call.Pause(ctx, t.err)
+		if r.wait(ctx, &t, 0, pause); ctx.Err() != nil {
 			return r.late(ctx, &t, start)
 		}
+		call.Resume()
 	}
 }
 

@@ -51,7 +51,7 @@ func (r *Router) follow(sets []Set) error {
 		if i >= 0 {
 			s = old[i]
 		} else {
-			s = newSet(t.Name, &r.changed)
+			s = newSet(t.Name, &r.changed, r.opts.Balancers)
 		}
 		now = append(now, s)
 		if err := r.followMembers(s, t.Members); err != nil {

@@ -51,7 +51,7 @@ func (r *Router) Map(ctx context.Context, m Map) ([]Part, error) {
 	ctx, cancel := r.within(ctx)
 	defer cancel()
 	c := &mapCall{Map: m, r: r, start: time.Now(), cancel: cancel, failed: map[shard.BucketID]error{}}
-	c.spread(ctx, buckets, m.Mode, r.pause())
+	c.spread(ctx, buckets, m.Mode, pace.Call{Retrier: r.mapRetrier})
 	c.running.Wait()
 	slices.SortFunc(c.parts, func(a, b Part) int { return cmp.Compare(a.Buckets[0], b.Buckets[0]) })
 	if c.first == nil {
@@ -188,8 +188,8 @@ type mapCall struct {
 	first  error
 }
 
-// spread sends buckets to the replica sets that are thought to have them.
-func (c *mapCall) spread(ctx context.Context, buckets []shard.BucketID, mode Mode, pause pace.Pause) {
+// spread sends buckets to the replica sets that are thought to have them. Each group continues its own copy of call.
+func (c *mapCall) spread(ctx context.Context, buckets []shard.BucketID, mode Mode, call pace.Call) {
 	if slices.ContainsFunc(buckets, func(b shard.BucketID) bool { return c.r.routes[b].Load() == nil && c.r.look(b) == nil }) {
 		c.r.discoverAll(ctx)
 	}
@@ -199,16 +199,17 @@ func (c *mapCall) spread(ctx context.Context, buckets []shard.BucketID, mode Mod
 		groups[s] = append(groups[s], b)
 	}
 	for _, group := range groups {
-		c.running.Go(func() { c.run(ctx, group, mode, pause) })
+		c.running.Go(func() { c.run(ctx, group, mode, call) })
 	}
 }
 
 // run sends buckets to the replica set of the first one, and follows those that it refuses.
-func (c *mapCall) run(ctx context.Context, buckets []shard.BucketID, mode Mode, pause pace.Pause) {
+func (c *mapCall) run(ctx context.Context, buckets []shard.BucketID, mode Mode, call pace.Call) {
 	x := mapExchange{call: &c.Map, buckets: buckets}
 	_, err := c.r.do(ctx, &request{bucket: buckets[0], mode: mode, send: x.send})
 	refused := c.settle(&x, err)
 	if len(refused) == 0 {
+		call.End(err)
 		return
 	}
 	if x.stale {
@@ -218,10 +219,11 @@ func (c *mapCall) run(ctx context.Context, buckets []shard.BucketID, mode Mode, 
 			_ = c.r.learn(b, x.set, x.member, x.outcomes[b].err)
 		}
 	}
-	if pause.Sleep(ctx) {
-		c.spread(ctx, refused, mode, pause)
+	if call.Again(ctx, x.outcomes[refused[0]].err) {
+		c.spread(ctx, refused, mode, call)
 		return
 	}
+	call.End(ctx.Err())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, b := range refused {

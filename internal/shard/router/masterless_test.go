@@ -11,7 +11,7 @@ import (
 
 func TestMasterless_beginsWhenTheMasterFallsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSet("a", new(notifier))
+		s := newSet("a", new(notifier), nil)
 		defer s.close()
 		one, two := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
 		s.setMembers([]*member{one, two}, func(*member) int { return 0 })
@@ -37,7 +37,7 @@ func TestMasterless_beginsWhenTheMasterFallsSilent(t *testing.T) {
 // A copy of a replica set that somebody starts beside it has terms of its own.
 func TestMaster_ofAnOlderTermIsBelievedWhenTheNewerOneIsGoneForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSet("a", new(notifier))
+		s := newSet("a", new(notifier), nil)
 		defer s.close()
 		copied, real := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
 		s.setMembers([]*member{copied, real}, func(*member) int { return 0 })
@@ -61,7 +61,7 @@ func TestMaster_ofAnOlderTermIsBelievedWhenTheNewerOneIsGoneForLong(t *testing.T
 
 func TestMaster_ofAnEarlierGenerationIsNeverFollowedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSet("a", new(notifier))
+		s := newSet("a", new(notifier), nil)
 		defer s.close()
 		former, current := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
 		s.setMembers([]*member{former, current}, func(*member) int { return 0 })
@@ -79,7 +79,7 @@ func TestMaster_ofAnEarlierGenerationIsNeverFollowedAgain(t *testing.T) {
 
 func TestMaster_ofARecoveredGroupIsFollowedOnlyWhenTheFormerOneIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSet("a", new(notifier))
+		s := newSet("a", new(notifier), nil)
 		defer s.close()
 		former, recovered := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
 		s.setMembers([]*member{former, recovered}, func(*member) int { return 0 })

@@ -7,8 +7,10 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
+	"github.com/switchyard-dev/switchyard/retry"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -18,10 +20,13 @@ type ReplicaSet = storagerpc.Storage
 // maxPauses is the ratio of the longest pause between two attempts to the first one.
 const maxPauses = 64
 
-// pause returns the pauses between the attempts of one call.
-func (r *Router) pause() pace.Pause {
-	return pace.Doubling(r.opts.RetryPause, maxPauses*r.opts.RetryPause)
+// retrier returns the retrier for a kind of call.
+func (o *Options) retrier(name string) *retry.Retrier {
+	return o.Retries.Doubling(name, o.RetryPause, maxPauses*o.RetryPause)
 }
+
+// Retries returns Options.Retries, so that the layers above the router can share them.
+func (r *Router) Retries() pace.Group { return r.opts.Retries }
 
 // Options of New. The zero value of a field is its default.
 type Options struct {
@@ -50,6 +55,10 @@ type Options struct {
 	// RetryPause is the first pause before a call that met a moving bucket is repeated (default
 	// 1 ms). It doubles each time, up to 64 times that. News about the bucket end it early.
 	RetryPause time.Duration
+	// Retries has the budget and the observers of retries. Default: neither.
+	Retries pace.Group
+	// Balancers, if not nil, lists the balancers that choose among members.
+	Balancers *balance.Registry
 	// CallTimeout limits a Call whose context has no deadline (default 30 s), and a View of a
 	// bucket in another process.
 	CallTimeout time.Duration

@@ -72,9 +72,9 @@ type try struct {
 // retry continues after a first attempt that failed, or that could not be made.
 func (r *Router) retry(ctx context.Context, t try, q *request) (result []byte, err error) {
 	b := q.bucket
-	defer func() { err = t.sure(err) }()
+	call := pace.Call{Retrier: r.callRetrier}
+	defer func() { err = t.sure(err); call.End(err) }()
 	start := time.Now()
-	pause := r.pause()
 	hasty := false // the last attempt was made without a pause
 	defer r.waits.leave(&t.waiter, b)
 	for {
@@ -97,14 +97,16 @@ func (r *Router) retry(ctx context.Context, t try, q *request) (result []byte, e
 				return nil, lost
 			}
 		}
+		pause, _ := call.Pause(ctx, t.err)
 		// Never twice without a pause. During a move, two replica sets may each say that the other
 		// one has the bucket, and would be asked as fast as they can answer.
 		if hasty = what == atOnce && !hasty; !hasty {
-			r.wait(ctx, &t, b, pause.Next())
+			r.wait(ctx, &t, b, pause)
 			if ctx.Err() != nil {
 				return nil, r.late(ctx, &t, start)
 			}
 		}
+		call.Resume()
 		// The number of the news is read before the attempt. News that arrive during the attempt
 		// then end the next wait at once.
 		t.seq, t.set, t.member = r.seqs[b].Load(), r.target(q), nil

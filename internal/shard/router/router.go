@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 // Router sends calls to replica sets. All methods may be called from any goroutine.
@@ -19,6 +20,8 @@ type Router struct {
 	routes []atomic.Pointer[replicaSet]
 	seqs   []atomic.Uint32
 	waits  queues
+
+	callRetrier, mapRetrier, adminRetrier *retry.Retrier
 
 	// sets are all replica sets, in the order in which they became known. The slice is replaced,
 	// never changed.
@@ -50,6 +53,7 @@ func New(opts Options) (*Router, error) {
 	}
 	r := &Router{opts: opts, count: count, routes: make([]atomic.Pointer[replicaSet], count+1), seqs: make([]atomic.Uint32, count+1), watchers: map[*member]context.CancelFunc{}}
 	r.sets.Store(new([]*replicaSet))
+	r.callRetrier, r.mapRetrier, r.adminRetrier = opts.retrier("store"), opts.retrier("store_map"), opts.retrier("store_admin")
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	for _, st := range opts.ReplicaSets {
 		if err := r.addWhole(st); err != nil {
@@ -88,7 +92,7 @@ func (r *Router) addWhole(st ReplicaSet) error {
 	if err != nil {
 		return err
 	}
-	s := newSet(name, &r.changed)
+	s := newSet(name, &r.changed, r.opts.Balancers)
 	s.local = st
 	m := &member{Member: Member{ID: name}, conn: direct{srv}, local: st, up: true}
 	s.setMembers([]*member{m}, func(*member) int { return 0 })

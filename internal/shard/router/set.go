@@ -43,17 +43,18 @@ type replicaSet struct {
 	generation uint64    // the latest that a member has reported
 	metadata   uint64    // the last MetadataSum of the master
 
-	all   *balance.Balancer
-	tiers atomic.Pointer[[]*balance.Balancer] // one per distance, nearest first
+	registry *balance.Registry // may be nil
+	all      *balance.Balancer
+	tiers    atomic.Pointer[[]*balance.Balancer] // one per distance, nearest first
 }
 
 // oldTermTime is how long a master must be gone before one with an older term is believed. An election
 // takes less, so a master that lost its place is not believed again.
 const oldTermTime = 5 * time.Second
 
-func newBalancer(name string) *balance.Balancer {
+func newBalancer(name string, registry *balance.Registry) *balance.Balancer {
 	b, err := balance.New(balance.Config{
-		Name: name, Accrual: balance.DefaultFailureAccrual(), FailFast: &balance.FailFast{},
+		Name: name, Registry: registry, Accrual: balance.DefaultFailureAccrual(), FailFast: &balance.FailFast{},
 		// A member is in several balancers, and has to update all of them when its discovery stream breaks.
 		OnAdd:    func(n *balance.Node) { memberOf(n).addNode(n) },
 		OnRemove: func(n *balance.Node) { memberOf(n).removeNode(n) },
@@ -72,8 +73,8 @@ func memberOf(n *balance.Node) *member {
 	return m
 }
 
-func newSet(name string, any *notifier) *replicaSet {
-	s := &replicaSet{name: name, any: any, all: newBalancer(name), vacant: time.Now()}
+func newSet(name string, any *notifier, registry *balance.Registry) *replicaSet {
+	s := &replicaSet{name: name, any: any, registry: registry, all: newBalancer(name, registry), vacant: time.Now()}
 	// Readers dereference these pointers without a lock or a nil check.
 	s.members.Store(new([]*member))
 	s.tiers.Store(new([]*balance.Balancer))
@@ -109,7 +110,7 @@ func (s *replicaSet) setMembers(members []*member, distance func(*member) int) {
 	old := *s.tiers.Load()
 	tiers := make([]*balance.Balancer, len(distances))
 	for i, d := range distances {
-		tiers[i] = newBalancer(fmt.Sprintf("%s/%d", s.name, d))
+		tiers[i] = newBalancer(fmt.Sprintf("%s/%d", s.name, d), s.registry)
 		update(tiers[i], near[d])
 	}
 	s.tiers.Store(&tiers)

@@ -10,6 +10,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Sync waits until every member of every replica set with buckets has applied the writes that were completed before the
@@ -44,7 +45,7 @@ func (r *Router) syncSet(ctx context.Context, s *replicaSet) error {
 		return err
 	}
 	for _, g := range master.GetMembers() {
-		for pause := r.pause(); !s.hasApplied(ctx, g.GetId(), master.GetApplied()); {
+		for pause := pace.Doubling(r.opts.RetryPause, maxPauses*r.opts.RetryPause); !s.hasApplied(ctx, g.GetId(), master.GetApplied()); {
 			if !pause.Sleep(ctx) {
 				return &shard.Error{Code: shard.OutOfSync, ReplicaSet: s.name, Reason: "member " + g.GetId() + " is behind or does not answer", Err: ctx.Err()}
 			}

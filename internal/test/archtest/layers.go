@@ -163,7 +163,7 @@ var Switchyard = Rules{
 		"store/storetest":          {"store", "server"},
 		"retry/grpcretry":          {"balance/grpcbalance"},
 		"clientmetrics":            {"httpclient", "retry/grpcretry"}, // only its tests
-		"retry/pace":               {"retry"},
+		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
 	Pure: []string{"internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
