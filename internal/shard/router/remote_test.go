@@ -458,10 +458,18 @@ func contains(s, part string) bool {
 
 func TestRemote_aSetOfDisabledMembersIsInBackoff(t *testing.T) {
 	t.Parallel()
-	g := newCluster(t, 1, "a")[0]
-	r := newRemoteRouter(t, Options{}, g)
-	if err := g.nodes[0].server.Drain(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
-	callUntilDeadline(t, r, 3, CallRW, storage.KVPut, putArgs("k", "w"), shard.ReplicaSetInBackoff)
+	// After electionTime, the error is NO_MAJORITY for good, so each attempt needs a new replica set.
+	await.NoError(t, "the call names its cause", func() error {
+		g := newCluster(t, 1, "a")[0]
+		r := newRemoteRouter(t, Options{}, g)
+		if err := g.nodes[0].server.Drain(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), electionTime/3)
+		defer cancel()
+		if _, err := r.Call(ctx, 3, CallRW, storage.KVPut, putArgs("k", "w")); !errors.Is(err, shard.ReplicaSetInBackoff) {
+			return fmt.Errorf("got %w", err)
+		}
+		return nil
+	})
 }
