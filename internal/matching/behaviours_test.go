@@ -58,13 +58,18 @@ func TestBehaviours_the_tests_that_the_docs_name_are_there(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(repo, "docs", "behaviours.md"))
 	require.NoError(t, err)
 	n := 0
+	comparing := false // the second column of this table describes Switchyard instead of naming a package
 	for _, line := range strings.Split(string(text), "\n") {
-		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| behaviour") {
+		comparing = comparing && line != "" || strings.HasSuffix(line, "| here | test |")
+		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| behaviour") || strings.HasSuffix(line, "| here | test |") {
 			continue
 		}
 		cells := strings.Split(strings.Trim(line, "|"), "|")
 		require.Len(t, cells, 3, line)
 		dir := strings.Trim(cells[1], " `")
+		if comparing {
+			dir = "."
+		}
 		for _, name := range strings.Split(cells[2], ",") {
 			name = strings.Trim(name, " `")
 			require.True(t, tests[dir+" "+name], "%s has no test %q (%s)", dir, name, cells[0])
