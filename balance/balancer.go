@@ -231,6 +231,8 @@ func (b *Balancer) orderNodes() {
 	b.ordered = slices.Clone(b.nodes)
 	if a, ok := b.config.Policy.(Aperture); ok && !a.KeepOrder {
 		slices.SortFunc(b.ordered, func(x, y *Node) int { return compareIdentity(x.endpoint.id(), y.endpoint.id()) })
+	} else if ok {
+		slices.SortStableFunc(b.ordered, func(x, y *Node) int { return x.endpoint.Replica - y.endpoint.Replica })
 	}
 	hash := uint64(14695981039346656037)
 	for i, n := range b.ordered {

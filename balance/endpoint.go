@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -119,17 +120,10 @@ func Sort(endpoints []Endpoint) {
 	slices.SortFunc(endpoints, func(a, b Endpoint) int { return compareIdentity(a.id(), b.id()) })
 }
 
+// compareIdentity keeps the replicas of an address apart, so that a part of the ring has as many
+// different servers as possible.
 func compareIdentity(a, b identity) int {
-	ha, hb := addressHash(a.address), addressHash(b.address)
-	switch {
-	case ha != hb && ha < hb:
-		return -1
-	case ha != hb:
-		return 1
-	case a.address != b.address:
-		return strings.Compare(a.address, b.address)
-	}
-	return a.replica - b.replica
+	return cmp.Or(cmp.Compare(a.replica, b.replica), cmp.Compare(addressHash(a.address), addressHash(b.address)), strings.Compare(a.address, b.address))
 }
 
 // addressHash spreads similar addresses; FNV alone leaves neighbours close.

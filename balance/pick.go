@@ -10,7 +10,12 @@ type Pick struct {
 	node  *Node
 	start time.Duration
 	term  uint8 // of the node when the request began; see health.go
+	spare bool
 }
+
+// Spare reports whether PickAvoiding went outside the aperture, where the endpoint may not have a
+// connection yet.
+func (p Pick) Spare() bool { return p.spare }
 
 // Node returns the selected node.
 func (p Pick) Node() *Node { return p.node }
@@ -33,13 +38,14 @@ func (b *Balancer) Pick() (Pick, error) {
 			return Pick{}, b.none()
 		}
 		if term, ok := b.acquire(n, now, true); ok {
-			return Pick{n, now, term}, nil
+			return Pick{n, now, term, false}, nil
 		}
 	}
 }
 
 // PickAvoiding is like Pick, but prefers an open endpoint that is not in avoid.
 // Use it to retry a request. Other replicas of the addresses in avoid come second.
+// If an aperture has no other open address, it selects one outside.
 func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 	if len(avoid) == 0 {
 		return b.Pick()
@@ -56,7 +62,7 @@ func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 		}
 		if wordOpen(n.word.Load()) && !slices.ContainsFunc(avoid, n.sameAddress) {
 			if term, ok := b.acquire(n, now, false); ok {
-				return Pick{n, now, term}, nil
+				return Pick{n, now, term, false}, nil
 			}
 		}
 	}
@@ -78,13 +84,31 @@ func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 				best, bestScore, bestIsReplica = e, s, replica
 			}
 		}
+		if b.band != nil && (best == nil || bestIsReplica) {
+			if n := b.spare(avoid); n != nil {
+				if term, ok := b.acquire(n, now, false); ok {
+					return Pick{n, now, term, true}, nil
+				}
+			}
+		}
 		if best != nil {
 			if term, ok := b.acquire(best.node, now, false); ok {
-				return Pick{best.node, now, term}, nil
+				return Pick{best.node, now, term, false}, nil
 			}
 		}
 	}
 	return b.Pick()
+}
+
+// spare returns an open node whose address is not in avoid, or nil. Each client keeps to its own
+// random order, so that it needs few extra connections and all clients together spread out.
+func (b *Balancer) spare(avoid []*Node) (first *Node) {
+	for _, n := range *b.all.Load() {
+		if (first == nil || n.token < first.token) && n.Status() == Open && !slices.ContainsFunc(avoid, n.sameAddress) {
+			first = n
+		}
+	}
+	return first
 }
 
 func (b *Balancer) none() error {

@@ -29,3 +29,33 @@ func TestReplicas_ofASingleAddressDoNotFailFast(t *testing.T) {
 		t.Errorf("%d ejected", n)
 	}
 }
+
+func TestReplicas_areSpreadOverTheRing(t *testing.T) {
+	for _, keep := range []bool{false, true} {
+		b, _ := newTest(t, Config{Policy: Aperture{Peer: Peer{3, 100}, KeepOrder: keep}}, 0)
+		var list []Endpoint
+		for i := range 20 * 16 {
+			list = append(list, Endpoint{Address: string(rune('a' + i/16)), Replica: i % 16})
+		}
+		update(t, b, list)
+		servers := map[string]bool{}
+		for _, e := range (*b.dist.Load()).entries() {
+			servers[e.node.Address()] = true
+		}
+		if len(servers) < defaultRingMin {
+			t.Errorf("keep order %v: the aperture has %v", keep, servers)
+		}
+	}
+}
+
+func TestAperture_aRetryGoesOutsideRatherThanBack(t *testing.T) {
+	b, _ := newTest(t, Config{Policy: Aperture{}}, 5)
+	var avoid []*Node
+	for i := range 5 {
+		p, err := b.PickAvoiding(avoid)
+		if err != nil || p.Node().Load() != 1 || p.Spare() != (i > 0) {
+			t.Fatalf("attempt %d: %+v, %v", i, p, err)
+		}
+		avoid = append(avoid, p.Node())
+	}
+}

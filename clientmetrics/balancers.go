@@ -146,7 +146,7 @@ func collectBalancers(r *balance.Registry, out chan<- prometheus.Metric, endpoin
 	nodes := map[nodeKey]balance.NodeStats{}
 	for _, b := range r.Balancers() {
 		s := b.Stats()
-		key := group{s.Name, policyOf(&s)}
+		key := group{label(s.Name), policyOf(&s)}
 		g := groups[key]
 		if g == nil {
 			g = &sums{values: make([]float64, len(balancerMetrics))}
@@ -166,7 +166,7 @@ func collectBalancers(r *balance.Registry, out chan<- prometheus.Metric, endpoin
 			continue
 		}
 		for _, n := range b.NodeStats() {
-			name := n.Address
+			name := label(n.Address)
 			if n.Replica != 0 {
 				name += " #" + strconv.Itoa(n.Replica)
 			}

@@ -1,6 +1,7 @@
 package clientmetrics
 
 import (
+	"strings"
 	"sync"
 	"time"
 
@@ -53,7 +54,7 @@ func New(client string, registry *balance.Registry, options ...Option) *Metrics 
 	for _, o := range options {
 		o(m)
 	}
-	labels := prometheus.Labels{"client": client}
+	labels := prometheus.Labels{"client": label(client)}
 	counter := func(name, help string, more ...string) *prometheus.CounterVec {
 		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + name, Help: help, ConstLabels: labels}, append([]string{"method"}, more...))
 		m.all = append(m.all, v)
@@ -112,6 +113,9 @@ func (m *Metrics) WatchBudget(b *retry.Budget) {
 	m.budgets = append(m.budgets, b)
 }
 
+// label replaces invalid UTF-8, on which Prometheus would panic.
+func label(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+
 // observer is the retry.Observer of one method, with its children looked up once.
 type observer struct {
 	metrics                        *Metrics
@@ -128,6 +132,7 @@ type observer struct {
 // Method returns the observer of a method, for the field Observe of the
 // adapters. name is the value of the label "method".
 func (m *Metrics) Method(name string) retry.Observer {
+	name = label(name)
 	// A gauge appears with its first value, because 0 would be misleading.
 	lazy := func(v *prometheus.GaugeVec) func() prometheus.Gauge {
 		return sync.OnceValue(func() prometheus.Gauge { return v.WithLabelValues(name) })

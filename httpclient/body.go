@@ -2,6 +2,7 @@ package httpclient
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 // source gives attempts the request's body.
@@ -157,20 +159,36 @@ func (o *once) Close() error {
 }
 
 // answer is the body of a response: its end is the end of the request for the
-// balancer.
+// balancer and the observer.
 type answer struct {
 	io.ReadCloser
 	pick    balance.Pick
 	outcome balance.Outcome
+	call    *call // nil unless it ends with this body
+	caller  context.Context
 	cancel  context.CancelCauseFunc
 	timeout time.Duration // of each Read; 0 means none
 	ended   atomic.Bool
 	expired atomic.Bool
+	closed  atomic.Bool
 }
 
-func (a *answer) end(o balance.Outcome) {
-	if a.ended.CompareAndSwap(false, true) {
-		a.pick.Done(o)
+// end reports the end of the body, once. err is nil unless reading it failed.
+func (a *answer) end(err error) {
+	if !a.ended.CompareAndSwap(false, true) {
+		return
+	}
+	outcome, class := a.outcome, retry.Success
+	switch {
+	case err == nil:
+	case a.closed.Load() || !a.expired.Load() && errors.Is(a.caller.Err(), context.Canceled):
+		class = retry.Ignored // The server is not to blame.
+	default:
+		outcome, class = max(outcome, balance.Failure), retry.Failed
+	}
+	a.pick.Done(outcome)
+	if a.call != nil {
+		a.call.conclude(class, err)
 	}
 }
 
@@ -201,19 +219,20 @@ func (a *answer) Read(p []byte) (int, error) {
 	switch err {
 	case nil:
 	case io.EOF:
-		a.end(a.outcome)
+		a.end(nil)
 	default:
-		a.end(max(a.outcome, balance.Failure))
 		if a.expired.Load() {
 			err = errReadTimeout // HTTP/2 does not pass on the cause.
 		}
+		a.end(err)
 	}
 	return n, err
 }
 
 func (a *answer) Close() error {
+	a.closed.Store(true)
 	err := a.ReadCloser.Close()
-	a.end(a.outcome)
+	a.end(nil)
 	a.cancel(nil)
 	return err
 }

@@ -25,7 +25,7 @@ type Result struct {
 	Idempotent bool
 	// Unconnected means that no connection could be established.
 	Unconnected bool
-	// Unsent means that the header of the request was not sent.
+	// Unsent means that the request never got a connection, so none of it was sent.
 	Unsent bool
 	// AttemptTimeout means that the timeout of the attempt has passed, but not
 	// the deadline of the caller.

@@ -41,7 +41,8 @@ type Config struct {
 	// Ping, if not nil, detects endpoints that have stopped answering.
 	Ping *Ping
 	// WaitForEndpoints is how long a request waits while there are no
-	// endpoints. 0 means that it fails immediately.
+	// endpoints. 0 means that it fails immediately. Policy.Total includes this
+	// wait, and Policy.PerAttempt does not.
 	WaitForEndpoints time.Duration
 	// Balance determines how endpoints are selected. The default is
 	// DefaultBalance.
@@ -75,9 +76,11 @@ type Config struct {
 	Observe func(route string) retry.Observer
 	Route   func(*http.Request) string
 	// Base sends the attempts. The default is a copy of http.DefaultTransport
-	// with 100 idle connections per endpoint and without a proxy. With Replicas
-	// or Balance.ConnectLimit, it must be an *http.Transport, which is cloned
-	// for each pool.
+	// with 100 idle connections per endpoint and without a proxy. An
+	// *http.Transport is cloned for each pool, which leaves out what was added
+	// with RegisterProtocol. Any other type is shared, and rules out Replicas and
+	// Balance.ConnectLimit. Its CloseIdleConnections, if it has one, is called
+	// when an endpoint has been removed.
 	Base http.RoundTripper
 	// Rand returns uniform numbers in [0, 1). It can be replaced in tests.
 	Rand func() float64
@@ -249,19 +252,19 @@ func (t *Transport) Budget() *retry.Budget { return t.budget }
 // Close closes idle connections and rejects further requests. Requests in
 // progress can finish.
 func (t *Transport) Close() {
-	t.stop()
 	t.balancer.Close()
+	t.stop()
 	t.CloseIdleConnections()
 }
 
 // CloseIdleConnections is called by http.Client.CloseIdleConnections.
 func (t *Transport) CloseIdleConnections() {
 	for _, n := range t.balancer.Nodes() {
-		n.Value().(*pool).closeIdle()
+		if p := n.Value().(*pool); p.own {
+			closeIdle(p.base)
+		}
 	}
-	if c, ok := t.base.(interface{ CloseIdleConnections() }); ok {
-		c.CloseIdleConnections()
-	}
+	closeIdle(t.base)
 }
 
 // Idempotent returns true for the methods that RFC 9110 defines as idempotent,

@@ -7,16 +7,18 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 // pool is a node's value: it sends requests to one replica of an endpoint.
 type pool struct {
 	target
 	base  http.RoundTripper
-	own   *http.Transport // the same as base, or nil if base is shared
+	own   bool // base is not shared
 	limit *balance.ConnectLimit
 }
 
@@ -43,15 +45,14 @@ func (t *Transport) usePools(b *balance.Config) error {
 		t.base = defaultBase()
 	}
 	template, canCopy := t.base.(*http.Transport)
-	separate := c.Base == nil || c.Replicas > 1 || b.ConnectLimit != nil
-	if separate && !canCopy {
+	if !canCopy && (c.Replicas > 1 || b.ConnectLimit != nil) {
 		return fmt.Errorf("httpclient: the base is a %T; replicas and a connect limit need an *http.Transport", t.base)
 	}
 	onAdd, onDrained := b.OnAdd, b.OnDrained
 	b.OnAdd = func(n *balance.Node) {
 		p := n.Value().(*pool)
 		p.base, p.limit = t.base, b.ConnectLimit
-		if separate {
+		if canCopy {
 			p.separate(template, n, c.Ping)
 		}
 		if onAdd != nil {
@@ -59,7 +60,7 @@ func (t *Transport) usePools(b *balance.Config) error {
 		}
 	}
 	b.OnDrained = func(n *balance.Node) {
-		go n.Value().(*pool).closeIdle() // Closing a TLS connection can block.
+		go n.Value().(*pool).sweep(10 * time.Millisecond) // Closing a TLS connection can block.
 		if onDrained != nil {
 			onDrained(n)
 		}
@@ -87,48 +88,92 @@ func (p *pool) separate(template *http.Transport, n *balance.Node, ping *Ping) {
 	if ping != nil && own.HTTP2 == nil {
 		own.HTTP2 = ping.http2()
 	}
-	p.base, p.own = own, own
+	p.base, p.own = own, true
 }
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// answeredKey is the context key of a channel that is closed when a request no
-// longer needs a connection. net/http does not cancel the dial at that point.
-type answeredKey struct{}
+// ticket links an attempt to its dials, which wait for the connect limit. It is nil without a limit.
+type ticket struct {
+	began time.Duration
+	// ended is closed when the attempt no longer needs a connection. net/http does not cancel the
+	// dial at that point.
+	ended   chan struct{}
+	waited  atomic.Int64 // nanoseconds; retry.Unlimited until a waiting dial is admitted
+	excused atomic.Bool
+}
+
+type ticketKey struct{}
+
+func (p *pool) withTicket(ctx context.Context) (context.Context, *ticket) {
+	if p.limit == nil {
+		return ctx, nil
+	}
+	t := &ticket{began: balance.SystemClock(), ended: make(chan struct{})}
+	return context.WithValue(ctx, ticketKey{}, t), t
+}
+
+func (t *ticket) end() {
+	if t != nil {
+		close(t.ended)
+	}
+}
+
+// excuse reports whether a timeout says nothing about the endpoint, because the connect limit took
+// more than a tenth of the time. In that case, a dial that goes on reports its own failure.
+func (t *ticket) excuse() bool {
+	if t == nil || time.Duration(t.waited.Load()) <= (balance.SystemClock()-t.began)/10 {
+		return false
+	}
+	t.excused.Store(true)
+	return true
+}
 
 var errNotNeeded = errors.New("httpclient: the request ended while it waited for the connect limit")
 
 // dialer adds the connect limit and statistics to dial.
 func (p *pool) dialer(n *balance.Node, dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		if answered, limited := ctx.Value(answeredKey{}).(chan struct{}); limited && p.limit != nil {
-			release, ok := p.limit.Acquire(answered)
+		t, _ := ctx.Value(ticketKey{}).(*ticket)
+		blame := func() {
+			if t != nil && t.excused.Swap(false) {
+				n.Connected(false)
+			}
+		}
+		if t != nil && p.limit != nil {
+			t.waited.Store(int64(retry.Unlimited))
+			release, ok := p.limit.Acquire(t.ended)
 			if !ok {
 				return nil, errNotNeeded
 			}
+			t.waited.Store(int64(balance.SystemClock() - t.began))
 			defer release()
-			defer time.AfterFunc(balance.SlowConnect, release).Stop()
+			defer time.AfterFunc(balance.SlowConnect, func() { release(); blame() }).Stop()
 		}
 		began := time.Now()
 		conn, err := dial(ctx, network, address)
 		if !errors.Is(err, context.Canceled) {
 			n.RecordConnect(time.Since(began), err == nil)
+			if err != nil {
+				blame()
+			}
 		}
 		return conn, err
 	}
 }
 
-func (p *pool) roundTrip(r *http.Request) (*http.Response, error) {
-	if p.limit != nil {
-		answered := make(chan struct{})
-		defer close(answered)
-		r = r.WithContext(context.WithValue(r.Context(), answeredKey{}, answered))
+// sweep closes the connections of a drained pool, now and at growing intervals. An HTTP/2
+// connection may become idle only later, after a handshake, a ping or the cleanup of a stream, and
+// net/http does not tell when. A shared base is soon left alone, because others still use it.
+func (p *pool) sweep(next time.Duration) {
+	closeIdle(p.base)
+	if next < time.Second || p.own && next < 2*time.Minute {
+		time.AfterFunc(next, func() { p.sweep(10 * next) })
 	}
-	return p.base.RoundTrip(r)
 }
 
-func (p *pool) closeIdle() {
-	if p.own != nil {
-		p.own.CloseIdleConnections()
+func closeIdle(base http.RoundTripper) {
+	if c, ok := base.(interface{ CloseIdleConnections() }); ok {
+		c.CloseIdleConnections()
 	}
 }

@@ -105,11 +105,12 @@ func (c *call) run(now time.Duration) (*http.Response, error) {
 		if a.wait > maxRetryAfter && a.class > retry.NotRetryable {
 			a.class = retry.Failed
 		}
+		if a.class == retry.Success && a.Response != nil {
+			c.endWithBody(a.Response)
+			return finish(a, retry.Decision{})
+		}
 		d := c.Done(now, a.outcome())
 		if !d.Again() {
-			if a.class == retry.Success && a.Response != nil && c.m.Fraction != nil {
-				c.Partial(c.m.Fraction(a.Response))
-			}
 			c.End(now, a.class)
 			return finish(a, d)
 		}
@@ -128,6 +129,33 @@ func (c *call) run(now time.Duration) (*http.Response, error) {
 		}
 		now = c.t.clock()
 	}
+}
+
+// endWithBody ends a call that has succeeded so far once its body has ended, which can still fail.
+func (c *call) endWithBody(r *http.Response) {
+	if c.m.Fraction != nil {
+		c.Partial(c.m.Fraction(r))
+	}
+	if body, ok := r.Body.(*answer); ok && !body.ended.Load() {
+		body.call = c
+	} else {
+		c.conclude(retry.Success, nil)
+	}
+}
+
+// conclude ends the last attempt and the call.
+func (c *call) conclude(class retry.Class, err error) {
+	now := c.t.clock()
+	c.Done(now, retry.Outcome{Class: class, Err: err})
+	c.End(now, class)
+}
+
+// timeLeft returns the time until the deadline of the whole request.
+func (c *call) timeLeft() time.Duration {
+	if c.Deadline() == retry.NoDeadline {
+		return retry.Unlimited
+	}
+	return c.Deadline() - c.t.clock()
 }
 
 // finish is what the caller gets.
@@ -171,6 +199,9 @@ func (c *call) pick(ctx context.Context, avoid []*balance.Node) (balance.Pick, e
 			return p, nil
 		}
 		left := time.Until(end)
+		if total := c.timeLeft(); total < left && errors.Is(err, balance.ErrNoEndpoints) {
+			left, err = total, fmt.Errorf("%w: %w", err, context.DeadlineExceeded)
+		}
 		if !errors.Is(err, balance.ErrNoEndpoints) || left <= 0 {
 			c.observer.Count(retry.CountNoEndpoints)
 			return p, fmt.Errorf("httpclient: %s: %w", c.request.URL.Host, err)
@@ -178,6 +209,7 @@ func (c *call) pick(ctx context.Context, avoid []*balance.Node) (balance.Pick, e
 		timer := time.NewTimer(left)
 		select {
 		case <-changed:
+		case <-t.lifetime.Done():
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
@@ -217,7 +249,7 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 	backupCtx, stopBackup := endable(ctx)
 	first, second := make(chan attempt, 1), make(chan attempt, 1)
 	attempts := c.detached()
-	go func() { first <- attempts.once(firstCtx, limit, own, c.avoid) }()
+	go func() { first <- attempts.once(firstCtx, limit, own, attempts.avoid) }()
 	timer := time.NewTimer(delay)
 	defer timer.Stop()
 	// keep hands the answer to the caller: its context ends with its body.
@@ -249,15 +281,14 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 	if n := node.Load(); n != nil {
 		avoid = append(avoid[:len(avoid):len(avoid)], n)
 	}
-	if limit > 0 && !own {
-		limit = max(limit-(began-now), 1) // the end of the whole request
-	}
 	go func() { second <- attempts.once(backupCtx, limit, own, avoid) }()
-	// drop ends the attempt that is not wanted, whenever it ends.
+	// drop ends the attempt that is not wanted, whenever it ends. from is nil if it has.
 	drop := func(from chan attempt, stop context.CancelFunc, winner attempt) {
 		stop()
 		c.source.keep(winner.body)
-		go func() { discard((<-from).Response) }()
+		if from != nil {
+			go func() { discard((<-from).Response) }()
+		}
 	}
 	var failed attempt
 	for range 2 {
@@ -266,7 +297,9 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 			if a.class == retry.Success {
 				drop(second, stopBackup, a)
 				c.record(now, a)
-				c.observer.Attempt(retry.Ignored, nil, c.t.clock()-began)
+				if second != nil {
+					c.observer.Attempt(retry.Ignored, nil, c.t.clock()-began)
+				}
 				return keep(a, stopFirst)
 			}
 			failed = keep(a, stopFirst)
@@ -279,10 +312,9 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 				c.record(began, a)
 				if first != nil {
 					c.record(now, attempt{class: retry.Ignored})
-					drop(first, stopFirst, a)
-				} else {
-					discard(failed.Response)
 				}
+				discard(failed.Response)
+				drop(first, stopFirst, a)
 				return keep(a, stopBackup)
 			}
 			c.observer.Attempt(a.class, a.outcome().Err, c.t.clock()-began)
@@ -315,20 +347,26 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 	if chosen, ok := parent.Value(chosenKey{}).(*atomic.Pointer[balance.Node]); ok {
 		chosen.Store(a.node)
 	}
+	if left := c.timeLeft(); left < limit {
+		// The attempt starts late, as a backup or after waiting for endpoints.
+		limit, own = max(left, 1), false
+	}
 	ctx, cancel := endableFor(parent)
 	var timer *time.Timer
 	if limit > 0 {
 		timer = time.AfterFunc(limit, func() { cancel(errAttemptTimeout) })
 	}
-	var asked, wrote atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn:      func(string) { asked.Store(true) },
-		WroteHeaders: func() { wrote.Store(true) },
-	})
+	var progress progress
+	ctx = httptrace.WithClientTrace(ctx, progress.trace())
+	if (!c.idempotent || retry.NoRetry(parent)) && replayable(c.request) {
+		ctx = httptrace.WithClientTrace(ctx, progress.forbidReplay(cancel))
+	}
+	ctx, ticket := p.Value().(*pool).withTicket(ctx)
 	var resp *http.Response
 	if a.body, err = c.body(); err == nil {
 		resp, err = t.roundTrip(ctx, c, a.body, p)
 	}
+	ticket.end()
 	timedOut := timer != nil && !timer.Stop() && errors.Is(context.Cause(ctx), errAttemptTimeout)
 	if err == nil && timedOut {
 		// It came in the moment in which its time was over, and cannot be read.
@@ -340,13 +378,14 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 		cancel(nil)
 		if timedOut {
 			err = errAttemptTimeout
+		} else if errors.Is(context.Cause(ctx), errBroken) {
+			err = errBroken
 		}
 		a.Err = err
 		a.AttemptTimeout = timedOut && own
 		a.CallerGone = a.CallerGone || timedOut && !own
 		a.Unconnected = unconnected(err)
-		// A base that does not trace says nothing.
-		a.Unsent = asked.Load() && !wrote.Load()
+		a.Unsent = progress.unsent()
 	} else {
 		a.Response, a.Signal = resp, signalOf(resp)
 		a.wait = retryAfter(resp, time.Now())
@@ -362,6 +401,9 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 		a.class = retry.NotRetryable // overrides every classifier
 	}
 	outcome := outcomeOf(a.Result)
+	if errors.Is(err, context.DeadlineExceeded) && !a.Unconnected && ticket.excuse() {
+		outcome = balance.Ignored
+	}
 	if errors.Is(err, errNoBody) {
 		outcome, a.class = balance.Ignored, retry.Failed
 	}
@@ -369,12 +411,12 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 		p.Done(outcome)
 		return a
 	}
-	body := &answer{ReadCloser: resp.Body, pick: p, outcome: outcome, cancel: cancel}
+	body := &answer{ReadCloser: resp.Body, pick: p, outcome: outcome, caller: parent, cancel: cancel}
 	if w, ok := resp.Body.(io.Writer); ok {
 		resp.Body = &duplex{body, w}
 	} else {
 		if resp.Body == http.NoBody {
-			body.end(outcome) // some do not close what is not there
+			body.end(nil) // some do not close what is not there
 		}
 		body.timeout = c.m.ReadTimeout
 		resp.Body = body
@@ -427,5 +469,5 @@ func (t *Transport) roundTrip(ctx context.Context, c *call, body io.ReadCloser, 
 		}
 		r.Header.Set(retry.AttemptKey, strconv.Itoa(n))
 	}
-	return at.roundTrip(r)
+	return at.base.RoundTrip(r)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 const leastLoaded = "switchyard_p2c_least_loaded"
@@ -173,4 +174,20 @@ func TestPing_replacesASilentConnection(t *testing.T) {
 			t.Errorf("after the network is back: %+v", s)
 		}
 	})
+}
+
+func TestAperture_connectsToAnotherServerForARetry(t *testing.T) {
+	_, addrs := servers(t, 4, nil)
+	conn := grpctest.Dial(t, grpctest.Resolver(addrs...), config("switchyard_aperture", `{}`))
+	var avoid []any
+	for range 2 {
+		a := &retry.Attempt{Avoid: avoid}
+		if err := grpctest.Check(retry.WithAttempt(t.Context(), a), conn, ""); err != nil {
+			t.Fatal(err)
+		}
+		avoid = a.AvoidToo(avoid)
+	}
+	if len(avoid) != 2 {
+		t.Error("the retry went to the same server")
+	}
 }

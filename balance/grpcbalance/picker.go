@@ -47,7 +47,7 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 			}
 		}
 	}
-	for range tries {
+	for try := range tries {
 		pick, err := core.PickAvoiding(avoid[:n])
 		if err != nil {
 			if attempt != nil {
@@ -69,6 +69,14 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 		// The balancer does not know that gRPC has lost this connection. The request must not count
 		// against the endpoint.
 		pick.Done(balance.Ignored)
+		if pick.Spare() {
+			// The request waits for one connection: this one, unless an earlier try has started one.
+			if try == 0 {
+				e.wanted.Store(true)
+				e.connect()
+			}
+			break
+		}
 		e.connect()
 		if !connected {
 			break

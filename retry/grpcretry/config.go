@@ -62,13 +62,15 @@ type Method struct {
 	// Classify, if not nil, replaces the default classifier.
 	Classify func(Result) retry.Class
 	// ReplayBytes limits how much of a stream's messages is kept in order to
-	// send them again. The default is 64 KiB. With a negative value, streams
-	// are not retried.
+	// send them again. The default is 64 KiB, and a message counts as at least
+	// 64 bytes. With a negative value, streams are not retried.
 	ReplayBytes int
 }
 
 const (
 	defaultReplay = 64 << 10
+	// minReplaySize is roughly the memory that an empty message takes.
+	minReplaySize = 64
 	// maxMethods bounds the methods that are told apart, in case their names come
 	// from outside.
 	maxMethods = 10_000

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -25,6 +26,7 @@ func (c *Client) Stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.Cli
 	now := c.clock()
 	s := &stream{
 		c: c, m: m, ctx: ctx, call: m.retrier.Begin(now, deadlineOf(ctx, now)), serverStreams: desc.ServerStreams,
+		turn: make(chan struct{}, 1),
 		open: func(ctx context.Context) (grpc.ClientStream, error) {
 			return open(ctx, desc, cc, name, slices.Clip(opts)...)
 		},
@@ -39,9 +41,12 @@ func (c *Client) Stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.Cli
 		return nil, errDropped
 	}
 	s.committed.Store(m.config.ReplayBytes < 0)
-	if err := s.begin(now); err != nil {
+	if err := s.begin(now, nil); err != nil {
 		return nil, err
 	}
+	s.turn <- struct{}{}
+	defer s.yield()
+	s.unwatch = context.AfterFunc(s.ctx, s.abandon)
 	return s, nil
 }
 
@@ -57,9 +62,12 @@ type stream struct {
 	cancel        context.CancelFunc // nil without a total timeout
 
 	committed atomic.Bool // it will not be opened again
-	ended     atomic.Bool
 
-	// Of the receiving goroutine.
+	// turn is a lock for receiving and for the fields below. It is held during pauses.
+	turn     chan struct{}
+	ended    bool
+	final    error       // what RecvMsg returns from now on
+	unwatch  func() bool // keeps abandon from being called
 	call     retry.Call
 	attempt  *retry.Attempt
 	avoid    []any
@@ -79,14 +87,33 @@ type opened struct {
 	watchdog *watchdog
 }
 
+func (s *stream) yield() { <-s.turn }
+
+// abandon ends the logical request when its context has ended, since the caller need not receive
+// after that. It cancels nothing, because that could overtake the context's own error.
+func (s *stream) abandon() {
+	s.turn <- struct{}{}
+	defer s.yield()
+	if s.ended {
+		return
+	}
+	s.ended = true
+	s.commit()
+	now, err := s.c.clock(), status.FromContextError(s.ctx.Err()).Err()
+	class, _ := s.m.classify(s.ctx, err, nil, s.attempt, false)
+	class = min(class, retry.NotRetryable)
+	s.call.Done(now, retry.Outcome{Class: class, Err: err})
+	s.call.End(now, class)
+}
+
 // begin opens the stream, again and again if need be, and sends what was sent
-// before. The error is final.
-func (s *stream) begin(now time.Duration) error {
+// before. cause is what broke the previous stream, if there was one. The error is final.
+func (s *stream) begin(now time.Duration, cause error) error {
 	for {
 		s.attempt = &retry.Attempt{Number: s.call.Number(), Avoid: s.avoid}
 		s.call.Attempt(now)
 		ctx := s.ctx
-		if s.firstTimeout() > 0 {
+		if s.firstTimeout() > 0 || cause != nil {
 			s.watchdog.release()
 			s.watchdog = newWatchdog(ctx)
 			ctx = s.watchdog
@@ -94,8 +121,8 @@ func (s *stream) begin(now time.Duration) error {
 		var err error
 		s.watchdog.within(s.firstTimeout(), func() {
 			var next grpc.ClientStream
-			if next, err = s.open(numbered(ctx, s.attempt)); err == nil {
-				s.replay(opened{next, s.watchdog})
+			if next, err = s.open(numbered(ctx, s.attempt)); err == nil && !s.replay(opened{next, s.watchdog}) {
+				err = cause
 			}
 		})
 		if err == nil {
@@ -111,19 +138,24 @@ func (s *stream) begin(now time.Duration) error {
 // firstTimeout limits each wait for the server until its first message has arrived.
 func (s *stream) firstTimeout() time.Duration { return cmp.Or(s.perAttempt, s.m.config.MessageTimeout) }
 
-// replay makes next the current stream. Errors of sending show when receiving.
-func (s *stream) replay(next opened) {
+// replay makes next the current stream, unless the messages for it have been dropped in the
+// meantime. Errors of sending show when receiving.
+func (s *stream) replay(next opened) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.now.ClientStream != nil && s.committed.Load() {
+		return false
+	}
 	s.now = next
 	for _, m := range s.sent {
 		if next.SendMsg(m) != nil {
-			return
+			return true
 		}
 	}
 	if s.closed {
 		_ = next.CloseSend()
 	}
+	return true
 }
 
 // again takes the failure of an attempt. It returns nil when, after the wait, the
@@ -157,7 +189,12 @@ func (s *stream) again(err error, trailer metadata.MD) error {
 
 // end ends the logical request, once.
 func (s *stream) end(now time.Duration, class retry.Class) {
-	if s.ended.CompareAndSwap(false, true) {
+	if !s.ended {
+		s.ended = true
+		s.commit()
+		if s.unwatch != nil {
+			s.unwatch()
+		}
 		s.call.End(now, class)
 		s.watchdog.release()
 		if s.cancel != nil {
@@ -187,7 +224,7 @@ func (s *stream) SendMsg(m any) error {
 	if !s.committed.Load() {
 		size := 1 << 10 // of a message that cannot be asked
 		if p, ok := m.(proto.Message); ok {
-			size = proto.Size(p)
+			size = max(proto.Size(p), minReplaySize)
 		}
 		if s.bytes+size > s.m.config.ReplayBytes {
 			s.committed.Store(true)
@@ -206,10 +243,40 @@ func (s *stream) SendMsg(m any) error {
 	// Not under the lock: it may wait until the other side reads.
 	var err error
 	now.watchdog.within(s.m.config.MessageTimeout, func() { err = now.SendMsg(m) })
-	if err != nil && errors.Is(err, io.EOF) && !s.committed.Load() {
-		return nil // the stream broke; it is opened again when the caller receives
+	if errors.Is(err, io.EOF) && !s.committed.Load() && s.survives(now) {
+		return nil // The message is sent again with the others.
 	}
 	return err
+}
+
+// survives handles a stream that the sender found broken, and reports whether it may go on.
+func (s *stream) survives(broken opened) bool {
+	select {
+	case s.turn <- struct{}{}:
+		defer s.yield()
+	default:
+		return true // The receiver is about to decide.
+	}
+	if !s.ended && s.current().watchdog == broken.watchdog { // A reopened stream has a new watchdog.
+		if header, _ := broken.Header(); header != nil {
+			s.commit() // The status may be behind messages that only the caller can receive.
+			return false
+		}
+		s.final = s.resume(broken, broken.RecvMsg(new(emptypb.Empty)))
+	}
+	return !s.ended
+}
+
+// resume takes the error with which a stream ended. It returns nil if it has opened another.
+func (s *stream) resume(old opened, err error) error {
+	if s.ended || errors.Is(err, io.EOF) {
+		s.success()
+		return err
+	}
+	if err := s.again(err, old.Trailer()); err != nil {
+		return err
+	}
+	return s.begin(s.c.clock(), err)
 }
 
 // CloseSend implements grpc.ClientStream.
@@ -223,7 +290,9 @@ func (s *stream) CloseSend() error {
 
 // RecvMsg implements grpc.ClientStream.
 func (s *stream) RecvMsg(m any) error {
-	for {
+	s.turn <- struct{}{}
+	defer s.yield()
+	for s.final == nil {
 		now := s.current()
 		limit := s.firstTimeout()
 		if s.received {
@@ -231,8 +300,7 @@ func (s *stream) RecvMsg(m any) error {
 		}
 		var err error
 		now.watchdog.within(limit, func() { err = now.RecvMsg(m) })
-		switch {
-		case err == nil:
+		if err == nil {
 			s.commit()
 			s.received = true
 			if !s.serverStreams {
@@ -242,25 +310,14 @@ func (s *stream) RecvMsg(m any) error {
 				s.success()
 			}
 			return nil
-		case errors.Is(err, io.EOF):
-			s.commit()
-			s.success()
-			return err
 		}
-		if s.ended.Load() {
-			return err
-		}
-		if err := s.again(err, now.Trailer()); err != nil {
-			return err
-		}
-		if err := s.begin(s.c.clock()); err != nil {
-			return err
-		}
+		s.final = s.resume(now, err)
 	}
+	return s.final
 }
 
 func (s *stream) success() {
-	if s.ended.Load() {
+	if s.ended {
 		return
 	}
 	now := s.c.clock()

@@ -25,7 +25,7 @@ import (
 // seconds that pass before each of its messages.
 func openInMemory(t *testing.T, m Method, gaps [][]time.Duration) grpc.ClientStream {
 	var attempts atomic.Int32
-	server := grpc.NewServer(grpc.StaticStreamWindowSize(1<<16), grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
+	s, _ := openTo(t.Context(), t, m, func(_ any, s grpc.ServerStream) error {
 		for _, gap := range gaps[attempts.Add(1)-1] {
 			if !pace.Sleep(s.Context(), gap*time.Second) {
 				return status.Error(codes.DeadlineExceeded, "the client has left")
@@ -33,18 +33,24 @@ func openInMemory(t *testing.T, m Method, gaps [][]time.Duration) grpc.ClientStr
 			_ = s.SendMsg(wrapperspb.Bytes(nil))
 		}
 		return nil
-	}))
+	})
+	return s
+}
+
+// openTo opens a stream to a handler in memory.
+func openTo(ctx context.Context, t *testing.T, m Method, h grpc.StreamHandler) (grpc.ClientStream, *recorder) {
+	server := grpc.NewServer(grpc.StaticStreamWindowSize(1<<16), grpc.UnknownServiceHandler(h))
 	l := bufconn.Listen(1 << 16)
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
-	c, _ := newClient(t, m, nil)
+	c, rec := newClient(t, m, nil)
 	conn, err := grpc.NewClient("passthrough:///memory", append(c.DialOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	s, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/test.Feed/Follow")
+	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/test.Feed/Follow")
 	require.NoError(t, err)
-	return s
+	return s, rec
 }
 
 func TestStream_timeouts(t *testing.T) {
