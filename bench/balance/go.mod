@@ -5,6 +5,7 @@ go 1.26.0
 replace github.com/switchyard-dev/switchyard => ../..
 
 require (
+	github.com/cncf/xds/go v0.0.0-20260202195803-dba9d589def2
 	github.com/go-kratos/kratos/v2 v2.8.3
 	github.com/switchyard-dev/switchyard v0.0.0-00010101000000-000000000000
 	github.com/zeromicro/go-zero v1.10.3
@@ -15,7 +16,6 @@ require (
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cenkalti/backoff/v5 v5.0.3 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
-	github.com/cncf/xds/go v0.0.0-20260202195803-dba9d589def2 // indirect
 	github.com/coreos/go-semver v0.3.1 // indirect
 	github.com/coreos/go-systemd/v22 v22.5.0 // indirect
 	github.com/davecgh/go-spew v1.1.1 // indirect
