@@ -31,9 +31,9 @@ const (
 	// Overloaded means that nothing was done, because too many calls are in
 	// flight. Retry later with fewer calls.
 	Overloaded
-	// FunctionNotFound means that the nodes have no function with this name, or
-	// that a write function was called as a read function or the other way
-	// round.
+	// FunctionNotFound means that nothing was done, because a member of the
+	// replica set has no function with this name, or because a write function
+	// was called as a read function or the other way round.
 	FunctionNotFound
 	// FunctionFailed means that the function returned an error or panicked. Its
 	// changes were discarded.

@@ -9,8 +9,9 @@ import (
 )
 
 // Functions registers the functions of a program in the store of a node.
-// server.New passes it to the program. All nodes of a cluster must have the
-// same functions before one of them is called.
+// server.New passes it to the program. All storage nodes of a cluster need the
+// same functions. A write function fails with [FunctionNotFound] while a
+// running member of the replica set lacks it.
 type Functions struct{ registry *storage.Registry }
 
 // WriteFunc changes rows of a bucket. It runs on every member of a replica set,

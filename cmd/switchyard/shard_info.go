@@ -93,7 +93,11 @@ func newShardInfoCommand(a *app) *cobra.Command {
   green    everything works
   yellow   something needs attention
   orange   something does not work, or one more failure would be too many
-  red      some buckets are unavailable`,
+  red      some buckets are unavailable
+
+FLUSHED is the compressed size of the rows in table files, or "-" if there are
+none yet. It leaves out recent writes, which are in the log and in memory.
+To count all rows, run: switchyard shard check`,
 		Example: `  switchyard shard info
   switchyard shard info -o json | jq -r .level`,
 		Args: exactArgs(),
@@ -141,7 +145,7 @@ func (a *app) printStore(resp *v1.DescribeStoreResponse) error {
 		return err
 	}
 	fmt.Fprintln(a.stdout)
-	t = a.newTable("REPLICA SET", "MASTER", "MEMBERS", "WEIGHT", "BUCKETS", "TARGET", "MOVING", "SIZE", "")
+	t = a.newTable("REPLICA SET", "MASTER", "MEMBERS", "WEIGHT", "BUCKETS", "TARGET", "MOVING", "FLUSHED", "")
 	for _, s := range resp.GetReplicaSets() {
 		t.row(setRow(viewSet(s))...)
 	}
@@ -174,6 +178,11 @@ func setRow(v setView) []string {
 	}
 	moving := v.Buckets["SENDING"] + v.Buckets["RECEIVING"]
 	moving = max(moving, uint32(len(v.Moves)))
+	// "0 B" would suggest that there are no rows.
+	flushed := "-"
+	if v.StateBytes > 0 {
+		flushed = bytesText(uint64(v.StateBytes))
+	}
 	var notes []string
 	// A member that does not answer may be the one with the data.
 	if !v.Bootstrapped && !slices.ContainsFunc(v.Members, func(m replicaView) bool { return m.Error != "" }) {
@@ -189,7 +198,7 @@ func setRow(v setView) []string {
 	}
 	return []string{
 		v.Name, orDash(v.Master), fmt.Sprintf("%d/%d", up, len(v.Members)), weightText(v.Weight), count(int64(v.Owned)), target,
-		count(int64(moving)), bytesText(uint64(max(v.StateBytes, 0))), strings.Join(notes, ", "),
+		count(int64(moving)), flushed, strings.Join(notes, ", "),
 	}
 }
 

@@ -95,13 +95,14 @@ func (s *Service) plan(ctx context.Context, w Wanted) ([]Planned, error) {
 	if wrong = cmp.Or(wrong, err); wrong != nil {
 		return nil, missing(wrong, found)
 	}
-	return Plan(s.clusterID, s.router.BucketCount(), w, found)
+	plans, err := Plan(s.clusterID, s.router.BucketCount(), w, found)
+	return plans, cmp.Or(err, checkSameFunctions(found))
 }
 
 // find asks all nodes of a replica set. All must answer, and NON_EMPTY is returned when one of them has
 // data that is not to be touched.
 func (s *Service) find(ctx context.Context, name string, nodes []membership.Node) (Found, error) {
-	f := Found{Members: nodes, Weight: 1}
+	f := Found{Members: nodes, Weight: 1, Functions: map[string][]string{}}
 	said, err := s.ask(ctx, name, nodes)
 	from, taken := speaker(name, said)
 	if taken != nil {
@@ -114,6 +115,7 @@ func (s *Service) find(ctx context.Context, name string, nodes []membership.Node
 		return f, err
 	}
 	for _, n := range nodes {
+		f.Functions[n.Name] = said[n.Name].GetFunctions()
 		switch info := said[n.Name]; {
 		case info.GetReplicaSet() != name:
 			return f, misconfigured(name, "node %s is configured for replica set %s", n.Name, info.GetReplicaSet())
@@ -282,6 +284,9 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 			return nil, &shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName(), Bucket: f.Buckets[0], Reason: "it already has buckets; only an empty replica set can be added"}
 		case slices.Contains(names.listed, req.GetName()):
 			return nil, notReplaceable(req.GetName())
+		}
+		if err := s.checkNewSet(ctx, req.GetName(), f, others); err != nil {
+			return nil, err
 		}
 		// If the call fails after this point, it can be repeated.
 		names.add(req.GetName())

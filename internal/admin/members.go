@@ -60,6 +60,9 @@ func (s *Service) AddReplica(ctx context.Context, req *v1.AddReplicaRequest) (*v
 		}):
 			return nil, misconfigured(req.GetReplicaSet(), "node %s has data, and shares no member with this replica set as it is now; if you do not need this data, start the node with an empty data directory, then repeat this command", n.Name)
 		}
+		if err := checkFunctions(req.GetReplicaSet(), map[string][]string{n.Name: info.GetFunctions()}, master.GetFunctions()); err != nil {
+			return nil, err
+		}
 		err = s.router.OnMaster(ctx, req.GetReplicaSet(), func(ctx context.Context, c v1.StorageServiceClient) error {
 			_, err := c.AddMember(ctx, &v1.AddMemberRequest{Member: &v1.StorageMember{Id: n.Name, Address: n.InternalAddress, Voter: !req.GetWithoutVote()}})
 			return err

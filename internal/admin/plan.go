@@ -31,6 +31,8 @@ type Found struct {
 	ClusterID string
 	// Known are the replica sets that it knows.
 	Known []string
+	// Functions are the users' functions that each node has.
+	Functions map[string][]string
 	// Weight of one that was made.
 	Weight float64
 	// Buckets are those that are here in any state.

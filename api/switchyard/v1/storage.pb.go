@@ -1235,7 +1235,9 @@ type StorageInfoResponse struct {
 	// name is generation 0, which is left out. All earlier generations were removed.
 	Generations map[string]uint64 `protobuf:"bytes,30,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// How far this member was at some moments of the past, oldest first.
-	History       []*AppliedMark `protobuf:"bytes,31,rep,name=history,proto3" json:"history,omitempty"`
+	History []*AppliedMark `protobuf:"bytes,31,rep,name=history,proto3" json:"history,omitempty"`
+	// Names of the functions that the program has added to those of Switchyard, sorted.
+	Functions     []string `protobuf:"bytes,32,rep,name=functions,proto3" json:"functions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1483,6 +1485,13 @@ func (x *StorageInfoResponse) GetGenerations() map[string]uint64 {
 func (x *StorageInfoResponse) GetHistory() []*AppliedMark {
 	if x != nil {
 		return x.History
+	}
+	return nil
+}
+
+func (x *StorageInfoResponse) GetFunctions() []string {
+	if x != nil {
+		return x.Functions
 	}
 	return nil
 }
@@ -4732,7 +4741,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"\xa5\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"\xc3\n" +
 	"\n" +
 	"\x13StorageInfoResponse\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
@@ -4773,7 +4782,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"incomplete\x12\x14\n" +
 	"\x05group\x18\x1d \x01(\tR\x05group\x12U\n" +
 	"\vgenerations\x18\x1e \x03(\v23.switchyard.v1.StorageInfoResponse.GenerationsEntryR\vgenerations\x124\n" +
-	"\ahistory\x18\x1f \x03(\v2\x1a.switchyard.v1.AppliedMarkR\ahistory\x1a:\n" +
+	"\ahistory\x18\x1f \x03(\v2\x1a.switchyard.v1.AppliedMarkR\ahistory\x12\x1c\n" +
+	"\tfunctions\x18  \x03(\tR\tfunctions\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a>\n" +

@@ -175,6 +175,8 @@ type MemberInfo struct {
 	Warning string
 	// Alerts are the other problems that it reports.
 	Alerts []*v1.StorageAlert
+	// Functions are the sorted names of the users' functions that it has.
+	Functions []string
 }
 
 // Info asks every member of every replica set for its present condition, all in parallel, and waits
@@ -236,6 +238,7 @@ func (r *Router) inspect(ctx context.Context) *inspector {
 		}
 	}
 	i.count()
+	i.functions()
 	return i
 }
 
@@ -284,6 +287,7 @@ func inspect(ctx context.Context, s *replicaSet) inspection {
 		out.Members[i].Applied = info.GetApplied()
 		out.Members[i].Incomplete = info.GetIncomplete()
 		out.Members[i].Warning, out.Members[i].Alerts = info.GetWarning(), info.GetAlerts()
+		out.Members[i].Functions = info.GetFunctions()
 		isMaster := out.Members[i].State == engine.Master
 		switch {
 		case best < 0,

@@ -141,6 +141,9 @@ func (s *Storage) WriteSet(ctx context.Context, m *Map, report Report) error {
 	if s.opts.Registry.setWrites[m.Function] == nil {
 		return notFound(0, m.Function, "set write")
 	}
+	if err := s.checkPeers(0, m.Function, nil); err != nil {
+		return err
+	}
 	out, err := wait(ctx, func(done func([]byte, error)) {
 		s.eng.Propose(engine.Command{Function: fnSetCall, View: view, Args: m.encode()}, done)
 	})

@@ -21,13 +21,17 @@ const (
 	maxMarks = 128
 )
 
-// observe starts the background work that only watches this member.
+// observe starts the background work that only watches.
 func (s *Storage) observe(ctx context.Context) {
 	for _, fn := range s.opts.Registry.listeners {
 		s.observers.Go(func() { s.announce(ctx, fn) })
 	}
 	if s.opts.Link == nil {
 		return // a node outside a cluster has no replicas
+	}
+	if link, ok := s.opts.Link.(MemberLink); ok && len(s.Functions()) > 0 {
+		s.judgeFunctions(nil)
+		s.observers.Go(func() { s.watchFunctions(ctx, link) })
 	}
 	s.observers.Go(func() {
 		for pace.Sleep(ctx, markEvery) {

@@ -34,6 +34,8 @@ type writeFunc struct {
 	call WriteFunc
 	// known is nil when all arguments are of one version.
 	known func(args []byte) error
+	// user is set if it is, or may call, a function of a user.
+	user bool
 }
 
 // Registry holds functions by name. The built-in kv functions are in every one.
@@ -49,6 +51,7 @@ type Registry struct {
 	listeners []func(shard.BucketID, shard.State)
 
 	internal map[string]bool // see MarkInternal
+	users    []string        // the functions registered after MarkInternal, sorted
 }
 
 // NewRegistry returns a registry with the built-in functions.
@@ -71,15 +74,15 @@ func (r *Registry) Register(name string, fn WriteFunc) { r.RegisterVersioned(nam
 func (r *Registry) RegisterVersioned(name string, fn WriteFunc, known func(args []byte) error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.check(name, fn == nil)
-	r.writes[name] = writeFunc{fn, known}
+	r.claim(name, fn == nil)
+	r.writes[name] = writeFunc{call: fn, known: known, user: r.internal != nil}
 }
 
 // RegisterRead adds a read function; see Register.
 func (r *Registry) RegisterRead(name string, fn ReadFunc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.check(name, fn == nil)
+	r.claim(name, fn == nil)
 	r.reads[name] = fn
 }
 
@@ -87,7 +90,7 @@ func (r *Registry) RegisterRead(name string, fn ReadFunc) {
 func (r *Registry) RegisterSet(name string, fn SetWriteFunc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.check(name, fn == nil)
+	r.claim(name, fn == nil)
 	r.setWrites[name] = fn
 }
 
@@ -95,7 +98,7 @@ func (r *Registry) RegisterSet(name string, fn SetWriteFunc) {
 func (r *Registry) RegisterSetRead(name string, fn SetReadFunc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.check(name, fn == nil)
+	r.claim(name, fn == nil)
 	r.setReads[name] = fn
 }
 
@@ -108,7 +111,7 @@ func (r *Registry) OnBucketState(fn func(shard.BucketID, shard.State)) {
 }
 
 // MarkInternal declares that the functions registered so far, except the built-in kv functions,
-// trust their arguments and must not be offered to users.
+// trust their arguments and must not be offered to users. Later ones are the users' functions.
 func (r *Registry) MarkInternal() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -123,6 +126,15 @@ func (r *Registry) Internal(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.internal[name] || strings.HasPrefix(name, "_")
+}
+
+// claim checks the name of a new function, and notes it if it is a user's.
+func (r *Registry) claim(name string, missing bool) {
+	r.check(name, missing)
+	if r.internal != nil {
+		i, _ := slices.BinarySearch(r.users, name)
+		r.users = slices.Insert(r.users, i, name)
+	}
 }
 
 func (r *Registry) check(name string, missing bool) {

@@ -69,6 +69,8 @@ type Storage struct {
 	// fence says why no buckets are served, and is nil if they are; see fence.go.
 	fence  atomic.Pointer[string]
 	fences fences
+	// lacking holds the functions that other members may lack; see peer_functions.go.
+	lacking atomic.Pointer[map[string]*shard.Error]
 
 	served   atomic.Uint64 // number of function calls and views
 	captures captures
@@ -133,8 +135,7 @@ func Open(ctx context.Context, opts Options) (*Storage, error) {
 	s := &Storage{opts: opts, table: newBucketTable(opts.BucketCount), stopped: make(chan struct{}), comparing: make(chan struct{}, 1), outvoted: map[string]string{}}
 	s.recovery.init()
 	s.splits.init()
-	s.writes, s.reads = opts.Registry.freeze()
-	s.writes[fnEnvelope] = writeFunc{s.callEnvelope, s.knownEnvelope}
+	s.loadFunctions()
 	s.views.New = func() any { return new(View) }
 	// The engine replays its log while it opens, so everything that applies commands has to be
 	// ready before.
@@ -154,6 +155,12 @@ func Open(ctx context.Context, opts Options) (*Storage, error) {
 	s.SetRates(s.opts.CopyRate, s.opts.CompareRate)
 	s.start()
 	return s, nil
+}
+
+// loadFunctions takes over the functions of the registry.
+func (s *Storage) loadFunctions() {
+	s.writes, s.reads = s.opts.Registry.freeze()
+	s.writes[fnEnvelope] = writeFunc{call: s.callEnvelope, known: s.knownEnvelope, user: true}
 }
 
 // SetRates changes Options.CopyRate, which must be positive, and Options.CompareRate, where 0 or less disables the
@@ -279,6 +286,11 @@ func (s *Storage) checkCall(bucket shard.BucketID, fn string, args []byte) error
 	if !ok {
 		return notFound(bucket, fn, "write")
 	}
+	if f.user {
+		if err := s.checkPeers(bucket, fn, args); err != nil {
+			return err
+		}
+	}
 	if f.known == nil {
 		return nil
 	}
@@ -286,12 +298,7 @@ func (s *Storage) checkCall(bucket shard.BucketID, fn string, args []byte) error
 	if err == nil || errors.Is(err, shard.FunctionNotFound) {
 		return err
 	}
-	if st := s.eng.Status(); st.State != engine.Master {
-		// During an upgrade the master may know these arguments already, so the caller is sent
-		// there.
-		return &shard.Error{Code: shard.NonMaster, Bucket: bucket, ReplicaSet: s.opts.ReplicaSet, Master: st.Master, Reason: fmt.Sprintf("this member is %v", st.State)}
-	}
-	return &shard.Error{Code: shard.InvalidArguments, Bucket: bucket, ReplicaSet: s.opts.ReplicaSet, Reason: fn, Err: err}
+	return s.refuse(bucket, shard.Error{Code: shard.InvalidArguments, Reason: fn, Err: err})
 }
 
 // outcome of a Write that waits.

@@ -40,7 +40,7 @@ func (s *Server) info(seen Storage) *v1.StorageInfoResponse {
 		KnownReplicaSets: s.storage.KnownReplicaSets(), RemovedReplicaSets: s.storage.RemovedReplicaSets(),
 		RebalancingOff: !on, RebalancingVersion: version,
 		Members: s.storage.Members(), Moves: s.storage.Moves(), Alerts: s.storage.Alerts(),
-		Buckets: map[uint32]uint32{}, History: s.storage.History(),
+		Buckets: map[uint32]uint32{}, History: s.storage.History(), Functions: s.storage.Functions(),
 	}
 	if st.Err != nil {
 		resp.EngineError = st.Err.Error()

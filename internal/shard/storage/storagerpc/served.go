@@ -40,6 +40,7 @@ type Storage interface {
 	Status() engine.Status
 	Alerts() []*v1.StorageAlert
 	History() []*v1.AppliedMark
+	Functions() []string
 	Size() int64
 	Served() uint64
 	NoRoom() bool
