@@ -54,7 +54,7 @@ var modes = [...]router.Mode{
 // function that has failed is not remembered, and runs again.
 //
 // Using an ID again with the same key, but another function or other arguments,
-// causes [InvalidArguments]. The result can have up to 1 MiB. A bucket accepts
+// causes [RequestIDUsed]. The result can have up to 4 MiB. A bucket accepts
 // 256 MiB of IDs and results in ten minutes; beyond that, calls fail with
 // [Overloaded].
 type RequestID string
@@ -72,9 +72,10 @@ type CallOption interface{ apply(*call) error }
 type call struct {
 	write, keyed, mapped bool
 
-	mode    router.Mode
-	id      RequestID
-	targets []target
+	mode     router.Mode
+	id       RequestID
+	identity identity
+	targets  []target
 }
 
 func (c *call) with(options []CallOption) error {
@@ -135,7 +136,7 @@ func (c *Client) Call(ctx context.Context, key ShardingKey, function string, arg
 	// A retry must not come so late that the first attempt is forgotten.
 	ctx, cancel = context.WithTimeout(ctx, storage.RequestRetention/2)
 	defer cancel()
-	function, args = storage.Envelope{Function: function, Args: args, RequestID: string(o.id), Hash: key.hash}.Encode()
+	function, args = storage.Envelope{Function: function, Args: args, RequestID: string(o.id), Hash: key.hash, Identity: o.identity}.Encode()
 	return c.CallIdempotent(ctx, key, function, args)
 }
 

@@ -51,12 +51,16 @@ const (
 	RefLost
 	// Disabled means that nothing was done, because of [Client.SetEnabled].
 	Disabled
+	// RequestIDUsed means that an earlier call with this [RequestID] has taken
+	// effect, but had another function or other arguments. This call was not run.
+	// Do not repeat it with a new ID unless both are meant to take effect.
+	RequestIDUsed
 )
 
 var codeNames = map[Code]string{
 	Unavailable: "unavailable", OutcomeUnknown: "outcome unknown", Overloaded: "overloaded", FunctionNotFound: "function not found",
 	FunctionFailed: "function failed", InvalidArguments: "invalid arguments", InvalidOptions: "invalid options", Closed: "closed",
-	RefLost: "reference lost", Disabled: "disabled",
+	RefLost: "reference lost", Disabled: "disabled", RequestIDUsed: "request ID already used",
 }
 
 // Error returns the name of the code.
@@ -90,6 +94,7 @@ var codes = map[shard.Code]Code{
 	shard.FunctionFailed:    FunctionFailed,
 	shard.ArgumentsTooLarge: InvalidArguments,
 	shard.InvalidArguments:  InvalidArguments,
+	shard.RequestIDUsed:     RequestIDUsed,
 	shard.InvalidConfig:     InvalidOptions,
 	shard.RouterIsDisabled:  Disabled,
 	shard.NoSuchReplicaSet:  InvalidArguments,

@@ -9,5 +9,14 @@ func init() {
 	storehook.Functions = func(r *storage.Registry) any { return &Functions{registry: r} }
 	storehook.Tx = func(tx any) *storage.Tx { return tx.(Tx).tx }
 	storehook.View = func(v any) *storage.View { return v.(View).view }
+	storehook.Identity = func(digest []byte) any { return identity(digest) }
 	storehook.Key = func(hash uint32) any { return ShardingKey{hash: hash, made: true} }
+}
+
+// identity is the option that storehook.Identity returns.
+type identity []byte
+
+func (i identity) apply(c *call) error {
+	c.identity = i
+	return nil
 }

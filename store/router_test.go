@@ -148,6 +148,8 @@ func TestClient_mapCallsRunOncePerReplicaSetWithArgumentsPerBucket(t *testing.T)
 			failure(client.Read(ctx, key, "probe.node", nil, store.Mode(9))),
 			failure(client.Call(ctx, key, "probe.args", nil, store.Balanced)),
 			failure(client.Call(ctx, key, "probe.args", nil, store.RequestID(""))),
+		},
+		store.RequestIDUsed: {
 			failure(client.Call(ctx, key, "test.count", []byte("other"), store.RequestID("once 0"))),
 		},
 		store.FunctionNotFound: {

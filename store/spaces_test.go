@@ -137,6 +137,15 @@ func TestSpaces_aHalfBuiltIndexSurvivesARestartADoublingAndMoves(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []seat{{1, 1, 1}}, second.Rows)
 	require.Equal(t, space.Cost{Calls: 2, Buckets: 2, Examined: 2}, second.Cost)
+
+	var more []seat
+	for hall := range halls {
+		more = append(more, seat{hall, -1, -1})
+	}
+	require.NoError(t, old.seats.InsertMany(ctx, client, more))
+	n, err = old.seats.Count(ctx, client, space.Query{MaxExamined: 30})
+	require.NoError(t, err)
+	require.Equal(t, halls*perHall+halls, n)
 }
 
 func BenchmarkSpaces(b *testing.B) {

@@ -33,10 +33,13 @@ func results[T any](sets []store.SetResult, err error) ([]T, error) {
 }
 
 // Do carries out a request. Insert and Replace return no row.
-func Do(ctx context.Context, c *store.Client, q table.Request, options []store.CallOption) (*table.Row, error) {
+func Do(ctx context.Context, c *store.Client, space *table.Space, q table.Request, options []store.CallOption) (*table.Row, error) {
 	call, fn := c.Call, fnWrite
 	if q.Verb == table.Get {
 		call, fn = c.Read, fnGet
+	} else if len(options) > 0 {
+		// A program with another version of the schema may repeat the request.
+		options = append(slices.Clip(options), storehook.Identity(space.Identity(q)).(store.CallOption))
 	}
 	return result[*table.Row](call(ctx, keyOf(q.Row.Hash), fn, tuple.Marshal(q), options...))
 }
@@ -61,10 +64,15 @@ func Migrate(ctx context.Context, c *store.Client, schema table.Schema) error {
 		if err != nil || len(slices.Concat(behind...)) == 0 {
 			return err
 		}
+		// The hash 0 belongs to bucket 1, whatever bucket_count is.
+		migration, err := c.CallIdempotent(ctx, keyOf(0), fnDecide, args)
+		if err != nil {
+			return ReceiveError(err)
+		}
 		g, ctx := errgroup.WithContext(ctx)
 		for _, buckets := range behind {
 			for share := range slices.Chunk(buckets, len(buckets)/migrating+1) {
-				g.Go(func() error { return migrate(ctx, c, share, args) })
+				g.Go(func() error { return migrate(ctx, c, share, migration) })
 			}
 		}
 		if err := g.Wait(); err != nil {

@@ -27,13 +27,21 @@ func SendError(err error) error {
 // ReceiveError lets errors.Is find the error of package table in the error of a call.
 func ReceiveError(err error) error {
 	if remote, ok := errors.AsType[*storage.RemoteError](err); ok {
-		for _, kind := range kinds {
-			if announces(remote, kind) {
-				return received{err, kind}
-			}
+		if kind := kindOf(remote); kind != nil {
+			return received{err, kind}
 		}
 	}
 	return err
+}
+
+// kindOf returns the error of package table with which the text of an error begins, or nil.
+func kindOf(err error) error {
+	for _, kind := range kinds {
+		if announces(err, kind) {
+			return kind
+		}
+	}
+	return nil
 }
 
 type received struct {

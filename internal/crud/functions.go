@@ -13,6 +13,8 @@ const (
 	fnSelect    = "space.select"
 	fnSelectAll = "space.select_all"
 	fnBehind    = "space.behind"
+	fnWriteMany = "space.write_many"
+	fnDecide    = "space.decide"
 	fnMigrate   = "space.migrate"
 )
 
@@ -28,6 +30,9 @@ func Register(f *store.Functions) {
 			row = nil // the caller has it
 		}
 		return row, err
+	}))
+	f.RegisterSet(fnWriteMany, handle(func(txs []store.Tx, _ struct{}) ([]outcome, error) {
+		return writeMany(&catalog, txs)
 	}))
 	f.RegisterRead(fnSelect, handle(func(v store.View, q table.Query) (table.Page, error) {
 		return catalog.Select([]table.Reader{storehook.View(v)}, q)
@@ -49,8 +54,11 @@ func Register(f *store.Functions) {
 		}
 		return behind, nil
 	}))
-	f.Register(fnMigrate, handle(func(tx store.Tx, schema []byte) (bool, error) {
-		return catalog.Step(storehook.Tx(tx), schema)
+	f.Register(fnDecide, handle(func(tx store.Tx, schema []byte) (table.Migration, error) {
+		return catalog.Decide(storehook.Tx(tx), schema)
+	}))
+	f.Register(fnMigrate, handle(func(tx store.Tx, m table.Migration) (bool, error) {
+		return catalog.Step(storehook.Tx(tx), m)
 	}))
 }
 

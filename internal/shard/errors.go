@@ -118,6 +118,8 @@ const (
 	WritesBlocked Code = 111
 	// DiskFull: a disk is nearly full. Only alerts have this code.
 	DiskFull Code = 112
+	// RequestIDUsed: a different call with the same request id has taken effect. This one has not.
+	RequestIDUsed Code = 113
 )
 
 // codeInfo is the name of a code, the reason it carries to users, and what it means in words.
@@ -173,6 +175,7 @@ var codeTable = map[Code]codeInfo{
 	NoMajority:        {"NO_MAJORITY", reason.NoMajority, "the replica set has lost its majority"},
 	WritesBlocked:     {"WRITES_BLOCKED", reason.WritesBlocked, "an operator has blocked writes; allow them again with: switchyard shard readonly off BUCKETS"},
 	DiskFull:          {"DISK_FULL", reason.DiskFull, "the disk is nearly full"},
+	RequestIDUsed:     {"REQUEST_ID_USED", reason.Internal, "an earlier call with this request ID has taken effect"},
 }
 
 // Codes returns every code, in no particular order.

@@ -17,4 +17,6 @@ var (
 	View func(v any) *storage.View
 	// Key returns a store.ShardingKey with a hash.
 	Key func(hash uint32) any
+	// Identity returns a store.CallOption that sets the Identity of a storage.Envelope.
+	Identity func(digest []byte) any
 )

@@ -9,7 +9,7 @@
 //	inherited row: schema                          → version of this layout, Schema, progress
 //	schema 0 space 0 0 primary key                 → Row
 //	schema 0 space 0 index 0 parts, primary key    → primary key
-//	schema 0 space 0 unique index 0 parts          → primary key
+//	schema 0 space 0 unique index 0 parts          → primary key; like other indexes if a part is nil
 //
 // Keys of rows and entries contain the fields of the sharding key, so no two buckets have the same.
 // The exported structs are encoded into rows and commands, so their fields must not change.

@@ -3,6 +3,7 @@ package table
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -40,6 +41,8 @@ type Field struct {
 	Since      int
 	Zero       []byte // the value in rows that were written without the field
 }
+
+func (f Field) nullable() bool { return strings.HasPrefix(f.Type, "*") }
 
 // Index is a secondary index. The zero value stands for the primary key.
 type Index struct {
@@ -131,9 +134,7 @@ func (s *Space) check(version int) error {
 		return len(parts) > 0 && len(sorted) == len(parts) && sorted[0] >= 0 && sorted[len(sorted)-1] < len(s.Fields)
 	}
 	// Only rows with the same sharding key are certain to meet in one bucket, where they can be compared.
-	local := func(parts []int) bool {
-		return !slices.ContainsFunc(s.Shard, func(f int) bool { return !slices.Contains(parts, f) })
-	}
+	local := func(parts []int) bool { return containsAll(parts, s.Shard) }
 	switch {
 	case len(s.Fields) > maxFields || len(s.Indexes) > maxIndexes:
 		return bad("it can have up to %d fields and %d indexes", maxFields, maxIndexes)
@@ -187,4 +188,29 @@ func (s *Schema) follows(old *Schema) error {
 		}
 	}
 	return nil
+}
+
+// checkUnique refuses a unique index that relies on a new field to tell rows apart: the rows and
+// programs of the old version all have the same value there. s must follow old.
+func (s *Schema) checkUnique(old *Schema) error {
+	for _, was := range old.Spaces {
+		now := s.space(was.Name)
+		for _, x := range now.Indexes {
+			added := slices.DeleteFunc(slices.Clone(x.Parts), func(i int) bool { return i < len(was.Fields) })
+			nullable := slices.ContainsFunc(added, func(i int) bool { return now.Fields[i].nullable() })
+			if x.Unique && len(added) > 0 && !nullable && !was.distinguishes(x.Parts) {
+				return Errorf(ErrSchema, "unique index %s of space %s has the new field %s, which is zero in all rows of version %d; make it a pointer, or fill it first and add the index in a later version", x.Name, now.Name, now.Fields[added[0]].Name, old.Version)
+			}
+		}
+	}
+	return nil
+}
+
+// distinguishes reports whether some fields include those of the primary key or of a unique index.
+func (s *Space) distinguishes(parts []int) bool {
+	return containsAll(parts, s.Key) || slices.ContainsFunc(s.Indexes, func(x Index) bool { return x.Unique && containsAll(parts, x.Parts) })
+}
+
+func containsAll(parts, wanted []int) bool {
+	return !slices.ContainsFunc(wanted, func(f int) bool { return !slices.Contains(parts, f) })
 }

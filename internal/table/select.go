@@ -52,6 +52,7 @@ type Query struct {
 	Reverse            bool
 	After              []byte // the Next of the previous page
 	Limit, MaxExamined int
+	CountOnly          bool // the page has no Matches, so Limit does not end it
 }
 
 // Check reports whether a query is within the limits.
@@ -83,6 +84,7 @@ type Page struct {
 	Matches           []Match
 	Next              []byte
 	Buckets, Examined int
+	Count             int // of the matches; Merge leaves it out
 }
 
 // Select reads a page from some buckets. It merges their indexes, so it costs a seek in each bucket
@@ -118,8 +120,11 @@ func (c *Catalog) Select(buckets []Reader, q Query) (Page, error) {
 		page.Next = first.at.key
 		read += row.size()
 		if !slices.ContainsFunc(q.Where, func(c Condition) bool { return !c.holds(row) }) {
-			page.Matches = append(page.Matches, Match{first.at.key, *row})
-			kept += row.size()
+			page.Count++
+			if !q.CountOnly {
+				page.Matches = append(page.Matches, Match{first.at.key, *row})
+				kept += row.size()
+			}
 		}
 		if ok, err := first.next(); err != nil {
 			return Page{}, err

@@ -59,7 +59,7 @@ func (t *Table) key(x Index, key []byte) []byte {
 	return slices.Concat([]byte(t.prefix), []byte(x.Name), []byte{0}, key)
 }
 
-// order returns the fields by which an index sorts. No two rows are equal in all of them.
+// order returns the fields by which an index sorts.
 func (t *Table) order(x Index) []int {
 	if x.Unique {
 		return x.Parts
@@ -67,12 +67,32 @@ func (t *Table) order(x Index) []int {
 	return slices.Concat(x.Parts, t.space.Key)
 }
 
+// parts returns the fields of a row's key in an index. No two rows are equal in all of them. As in
+// SQL, a row with nil in a unique index collides with no other, so its primary key is added.
+func (t *Table) parts(x Index, row *Row) []int {
+	x.Unique = x.Unique && !slices.ContainsFunc(x.Parts, func(i int) bool {
+		f := t.space.Fields[i]
+		return f.nullable() && bytes.Equal(row.Fields[i], f.Zero)
+	})
+	return t.order(x)
+}
+
+// chargedSize leaves out added fields while they are zero, so that no migration makes a row too large.
+func (t *Table) chargedSize(row *Row) (n int) {
+	for i, f := range t.space.Fields {
+		if f.Since <= t.space.Since || !bytes.Equal(row.Fields[i], f.Zero) {
+			n += len(row.Fields[i])
+		}
+	}
+	return n
+}
+
 // entry returns the storage's key for a row in an index, or nil if there is no row.
 func (t *Table) entry(x Index, row *Row) []byte {
 	if row == nil {
 		return nil
 	}
-	return t.key(x, row.Join(t.order(x)))
+	return t.key(x, row.Join(t.parts(x, row)))
 }
 
 // pad adds the fields that are newer than the row.
@@ -118,8 +138,9 @@ func (t *Table) takenByOther(x Index, row *Row) (bool, error) {
 
 // admit reports why a row cannot enter an index.
 func (t *Table) admit(x Index, row *Row) error {
-	if n := len(row.Join(t.order(x))); n > maxKeyBytes {
-		return Errorf(ErrInvalid, "space %s: the key %s has %d bytes; the limit is %d", t.space.Name, t.show(row, t.order(x)), n, maxKeyBytes)
+	parts := t.parts(x, row)
+	if n := len(row.Join(parts)); n > maxKeyBytes {
+		return Errorf(ErrInvalid, "space %s: the key %s has %d bytes; the limit is %d", t.space.Name, t.show(row, parts), n, maxKeyBytes)
 	}
 	taken, err := t.takenByOther(x, row)
 	if taken {
@@ -132,8 +153,8 @@ func (t *Table) admit(x Index, row *Row) error {
 // write, because a function may handle the error and go on.
 func (t *Table) replace(tx *storage.Tx, key []byte, old, row *Row) error {
 	if row != nil {
-		if row.size() > maxRowBytes {
-			return Errorf(ErrInvalid, "a row of space %s has %d bytes; the limit is %d", t.space.Name, row.size(), maxRowBytes)
+		if n := t.chargedSize(row); n > maxRowBytes {
+			return Errorf(ErrInvalid, "a row of space %s has %d bytes; the limit is %d", t.space.Name, n, maxRowBytes)
 		}
 		if err := t.admit(Index{}, row); err != nil {
 			return err

@@ -3,12 +3,14 @@ package table
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"math"
 	"math/big"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/table/tuple"
@@ -34,6 +36,18 @@ type Request struct {
 	// Row has the fields that the caller knows. Get, Update and Delete use only those of the key.
 	Row     Row
 	Changes []Change
+}
+
+// Identity returns a digest of a request that stays the same when the space gains fields, unless
+// the request gives them values.
+func (s *Space) Identity(q Request) []byte {
+	n := len(q.Row.Fields)
+	for n > 0 && (len(q.Row.Fields[n-1]) == 0 || bytes.Equal(q.Row.Fields[n-1], s.Fields[n-1].Zero)) {
+		n--
+	}
+	q.Ref, q.Row.Fields = Ref{Schema: q.Ref.Schema, Space: q.Ref.Space}, q.Row.Fields[:n]
+	sum := sha256.Sum256(tuple.Marshal(q))
+	return sum[:]
 }
 
 // Change sets a field, or adds to it. An amount is an int64, or a float64 for floats.
@@ -140,18 +154,36 @@ func add(fieldType string, value, amount []byte) ([]byte, bool) {
 func (t *Table) show(row *Row, parts []int) string {
 	var all []string
 	for _, i := range parts {
-		f, b := t.space.Fields[i], row.Fields[i]
-		var v any = fmt.Sprintf("%.32x", b)
-		switch kind, _ := number(f.Type); kind {
-		case "int":
-			v, _ = tuple.Unmarshal[int64](b)
-		case "uint":
-			v, _ = tuple.Unmarshal[uint64](b)
-		case "string", "bytes":
-			text, _ := tuple.Unmarshal[string](b)
-			v = fmt.Sprintf("%.64q", text)
-		}
-		all = append(all, fmt.Sprintf("%s=%v", f.Name, v))
+		f := t.space.Fields[i]
+		all = append(all, fmt.Sprintf("%s=%v", f.Name, readable(f.Type, row.Fields[i])))
 	}
 	return "(" + strings.Join(all, ", ") + ")"
+}
+
+// readable decodes a value for printing. Values of composite types appear in hexadecimal.
+func readable(fieldType string, b []byte) (v any) {
+	if elem, ok := strings.CutPrefix(fieldType, "*"); ok && len(b) > 0 {
+		if b[0] == 0 {
+			return "nil"
+		}
+		return readable(elem, b[1:])
+	}
+	switch kind, _ := number(fieldType); kind {
+	case "int":
+		v, _ = tuple.Unmarshal[int64](b)
+	case "uint":
+		v, _ = tuple.Unmarshal[uint64](b)
+	case "float":
+		v, _ = tuple.Unmarshal[float64](b)
+	case "bool":
+		v, _ = tuple.Unmarshal[bool](b)
+	case "time":
+		v, _ = tuple.Unmarshal[time.Time](b)
+	case "string", "bytes":
+		text, _ := tuple.Unmarshal[string](b)
+		v = fmt.Sprintf("%.64q", text)
+	default:
+		v = fmt.Sprintf("%.32x", b)
+	}
+	return v
 }

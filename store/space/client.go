@@ -12,7 +12,8 @@ import (
 
 // With returns the space with options for its calls: a [store.Mode] for reads, which may then
 // miss recent writes, or a [store.RequestID] for one write, which is then retried instead of
-// failing with [store.OutcomeUnknown].
+// failing with [store.OutcomeUnknown]. A program with another version of the schema can repeat the
+// write, and gets the first result, as long as the fields that only one of them knows are zero.
 func (s *Space[T]) With(options ...store.CallOption) *Space[T] {
 	return &Space[T]{s.format, slices.Concat(s.options, options)}
 }
@@ -59,7 +60,7 @@ func (s *Space[T]) do(ctx context.Context, c *store.Client, op operation) (none 
 	if err != nil {
 		return none, err
 	}
-	row, err := crud.Do(ctx, c, q, s.options)
+	row, err := crud.Do(ctx, c, s.format.def, q, s.options)
 	if err != nil || row == nil {
 		return none, err
 	}
@@ -74,11 +75,7 @@ func (s *Space[T]) do(ctx context.Context, c *store.Client, op operation) (none 
 // pages may be missed or returned again.
 func (s *Space[T]) Select(ctx context.Context, c *store.Client, query Query) (none Page[T], err error) {
 	f := s.format
-	x, ok := f.def.Index(query.Index)
-	if !ok {
-		return none, invalid("space %s has no index %q", f.def.Name, query.Index)
-	}
-	q, err := f.query(query, x)
+	q, err := f.declaredQuery(query)
 	if err != nil {
 		return none, err
 	}
@@ -106,4 +103,26 @@ func (s *Space[T]) fetch(ctx context.Context, c *store.Client, q table.Query) ([
 // An error ends the iteration.
 func (s *Space[T]) All(ctx context.Context, c *store.Client, q Query) iter.Seq2[T, error] {
 	return paginate(q, func(q Query) (Page[T], error) { return s.Select(ctx, c, q) })
+}
+
+// Count returns how many rows [Space.All] would return, without transferring them. The query must
+// have no Limit. The nodes examine the same rows as for All, MaxExamined at a time, so choose an
+// Index that suits the conditions. Only ctx limits the duration. Like Select, it is no snapshot.
+func (s *Space[T]) Count(ctx context.Context, c *store.Client, query Query) (int, error) {
+	if query.Limit != 0 {
+		return 0, invalid("a query for Count must have no Limit")
+	}
+	q, err := s.format.declaredQuery(query)
+	if err != nil {
+		return 0, err
+	}
+	key, ok := s.format.fixedKey(q.Where)
+	if !ok {
+		return crud.CountAll(ctx, c, q, s.options)
+	}
+	hash, err := s.format.hash(key)
+	if err != nil {
+		return 0, err
+	}
+	return crud.CountOne(ctx, c, hash, q, s.options)
 }

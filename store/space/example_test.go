@@ -83,3 +83,15 @@ func ExampleFunc_Call() {
 	// {ann savings 10} <nil>
 	// true row not found: space account has no (Owner="ben", Name="cash")
 }
+
+func ExampleSpace_InsertMany() {
+	type City struct{ Name, Country string }
+	ctx, schema := context.Background(), space.NewSchema("atlas", 1)
+	cities := space.New[City](schema, "city", space.Key("Name"))
+	check(schema.Migrate(ctx, client))
+	fmt.Println(cities.InsertMany(ctx, client, []City{{"Oslo", "NO"}, {"Lund", "SE"}, {"Oslo", "US"}, {"Bergen", "NO"}}))
+	fmt.Println(cities.Count(ctx, client, space.Query{Where: space.Where{space.Eq("Country", "NO")}}))
+	// Output:
+	// 1 of the rows failed; row 2: duplicate key: space city already has (Name="Oslo")
+	// 2 <nil>
+}

@@ -124,7 +124,8 @@ func (f format) encodeKey(key []any) (fields [][]byte, err error) {
 
 func decodeRow[T any](f format, row *table.Row) (out T, err error) {
 	v := reflect.ValueOf(&out).Elem()
-	for i, field := range f.fields {
+	// The remembered result of a request may be older than some fields.
+	for i, field := range f.fields[:min(len(f.fields), len(row.Fields))] {
 		if err := tuple.Decode(row.Fields[i], v.Field(field.Index), tuple.Latest); err != nil {
 			return out, err
 		}

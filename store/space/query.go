@@ -96,6 +96,15 @@ func Ge(field string, value any) Condition { return Condition{field, table.Ge, v
 // Prefix holds if the field, a string or byte slice, begins with the prefix.
 func Prefix(field, prefix string) Condition { return Condition{field, table.Prefix, prefix} }
 
+// declaredQuery encodes a query for the index as this program has declared it.
+func (f format) declaredQuery(q Query) (table.Query, error) {
+	x, ok := f.def.Index(q.Index)
+	if !ok {
+		return table.Query{}, invalid("space %s has no index %q", f.def.Name, q.Index)
+	}
+	return f.query(q, x)
+}
+
 func (f format) query(q Query, x table.Index) (table.Query, error) {
 	out := table.Query{Ref: f.ref, Index: x, Reverse: q.Reverse, Limit: cmp.Or(q.Limit, defaultLimit), MaxExamined: cmp.Or(q.MaxExamined, defaultExamined)}
 	for _, c := range q.Where {

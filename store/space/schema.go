@@ -43,6 +43,7 @@ func (s *Schema) Register(f *store.Functions) {
 // in small steps, while the spaces remain in use. It changes nothing if the cluster has this
 // version or a newer one, so every instance of a program can call it when it starts, also
 // concurrently. Only ctx limits its duration. After an error, the next call continues the work.
+// If callers declare the same version differently, one wins and the others change nothing.
 //
 // It fails with [ErrSchema] if this version cannot follow the stored one, with [ErrDuplicate] if
 // rows violate a new unique index, and with [store.Unavailable] while bucket_count is being doubled.

@@ -72,6 +72,10 @@ func TestSelect_agreesWithASortedListAfterRandomWrites(t *testing.T) {
 			slices.Reverse(want)
 		}
 		require.Equal(t, append([]item(nil), want[:min(len(want), q.Limit)]...), all(t, items, q), "%+v", q)
+		q.Limit = 0
+		n, err := items.Count(ctx, client, q)
+		require.NoError(t, err)
+		require.Len(t, want, n, "%+v", q)
 	}
 }
 

@@ -66,9 +66,9 @@ func ShardBy(fields ...string) Option {
 // their bytes, and nil before all other values. The command that changes a row also updates its indexes.
 func Index(name string, fields ...string) Option { return index(name, fields, false) }
 
-// Unique is like [Index], but no two rows in the whole cluster can be equal in all the fields; nil
-// equals nil. The fields must include those of the sharding key, because only rows of one bucket
-// can be compared atomically.
+// Unique is like [Index], but no two rows in the whole cluster can be equal in all the fields. As
+// in SQL, a row with a nil pointer in one of them collides with no other. The fields must include
+// those of the sharding key, because only rows of one bucket can be compared atomically.
 func Unique(name string, fields ...string) Option { return index(name, fields, true) }
 
 func index(name string, fields []string, unique bool) Option {

@@ -135,3 +135,51 @@ func TestNew_refusesKeysThatCannotBeUniqueAcrossBuckets(t *testing.T) {
 		}()
 	}
 }
+
+func TestRequestID_isRecognisedAcrossVersions(t *testing.T) {
+	name, ctx, key := freshName(), t.Context(), []any{"ann", 1}
+	insert, update := store.RequestID(rand.Text()), store.RequestID(rand.Text())
+	old := migrated[item](t, name, 1)
+	require.NoError(t, old.With(insert).Insert(ctx, client, item{"ann", 1, "a", 0}))
+	require.NoError(t, errOf(old.With(update).Update(ctx, client, key, space.Add("Stock", 1))))
+	items := migrated[itemV2](t, name, 2)
+	require.NoError(t, items.With(insert).Insert(ctx, client, itemV2{"ann", 1, "", "a", 0}))
+	row, err := items.With(update).Update(ctx, client, key, space.Add("Stock", 1))
+	require.NoError(t, err)
+	require.Equal(t, itemV2{"ann", 1, "", "a", 1}, row)
+	for _, err := range []error{
+		items.With(insert).Insert(ctx, client, itemV2{"ann", 1, "note", "a", 0}),
+		errOf(items.With(update).Update(ctx, client, key, space.Add("Stock", 2))),
+		errOf(items.With(update).Update(ctx, client, []any{"ann", 0}, space.Add("Stock", 1))),
+	} {
+		require.ErrorIs(t, err, store.RequestIDUsed)
+	}
+	require.Equal(t, []itemV2{row}, all(t, items, space.Query{}))
+}
+
+func TestSpace_theLargestRowCanStillBeChanged(t *testing.T) {
+	name, ctx := freshName(), t.Context()
+	items := migrated[item](t, name, 1)
+	require.NoError(t, items.Insert(ctx, client, item{Label: strings.Repeat("\x00", 1<<19-10)}))
+	v2 := migrated[itemV2](t, name, 2)
+	require.ErrorIs(t, errOf(v2.Update(ctx, client, []any{"", 0}, space.Set("Note", "x"))), space.ErrInvalid)
+	require.NoError(t, errOf(items.With(store.RequestID(rand.Text())).Update(ctx, client, []any{"", 0}, space.Add("Stock", 1))))
+	require.NoError(t, errOf(v2.With(store.RequestID(rand.Text())).Delete(ctx, client, "", 0)))
+}
+
+func TestInsertMany_reportsEachRowThatFails(t *testing.T) {
+	items, ctx := migrated[item](t, freshName(), 1, byLabel), t.Context()
+	rows := []item{{"ann", 1, "a", 0}, {"ben", 1, "a", 0}, {"ann", 2, "a", 0}, {"ben", 2, strings.Repeat("x", 5000), 0}}
+	var batch *space.BatchError
+	require.ErrorAs(t, items.InsertMany(ctx, client, rows), &batch)
+	require.Len(t, batch.Failed, 2)
+	require.ErrorIs(t, batch.Failed[2], space.ErrDuplicate)
+	require.ErrorIs(t, batch.Failed[3], space.ErrInvalid)
+	require.Equal(t, rows[:2], all(t, items, space.Query{}))
+	rows[0].Label = "b"
+	require.NoError(t, items.ReplaceMany(ctx, client, rows[:3]))
+	require.NoError(t, items.InsertMany(ctx, client, nil))
+	require.ErrorIs(t, items.InsertMany(ctx, client, make([]item, space.MaxBatch+1)), space.ErrInvalid)
+	require.ErrorIs(t, items.With(store.RequestID("x")).InsertMany(ctx, client, []item{{}}), store.InvalidArguments)
+	require.ElementsMatch(t, rows[:3], all(t, items, space.Query{}))
+}

@@ -128,7 +128,7 @@ func (r *Router) retry(ctx context.Context, t try, q *request) (result []byte, e
 // was done. That cannot be promised once an earlier attempt of a repeatable write may have taken effect.
 func (t *try) sure(err error) error {
 	var e *shard.Error
-	if !t.unsure || !errors.As(err, &e) || e.Code == shard.OutcomeUnknown || e.Code == shard.FunctionFailed {
+	if !t.unsure || !errors.As(err, &e) || e.Code == shard.OutcomeUnknown || e.Code == shard.FunctionFailed || e.Code == shard.RequestIDUsed {
 		return err
 	}
 	return &shard.Error{Code: shard.OutcomeUnknown, Bucket: e.Bucket, ReplicaSet: e.ReplicaSet,

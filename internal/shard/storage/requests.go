@@ -26,7 +26,7 @@ const (
 	// MaxRequestID is the largest length of a request id in bytes.
 	MaxRequestID = 128
 
-	maxRequestResult = 1 << 20
+	maxRequestResult = 4 << 20   // the largest row of a table fits, even if escaping doubles it
 	maxPeriodBytes   = 256 << 20 // of one bucket
 	fingerprintLen   = 8
 
@@ -42,18 +42,21 @@ type Envelope struct {
 	// Hash is that of the call's sharding key.
 	RequestID string
 	Hash      uint32
+	// Identity, unless empty, is compared instead of Args to recognise a repetition.
+	Identity []byte
 }
 
 // Encode returns the function and the arguments to call instead.
 func (e Envelope) Encode() (fn string, args []byte) {
-	b := make([]byte, 0, 16+len(e.Function)+len(e.RequestID)+len(e.BucketArgs)+len(e.Args))
+	b := make([]byte, 0, 16+len(e.Function)+len(e.RequestID)+len(e.BucketArgs)+len(e.Identity)+len(e.Args))
 	b = appendText(appendText(appendText(b, e.Function), e.RequestID), e.BucketArgs)
+	b = appendText(b, e.Identity)
 	return fnEnvelope, append(binary.BigEndian.AppendUint32(b, e.Hash), e.Args...)
 }
 
 func decodeEnvelope(args []byte) (e Envelope, ok bool) {
 	in := decoder{b: args}
-	e = Envelope{Function: string(in.text()), RequestID: string(in.text()), BucketArgs: in.text(), Hash: in.hash()}
+	e = Envelope{Function: string(in.text()), RequestID: string(in.text()), BucketArgs: in.text(), Identity: in.text(), Hash: in.hash()}
 	e.Args = in.b
 	return e, !in.bad && len(e.RequestID) <= MaxRequestID
 }
@@ -93,7 +96,10 @@ func (e *Envelope) key(period uint32) []byte {
 func (e *Envelope) fingerprint() []byte {
 	h := sha256.New()
 	h.Write(appendText(nil, e.Function))
-	h.Write(e.Args)
+	h.Write(appendText(nil, e.Identity))
+	if len(e.Identity) == 0 {
+		h.Write(e.Args)
+	}
 	return h.Sum(nil)[:fingerprintLen]
 }
 
@@ -111,7 +117,7 @@ func (e *Envelope) once(tx *Tx, call func() ([]byte, error)) ([]byte, error) {
 			return bytes.Clone(result), nil
 		}
 		if found {
-			return nil, &shard.Error{Code: shard.InvalidArguments, Bucket: tx.bucket, Reason: fmt.Sprintf("request ID %q was used with another function or other arguments", e.RequestID)}
+			return nil, &shard.Error{Code: shard.RequestIDUsed, Bucket: tx.bucket, Reason: fmt.Sprintf("%q was used with another function or other arguments, so this call was not run", e.RequestID)}
 		}
 	}
 	result, err := call()
