@@ -106,7 +106,7 @@ func (l Limits) Validate() error {
 		name             string
 		value, low, high int64
 	}{
-		{"payload_bytes", int64(l.PayloadBytes), 1, 64 << 20},
+		{"payload_bytes", int64(l.PayloadBytes), 1, 16 << 20},
 		{"batch_items", int64(l.BatchItems), 1, 1_000_000},
 		{"request_bytes", int64(l.RequestBytes), 1 << 10, 1 << 30},
 		{"name_bytes", int64(l.NameBytes), 1, 255},

@@ -22,7 +22,8 @@ type Functions struct{ registry *storage.Registry }
 //
 // If the function returns an error or panics, its changes are discarded, and
 // the caller gets [FunctionFailed] with the text. If callers need to handle an
-// outcome, return it as a result instead.
+// outcome, return it as a result instead. A result of more than 64 MiB counts
+// as an error.
 //
 // The function must not keep tx or args, and its result must not share memory
 // with values from tx.Get.
@@ -33,10 +34,10 @@ type WriteFunc func(tx Tx, args []byte) (result []byte, err error)
 // must not share memory with values from v.Get.
 type ReadFunc func(v View, args []byte) (result []byte, err error)
 
-// Register registers a write function. The name has 1 to 255 bytes, must not
-// start with "_", and must be unique among read and write functions. Use a
-// prefix, as in "bands.insert". An invalid name is a programming error, so
-// Register panics.
+// Register registers a write function. The name has 1 to 255 bytes of UTF-8,
+// must not start with "_", and must be unique among read and write functions.
+// Use a prefix, as in "bands.insert". An invalid name is a programming error,
+// so Register panics.
 func (f *Functions) Register(name string, fn WriteFunc) {
 	if fn == nil {
 		panic(fmt.Sprintf("store: function %q is nil", name))
@@ -113,7 +114,8 @@ func (t Tx) Scan(space Space, from, to []byte, reverse bool, fn func(key, value 
 
 // Put writes a row, and replaces an existing one with the same key. of is the
 // sharding key of the row, which must be the one with which the function was
-// called. key and value are copied. A function call can write up to 256 MiB.
+// called. key and value are copied. A key can have 64 KiB, a value 16 MiB, and
+// a function call can write 256 MiB; more fails the call with [InvalidArguments].
 func (t Tx) Put(space Space, of ShardingKey, key, value []byte) error {
 	s, err := space.own()
 	if err != nil {

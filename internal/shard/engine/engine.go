@@ -44,6 +44,11 @@ type Engine interface {
 	// expired. Its errors are those of ctx and *shard.Error: OutOfSync, StoreFailed, StoreClosed.
 	LeaseBarrier(ctx context.Context) error
 
+	// CaughtUp returns OutOfSync until this member has applied what was committed before it started
+	// or joined, and nil from then on. Until then, a View may show older rows than it did before a
+	// restart. It does not wait.
+	CaughtUp() error
+
 	// Watch calls fn with who the master is as this member knows it, and again whenever
 	// that changes, until stop is called. fn runs on one goroutine of the engine, so it
 	// must be quick and must not call stop. Only the latest change is told when several

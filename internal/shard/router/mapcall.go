@@ -12,6 +12,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -115,7 +116,7 @@ func (m *Map) check() error {
 	if size > storagerpc.MaxArgs {
 		return &shard.Error{Code: shard.ArgumentsTooLarge, Reason: fmt.Sprintf("the arguments have %d bytes together, the limit is %d", size, storagerpc.MaxArgs)}
 	}
-	return nil
+	return storage.CheckName(m.Function)
 }
 
 // buckets returns the buckets in order and without repetitions; nil stands for all.

@@ -188,8 +188,9 @@ func (r *Router) once(ctx context.Context, t *try, q *request) {
 		}
 		return
 	}
-	// CallBRO includes the master among the members to choose from, so it has been asked already.
-	if r.askReplicas(ctx, t, q) || q.mode == CallBRO && t.member != nil {
+	// CallBRO includes the master among the members to choose from, so it has been asked already. But
+	// members that have yet to catch up need a master, so the call then waits for one.
+	if r.askReplicas(ctx, t, q) || q.mode == CallBRO && t.member != nil && !errors.Is(t.err, shard.OutOfSync) {
 		return
 	}
 	r.askMaster(ctx, t, q)

@@ -71,7 +71,7 @@ func TestApply_doesNotDependOnWhatTheMemberWasTold(t *testing.T) {
 func TestTx_writesNoMoreThanItsLimit(t *testing.T) {
 	ctx := testContext(t)
 	reg := NewRegistry()
-	value := make([]byte, 32<<20)
+	value := make([]byte, maxValue)
 	reg.Register("flood", func(tx *Tx, _ []byte) ([]byte, error) {
 		for i := range maxWritten/len(value) + 1 {
 			if err := tx.Put(FirstUserSpace, 0, []byte{byte(i)}, value); err != nil {

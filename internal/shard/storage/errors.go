@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"strings"
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
@@ -19,11 +20,12 @@ const maxCauses = 8
 // maxText limits the texts of an error in a message, in bytes.
 const maxText = 16 << 10
 
+// cut makes a text fit for a message. Protobuf refuses invalid UTF-8, which cutting can also produce.
 func cut(s string) string {
 	if len(s) > maxText {
-		return s[:maxText] + "…"
+		s = s[:maxText] + "…"
 	}
-	return s
+	return strings.ToValidUTF8(s, "?")
 }
 
 // EncodeError converts an error for transmission. A *shard.Error keeps all its fields, an error
@@ -63,7 +65,7 @@ func encodeError(err error, depth int) *v1.StorageError {
 			return out
 		}
 	}
-	if b, merr := proto.Marshal(st.Proto()); merr == nil {
+	if b, merr := proto.Marshal(st.Proto()); merr == nil && len(b) <= 2*maxText {
 		out.Status = b
 	}
 	return out

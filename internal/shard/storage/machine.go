@@ -12,7 +12,7 @@ import (
 // panicked is the error of a function that panicked. It contains the stack, because the panic is
 // reported nowhere else.
 func panicked(bucket shard.BucketID, fn string, p any) error {
-	return &shard.Error{Code: shard.FunctionFailed, Bucket: bucket, Reason: fmt.Sprintf("%s panicked: %v\n%s", fn, p, debug.Stack())}
+	return &shard.Error{Code: shard.FunctionFailed, Bucket: bucket, Reason: fmt.Sprintf("%s panicked: %.4096s\n%s", fn, fmt.Sprint(p), debug.Stack())}
 }
 
 // machine is the storage as the engine drives it.
@@ -89,7 +89,7 @@ func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, 
 	if err := s.enter(tx, etx, cmd); err != nil {
 		return nil, err
 	}
-	result, err = fn.call(tx, cmd.Args)
+	result, err = guarded(cmd.Bucket, cmd.Function, fn.call, tx, cmd.Args)
 	// The function wanted to delete a range that is too large before its bucket is split. The hint
 	// to split this bucket first exists in memory only, so it does not make members differ.
 	if tx.pair != nil && errors.Is(err, shard.TransferIsInProgress) {

@@ -96,6 +96,9 @@ func (s *Storage) viewMap(ctx context.Context, m *Map, fn func(views []*View, re
 		before slot
 		done   bool
 	}
+	if err := s.eng.CaughtUp(); err != nil {
+		return err
+	}
 	s.served.Add(1)
 	for {
 		split, view, err := s.aim(m.Count, 1)

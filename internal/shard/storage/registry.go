@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
 // WriteFunc changes rows of one bucket. It runs on every replica, in the order of the log, so it
@@ -144,7 +143,7 @@ func (r *Registry) check(name string, missing bool) {
 	case r.frozen:
 		// A storage replays its log when it opens, so it must know all functions by then.
 		panic(fmt.Sprintf("storage: function %q was registered after a storage was opened", name))
-	case name == "" || len(name) > engine.MaxFunctionName || strings.HasPrefix(name, "_"):
+	case CheckName(name) != nil || strings.HasPrefix(name, "_"):
 		// The underscore is reserved for system functions.
 		panic(fmt.Sprintf("storage: invalid function name %q", name))
 	case missing:

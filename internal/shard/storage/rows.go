@@ -153,6 +153,9 @@ func (t *Tx) Time() time.Time { return t.time }
 
 // Put writes a row: hash is that of its sharding key. Key and value are copied.
 func (t *Tx) Put(space Space, hash uint32, key, value []byte) error {
+	if err := t.checkSize(space, len(key), len(value)); err != nil {
+		return err
+	}
 	bucket, err := t.place(space, hash, key)
 	if err != nil {
 		return err
@@ -185,6 +188,9 @@ func (t *Tx) place(space Space, hash uint32, key []byte) (shard.BucketID, error)
 
 // Delete deletes a row; there need not be one.
 func (t *Tx) Delete(space Space, key []byte) error {
+	if err := t.checkSize(space, len(key), 0); err != nil {
+		return err
+	}
 	t.noteOwn(space, key, nil)
 	if t.pair != nil {
 		return t.pairDelete(space, key)
@@ -203,6 +209,10 @@ func (t *Tx) Delete(space Space, key []byte) error {
 // is the beginning and the end of the space. It costs the same for one row and for
 // millions, but many of them slow down reads of the space until they are compacted.
 func (t *Tx) DeleteRange(space Space, from, to []byte) error {
+	// The bound right after a key is one byte longer.
+	if err := t.checkSize(space, max(len(from), len(to))-1, 0); err != nil {
+		return err
+	}
 	t.key = appendKey(t.key[:0], t.bucket, space, from)
 	t.end = appendEnd(t.end[:0], t.bucket, space, to)
 	t.noteOwnRange(t.key, t.end)

@@ -87,6 +87,8 @@ func (e *scriptEngine) View(_ context.Context, fn func(engine.Reader) error) err
 
 func (*scriptEngine) LeaseBarrier(context.Context) error { return nil }
 
+func (*scriptEngine) CaughtUp() error { return nil }
+
 func (*scriptEngine) ReadBarrier(context.Context) error { return nil }
 
 func (e *scriptEngine) BucketCount() uint32 { return e.count }

@@ -352,7 +352,7 @@ func (s *Storage) read(ctx context.Context, count uint32, bucket shard.BucketID,
 func (s *Storage) LeaseBarrier(ctx context.Context) error { return s.eng.LeaseBarrier(ctx) }
 
 // ReadAny runs a read function on the present rows of this member. If it is not the master, they
-// may be older than the master's.
+// may be older than the master's, but never older than what this member has shown before.
 func (s *Storage) ReadAny(ctx context.Context, bucket shard.BucketID, fn string, args []byte) (result []byte, err error) {
 	return s.readAny(ctx, s.opts.BucketCount, bucket, fn, args)
 }
@@ -370,16 +370,6 @@ func (s *Storage) readAny(ctx context.Context, count uint32, bucket shard.Bucket
 		return nil, err
 	}
 	return result, nil
-}
-
-// guarded calls a registered function, so that a bug in it fails the call and not the process.
-func guarded[T any](bucket shard.BucketID, name string, f func(T, []byte) ([]byte, error), rows T, args []byte) (result []byte, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			result, err = nil, panicked(bucket, name, p)
-		}
-	}()
-	return f(rows, args)
 }
 
 // checkMaster returns nil once it is certain that this member is the master and has applied every
@@ -414,7 +404,7 @@ func (s *Storage) ViewAny(ctx context.Context, bucket shard.BucketID, fn func(*V
 }
 
 func (s *Storage) viewAny(ctx context.Context, count uint32, bucket shard.BucketID, fn func(*View) error) error {
-	if err := s.Fenced(); err != nil {
+	if err := cmp.Or(s.Fenced(), s.eng.CaughtUp()); err != nil {
 		return err
 	}
 	s.served.Add(1)

@@ -92,6 +92,8 @@ type Engine struct {
 	roundsMu         sync.Mutex
 	barrier, renewal roundQueue
 	readLease        atomic.Pointer[readLease]
+	// readsFrom is what must be applied before reads are served, or nil if that is unknown; see caught_up.go.
+	readsFrom atomic.Pointer[position]
 	// members is held while the members are changed or mastership is handed over. reconcile wakes
 	// the goroutine that reconciles the members.
 	members   chan struct{}

@@ -268,6 +268,7 @@ func (e *Engine) becomeMaster(value []byte) {
 	m := &mastership{term: binary.BigEndian.Uint64(value), lost: make(chan struct{})}
 	// When it has lost its place, it must not take another master of this term for the only one.
 	e.hear(e.Identity(), m.term)
+	e.readsFrom.Store(&position{}) // a master has applied everything
 	e.lead.master.Store(m)
 	e.queue.open(&e.clock, int64(binary.BigEndian.Uint64(value[8:])))
 	if !isClosed(e.lead.elected) {

@@ -162,6 +162,8 @@ func (n *node) Leads(uint64) bool { return true }
 
 func (n *node) MayElect(string, Written) bool { return true }
 
+func (n *node) HearCommitted(_, _ uint64) {}
+
 func (n *node) Floor(uint64) (uint64, uint64) { return 0, 0 }
 
 func (n *node) DiskStalled() bool { return n.stalled.Load() }

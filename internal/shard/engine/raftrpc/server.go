@@ -291,6 +291,7 @@ func (s *server) receiveEntries(ctx context.Context, stream v1.RaftService_Appen
 			return reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "%v", err)
 		}
 		if req != nil {
+			h.HearCommitted(req.LeaderCommitIndex, req.Term)
 			trim(h, req)
 			ch, err := s.t.hand(ctx, req, nil)
 			if err != nil {

@@ -147,6 +147,8 @@ type Host interface {
 	// ReadIndex returns an applied entry at or after every command that was acknowledged before
 	// the call. It fails unless a majority confirms that this member is the master.
 	ReadIndex(ctx context.Context) (uint64, error)
+	// HearCommitted receives the commit index and the term of each request of a master. The index of a heartbeat is 0.
+	HearCommitted(index, term uint64)
 	// Floor returns the first log entry that Raft can look up here, and its term, when previous
 	// is before it; it and all before it are applied. Otherwise it returns 0.
 	Floor(previous uint64) (index, term uint64)

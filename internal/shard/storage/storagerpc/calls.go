@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -243,12 +244,17 @@ func (st *callStream) reader() {
 
 // finish passes the outcome of a call to the sender. For a write, the engine calls it.
 func (f *flight) finish(result []byte, err error) {
-	setOutcome(&f.result, shard.BucketID(f.call.GetBucket()), f.call.GetFunction(), result, err)
+	setOutcome(&f.result, result, err)
+	size := int64(len(f.result.GetResult()))
+	// Errors count too, or many long ones would add up to a message that ends the stream.
+	if err != nil {
+		size = int64(proto.Size(f.result.GetError()))
+	}
 	st := f.st
 	f.call = nil // the arguments are not needed any more
 	st.mu.Lock()
-	st.bytes += int64(len(result))
-	f.bytes += int64(len(result))
+	st.bytes += size
+	f.bytes += size
 	st.ready = append(st.ready, f)
 	st.mu.Unlock()
 	st.signal()
@@ -337,12 +343,7 @@ func (st *callStream) release(sent []*flight) {
 }
 
 // setOutcome puts the outcome of a function into a message.
-func setOutcome(r *v1.StorageResult, b shard.BucketID, fn string, result []byte, err error) {
-	// The client could not receive the message, and would lose the whole stream.
-	if len(result) > MaxArgs {
-		err = &shard.Error{Code: shard.FunctionFailed, Bucket: b,
-			Reason: fmt.Sprintf("%s has a result of %d bytes, the limit is %d; if it writes, it has taken effect", fn, len(result), MaxArgs)}
-	}
+func setOutcome(r *v1.StorageResult, result []byte, err error) {
 	if err != nil {
 		result = nil
 	}

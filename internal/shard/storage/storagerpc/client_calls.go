@@ -117,6 +117,9 @@ func (c *Client) WriteAsync(bucket shard.BucketID, fn string, args []byte, done 
 
 // submit passes a call to the stream. An error means that it was not accepted.
 func (c *Client) submit(p *pending) (*callsConn, error) {
+	if err := storage.CheckName(p.call.GetFunction()); err != nil {
+		return nil, err
+	}
 	if n := len(p.call.GetArgs()); n > MaxArgs {
 		return nil, &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: shard.BucketID(p.call.GetBucket()), Reason: fmt.Sprintf("%d bytes, the limit is %d", n, MaxArgs)}
 	}

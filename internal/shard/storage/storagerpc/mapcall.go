@@ -71,7 +71,7 @@ func (s *Server) runMapCall(ctx context.Context, seen Storage, req *v1.MapCallRe
 	if err != nil {
 		return err
 	}
-	out := mapReplies{fn: m.Function, send: send}
+	out := mapReplies{send: send}
 	switch kind := req.GetKind(); kind {
 	case v1.StorageCallKind_STORAGE_CALL_KIND_READ_LEASED:
 		if err := seen.LeaseBarrier(ctx); err != nil {
@@ -118,7 +118,6 @@ func mapOf(req *v1.MapCallRequest, count uint32) (*storage.Map, error) {
 
 // mapReplies gathers the outcomes of a MapCall into messages.
 type mapReplies struct {
-	fn      string
 	send    func(*v1.MapCallResponse) error
 	results []*v1.StorageResult
 	size    int
@@ -126,7 +125,7 @@ type mapReplies struct {
 
 func (o *mapReplies) add(b shard.BucketID, result []byte, err error) error {
 	r := &v1.StorageResult{Id: uint64(b)}
-	setOutcome(r, b, o.fn, result, err)
+	setOutcome(r, result, err)
 	size := proto.Size(r)
 	if o.size+size > batchBytes {
 		if err := o.flush(); err != nil {

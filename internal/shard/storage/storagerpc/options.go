@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // Limits of the protocol that both sides know.
@@ -17,7 +18,7 @@ const (
 	// callBytes is what a call counts towards the limits besides its arguments.
 	callBytes = 128
 	// MaxArgs is the largest size of the arguments and of the result of one call, in bytes.
-	MaxArgs = 64 << 20
+	MaxArgs = storage.MaxResult
 	// MaxMessage is the largest message that the server and the client of this package send. gRPC
 	// servers and clients must be configured to accept it.
 	MaxMessage = MaxArgs + 1<<20
