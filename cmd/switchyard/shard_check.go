@@ -41,7 +41,8 @@ each finding. Without --deep it changes nothing.
 --deep compares all rows at the same position of the log, including buckets that
 change constantly and the replica set's own records. The members do the same in
 the background, only more slowly. A member whose rows differ from the majority's
-leaves service and is rebuilt from the others.
+leaves service and is rebuilt from the others. --deep also verifies the tables in
+each member's rows, snapshot and log, but not the log's segments.
 
 The exit code is 1 if something is wrong or could not be checked.`,
 		Example: `  switchyard shard check

@@ -30,8 +30,8 @@ func (c *check) files(ctx context.Context, set *router.ReplicaSetInfo) (damaged 
 			f.Kind, f.Text, f.Repair = kindNotChecked, "its files could not be verified: "+err.Error(), "see the log of its node, then run the check again"
 		case rows != "":
 			damaged = true
-			f.Text = "its rows are damaged, so the members were not compared: " + rows
-			f.Repair = "check its disk. If another member is intact, this one leaves service and is rebuilt; run the check again afterwards. " +
+			f.Text = "a table of its rows or its log is damaged, so the members were not compared: " + rows
+			f.Repair = "check its disk. If the others can spare this member, it leaves service and is rebuilt; run the check again afterwards. " +
 				"Otherwise see docs/operations.md#a-table-of-the-rows-is-damaged"
 		case snapshot != "":
 			f.Text, f.Repair = "its rows are intact, but its snapshot is damaged: "+snapshot, "check its disk. The member takes a new snapshot; run the check again afterwards"

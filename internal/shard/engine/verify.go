@@ -15,6 +15,7 @@ type Verifier interface {
 type Verified struct {
 	// Next is where to continue. It is 0 at the end, and if the rows are damaged.
 	Next uint64
-	// RowsDamage and SnapshotDamage say what is damaged, and are empty if nothing is.
+	// RowsDamage and SnapshotDamage say what is damaged, and are empty if nothing is. RowsDamage includes
+	// tables of rows that are kept in the log.
 	RowsDamage, SnapshotDamage string
 }

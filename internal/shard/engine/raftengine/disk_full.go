@@ -18,7 +18,8 @@ import (
 // reserve file holds some space that is given up only when a write or a start would fail otherwise.
 //
 // A write that fails for lack of space does not end the engine. The log waits for space as it does
-// for a slow disk, and Pebble writes its tables again.
+// for a slow disk, and Pebble writes its tables again. The exception is a write into a preallocated
+// segment, which can fail on a copy-on-write file system.
 
 const (
 	// reserveName is the file that holds the reserve.

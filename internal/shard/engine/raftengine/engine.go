@@ -102,8 +102,11 @@ type Engine struct {
 	// ail says how much of its data this member uses, and began when it was opened.
 	ail   *ailment
 	began time.Time
-	// badTable describes a table of the rows that was found to be damaged before anything needed it.
+	// badTable describes a table of the rows or the log that was found to be damaged before anything needed it.
 	badTable atomic.Pointer[string]
+	// linked tells tendSideFiles that the rows have linked a side file, and badSide that one is damaged.
+	linked  chan struct{}
+	badSide chan error
 	// down is closed when the engine fails, and decided once it is settled whether the next start
 	// moves the data to quarantine.
 	down, decided chan struct{}

@@ -147,6 +147,10 @@ func (f *fsm) linkTable() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("rows: %w", err)
 	}
+	select {
+	case e.linked <- struct{}{}:
+	default:
+	}
 	e.metrics.ingested.Add(int64(len(f.cmd.Args)))
 	return true, nil
 }

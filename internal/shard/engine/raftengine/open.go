@@ -42,7 +42,7 @@ func openOnce(ctx context.Context, opts Options, ail *ailment) (_ *Engine, again
 		opts: opts, metrics: newMetrics(), fs: opts.fs, ail: ail, began: time.Now(),
 		snapDue: make(chan struct{}, 1), snapping: make(chan struct{}, 1), stop: make(chan struct{}),
 		members: make(chan struct{}, 1), reconcile: make(chan struct{}, 1), down: make(chan struct{}), decided: make(chan struct{}),
-		opened: make(chan struct{}), unsaved: make(chan error, 1),
+		opened: make(chan struct{}), unsaved: make(chan error, 1), linked: make(chan struct{}, 1), badSide: make(chan error, 1),
 	}
 	e.clock.now = opts.Now
 	e.lead.init()

@@ -104,6 +104,7 @@ type Options struct {
 	// segmentBytes is the size of the log's files, 0 for its default.
 	segmentBytes int64
 	closeGrace   time.Duration
+	unshareAfter time.Duration
 }
 
 // DefaultBucketCount is the default of Options.BucketCount.
@@ -193,6 +194,9 @@ func (o *Options) setDefaults() error {
 	}
 	if o.OnFatal == nil {
 		o.OnFatal = func(error) {}
+	}
+	if o.unshareAfter == 0 {
+		o.unshareAfter = unshareAfter
 	}
 	if o.closeGrace == 0 {
 		o.closeGrace = closeGrace

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"slices"
 	"time"
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	// scrubBytes is how much one call of VerifyFiles reads, or up to one table more.
+	// scrubBytes is how much one call of VerifyFiles reads of the rows and of the log each, or up to one table more.
 	scrubBytes = 64 << 20
 	// scrubPause is the shortest pause that is worth a timer.
 	scrubPause = 10 * time.Millisecond
@@ -26,8 +27,8 @@ const (
 
 var _ engine.Verifier = (*Engine)(nil)
 
-// VerifyFiles implements engine.Verifier for the tables of the rows and of the newest snapshot. It
-// goes from the newest table to the oldest, so that it ends however fast new ones are written.
+// VerifyFiles implements engine.Verifier for the tables of the rows and of the newest snapshot, and then
+// those of the log. It goes from the newest table to the oldest, so that it ends however fast new ones are written.
 func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.Verified, err error) {
 	if v.RowsDamage = e.damageNow(); v.RowsDamage != "" {
 		return v, nil
@@ -48,6 +49,9 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 			}
 		}
 		return ctx.Err()
+	}
+	if from&sideCursor != 0 {
+		return e.verifySides(v, from&^sideCursor, pace)
 	}
 	all := slices.Concat(live, kept)
 	slices.Sort(all)
@@ -79,8 +83,7 @@ func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.V
 			return v, err
 		}
 	}
-	e.badTable.Store(nil)
-	return v, nil
+	return e.verifySides(v, math.MaxUint64, pace)
 }
 
 // sameFile reports whether two paths are known to be links to one file.

@@ -99,6 +99,10 @@ func (e *Engine) startRaft(at position) error {
 		e.background.Add(1)
 		go e.noteCommitted()
 	}
+	if e.wal != nil {
+		e.background.Add(1)
+		go e.tendSideFiles()
+	}
 	e.background.Add(3)
 	go e.followLeadership()
 	go e.takeSnapshots()

@@ -172,7 +172,7 @@ func (l *Log) readSide(e *raft.Log) error {
 		return nil
 	}
 	data, err := s.read(l.fs, l.dir)
-	if now, _ := l.side(e.Index); err != nil && now != s {
+	if err != nil && l.deleted(s) {
 		return raft.ErrLogNotFound // the entry was deleted in the meantime
 	}
 	e.Type, e.Data = e.Type&^sideloaded, data

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -78,5 +79,25 @@ func TestSideFiles_damageIsFoundAndCanBeCutOff(t *testing.T) {
 			requireEntries(t, l, 5, 7)
 			require.Equal(t, 1, countSides(t, fs))
 		})
+	}
+}
+
+func TestUnshare_leavesTheEntryAndNoOtherFile(t *testing.T) {
+	for _, fault := range []string{"none", "write", "sync"} {
+		fs := newPowerFS(1)
+		var copying atomic.Bool
+		fs.fail = func(op, name string) error {
+			if copying.Load() && op == fault && strings.HasSuffix(name, extSide) {
+				return syscall.ENOSPC
+			}
+			return nil
+		}
+		l, _ := openAt(t, fs, sideloadEven)
+		store(t, l, 1, 2, 100)
+		copying.Store(true)
+		require.Equal(t, fault == "none", l.Unshare(2) == nil, fault)
+		requireEntries(t, l, 1, 2)
+		require.Equal(t, 1, countSides(t, fs))
+		require.NoError(t, l.Close())
 	}
 }
