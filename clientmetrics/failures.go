@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"regexp"
 	"strconv"
 
 	"google.golang.org/grpc/codes"
@@ -13,6 +14,12 @@ import (
 
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/retry"
+)
+
+// net/http does not export these errors.
+var (
+	streamReset    = regexp.MustCompile(`stream error: stream ID \d`)
+	connectionLost = regexp.MustCompile(`http2: (client conn|.*GOAWAY)|connection error: [A-Z]|server closed idle connection|transport connection broken`)
 )
 
 // failureType returns the label "type" of an error. The set of values is fixed,
@@ -45,7 +52,9 @@ func failureType(err error) string {
 		return "timeout"
 	case errors.Is(err, context.Canceled):
 		return "cancelled"
-	case isOp, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+	case streamReset.MatchString(err.Error()):
+		return "reset"
+	case isOp, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), connectionLost.MatchString(err.Error()):
 		return "connection"
 	}
 	return "other"

@@ -39,6 +39,18 @@ func TestFailureType_hasFewValues(t *testing.T) {
 	}
 }
 
+func TestFailureType_knowsHTTP2Resets(t *testing.T) {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	s.EnableHTTP2 = true
+	s.StartTLS()
+	defer s.Close()
+	_, err := s.Client().Get(s.URL)
+	require.Equal(t, "reset", failureType(err))
+	for _, text := range []string{"client connection lost", "server sent GOAWAY and closed the connection"} {
+		require.Equal(t, "connection", failureType(fmt.Errorf("http2: %s", text)))
+	}
+}
+
 func expectValues(t *testing.T, m *Metrics, values map[string]float64) {
 	t.Helper()
 	reg := prometheus.NewPedanticRegistry()

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/balance"
@@ -106,6 +109,38 @@ func unconnected(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
+// rejections are the beginnings of net/http's errors for requests that it will not send. They have
+// no types.
+var rejections = []string{
+	"net/http: invalid header", "net/http: invalid trailer", "net/http: invalid method",
+	"net/http: can't write control character", "http: nil Request.", "http: invalid Host header",
+	"http: Request.ContentLength=", "http: ContentLength=", "http2: request body larger",
+	"invalid Host header", "invalid Trailer key", "invalid HTTP header", "invalid HTTP trailer",
+	"invalid request :path", "invalid :protocol", "invalid Upgrade request", "invalid Connection request",
+	"invalid Transfer-Encoding request", "request header list larger", "idna: ",
+}
+
+// malformed reports whether err says that the request itself is wrong.
+func malformed(err error) bool {
+	for ; err != nil; err = errors.Unwrap(err) {
+		text := err.Error()
+		if slices.ContainsFunc(rejections, func(prefix string) bool { return strings.HasPrefix(text, prefix) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// timeoutError names what has timed out. Like the timeouts of net/http, it is a net.Error.
+type timeoutError string
+
+func (e timeoutError) Error() string {
+	return "httpclient: " + string(e) + " timed out: " + e.Unwrap().Error()
+}
+func (timeoutError) Unwrap() error   { return context.DeadlineExceeded }
+func (timeoutError) Timeout() bool   { return true }
+func (timeoutError) Temporary() bool { return true }
+
 // outcomeOf says what an attempt tells about its endpoint.
 func outcomeOf(r Result) balance.Outcome {
 	if r.Err != nil {
@@ -163,6 +198,9 @@ func (e *Error) Error() string { return e.err.Error() }
 
 // Unwrap returns the error of the last attempt.
 func (e *Error) Unwrap() error { return e.err }
+
+// Timeout reports whether the last attempt timed out, for url.Error.Timeout.
+func (e *Error) Timeout() bool { return os.IsTimeout(e.err) }
 
 // RetrySignal implements retry.Signaller.
 func (e *Error) RetrySignal() retry.Signal { return retry.Never }

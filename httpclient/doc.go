@@ -19,7 +19,8 @@
 // A request is never retried if the server or the caller marked it as not
 // retryable. A request with a body can only be sent again if it has GetBody,
 // which http.NewRequest sets for buffers and strings, or if none of the body
-// has been read.
+// has been read. As with net/http, an upload can go on after the header of the
+// response has arrived, and closing a request body must interrupt its Read.
 //
 // Servers call [Refuse] for a request that they have not started to process,
 // and [MarkNever] if no attempt can succeed.

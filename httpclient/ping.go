@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
+	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/balance"
@@ -64,9 +66,25 @@ func (t *Transport) ping(p *pool, u url.URL, timeout time.Duration) balance.Outc
 	if u.Path == "*" {
 		r.Method = http.MethodOptions
 	}
+	var asked, started atomic.Bool
+	halfway := time.Now().Add(timeout / 2)
+	start := func() {
+		if time.Now().Before(halfway) {
+			started.Store(true)
+		}
+	}
+	ctx = httptrace.WithClientTrace(context.WithValue(ctx, onDialKey{}, start), &httptrace.ClientTrace{
+		GetConn:      func(string) { asked.Store(true) },
+		DNSStart:     func(httptrace.DNSStartInfo) { start() },
+		ConnectStart: func(_, _ string) { start() },
+		WroteHeaders: start,
+	})
 	// A ping does not wait for the connect limit, or it would blame the endpoint for the wait.
 	resp, err := p.base.RoundTrip(r.WithContext(ctx))
 	discard(resp)
+	if err != nil && ctx.Err() != nil && asked.Load() && !started.Load() {
+		return balance.Ignored // It spent most of its time waiting for a free connection or stream.
+	}
 	if err != nil || r.Method == http.MethodGet && resp.StatusCode >= 500 {
 		return balance.Failure
 	}

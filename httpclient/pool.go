@@ -131,6 +131,9 @@ func (t *ticket) excuse() bool {
 
 var errNotNeeded = errors.New("httpclient: the request ended while it waited for the connect limit")
 
+// onDialKey holds a func() to call when a dial starts. Only net.Dialer tells httptrace.
+type onDialKey struct{}
+
 // dialer adds the connect limit and statistics to dial.
 func (p *pool) dialer(n *balance.Node, dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -149,6 +152,9 @@ func (p *pool) dialer(n *balance.Node, dial dialFunc) dialFunc {
 			t.waited.Store(int64(balance.SystemClock() - t.began))
 			defer release()
 			defer time.AfterFunc(balance.SlowConnect, func() { release(); blame() }).Stop()
+		}
+		if onDial, ok := ctx.Value(onDialKey{}).(func()); ok {
+			onDial()
 		}
 		began := time.Now()
 		conn, err := dial(ctx, network, address)

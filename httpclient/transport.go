@@ -19,10 +19,10 @@ import (
 // attempt is one attempt and its end.
 type attempt struct {
 	Result
-	node  *balance.Node
-	class retry.Class
-	wait  time.Duration
-	body  io.ReadCloser // what was sent
+	node   *balance.Node
+	class  retry.Class
+	wait   time.Duration
+	upload *upload // may be nil
 }
 
 // outcome describes the attempt to package retry.
@@ -59,7 +59,16 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		c.End(now, retry.NotRetryable)
 		return nil, &Error{retry.ErrDropped}
 	}
-	return c.run(now)
+	resp, err := c.run(now)
+	if err != nil {
+		return nil, err
+	}
+	resp.Request = r
+	if body, ok := resp.Body.(*answer); ok && body.ReadCloser == http.NoBody {
+		_ = body.Close()
+		resp.Body = http.NoBody
+	}
+	return resp, nil
 }
 
 func closeBody(r *http.Request) {
@@ -110,7 +119,7 @@ func (c *call) run(now time.Duration) (*http.Response, error) {
 			return finish(a, retry.Decision{})
 		}
 		d := c.Done(now, a.outcome())
-		if !d.Again() {
+		if !d.Again() || !c.source.reclaim() {
 			c.End(now, a.class)
 			return finish(a, d)
 		}
@@ -222,7 +231,8 @@ func (c *call) pick(ctx context.Context, avoid []*balance.Node) (balance.Pick, e
 // send makes an attempt, with a backup if one is due.
 func (c *call) send(limit time.Duration, own bool, now time.Duration) attempt {
 	h := c.m.hedger
-	if h == nil || !c.idempotent || !c.source.repeatable() {
+	// Trailers are set while the body is read, so two attempts cannot share them.
+	if h == nil || !c.idempotent || !c.source.repeatable || len(c.request.Trailer) > 0 {
 		return c.once(c.request.Context(), limit, own, c.avoid)
 	}
 	delay := c.m.retrier.BeginHedge(h, now)
@@ -285,7 +295,7 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 	// drop ends the attempt that is not wanted, whenever it ends. from is nil if it has.
 	drop := func(from chan attempt, stop context.CancelFunc, winner attempt) {
 		stop()
-		c.source.keep(winner.body)
+		c.source.keep(winner.upload)
 		if from != nil {
 			go func() { discard((<-from).Response) }()
 		}
@@ -328,7 +338,7 @@ func (c *call) hedged(limit time.Duration, own bool, now, delay time.Duration) a
 
 type chosenKey struct{}
 
-var errAttemptTimeout = fmt.Errorf("httpclient: the attempt timed out: %w", context.DeadlineExceeded)
+const errAttemptTimeout = timeoutError("the attempt")
 
 // once makes an attempt. limit bounds the time until the head of the answer is
 // there, if it is not 0; own says that this is not the end of the whole request.
@@ -363,8 +373,10 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 	}
 	ctx, ticket := p.Value().(*pool).withTicket(ctx)
 	var resp *http.Response
-	if a.body, err = c.body(); err == nil {
-		resp, err = t.roundTrip(ctx, c, a.body, p)
+	sent, err := c.source.open(ctx, c.beside)
+	if err == nil {
+		a.upload, _ = sent.(*upload)
+		resp, err = t.roundTrip(ctx, c, sent, p)
 	}
 	ticket.end()
 	timedOut := timer != nil && !timer.Stop() && errors.Is(context.Cause(ctx), errAttemptTimeout)
@@ -404,14 +416,16 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 	if errors.Is(err, context.DeadlineExceeded) && !a.Unconnected && ticket.excuse() {
 		outcome = balance.Ignored
 	}
-	if errors.Is(err, errNoBody) {
+	if errors.Is(err, errNoBody) || malformed(err) {
 		outcome, a.class = balance.Ignored, retry.Failed
+	} else if outcome != balance.Success && a.upload.atFault(err) {
+		outcome = balance.Ignored
 	}
 	if err != nil {
 		p.Done(outcome)
 		return a
 	}
-	body := &answer{ReadCloser: resp.Body, pick: p, outcome: outcome, caller: parent, cancel: cancel}
+	body := &answer{ReadCloser: resp.Body, pick: p, outcome: outcome, upload: a.upload, caller: parent, cancel: cancel}
 	if w, ok := resp.Body.(io.Writer); ok {
 		resp.Body = &duplex{body, w}
 	} else {
@@ -424,8 +438,6 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 	return a
 }
 
-var errNoBody = errors.New("httpclient: the request body cannot be sent again")
-
 // endable is a context that is ended by whoever holds the answer that depends on it.
 // It is a function because vet looks for the end in the function that calls
 // context.WithCancel.
@@ -436,19 +448,6 @@ func endable(parent context.Context) (context.Context, context.CancelFunc) {
 // endableFor is endable with a reason.
 func endableFor(parent context.Context) (context.Context, context.CancelCauseFunc) {
 	return context.WithCancelCause(parent)
-}
-
-// body returns the request's body for one attempt.
-func (c *call) body() (body io.ReadCloser, err error) {
-	if c.beside {
-		body, err = c.source.lend()
-	} else {
-		body, err = c.source.body()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errNoBody, err)
-	}
-	return body, nil
 }
 
 // roundTrip sends the request to the endpoint that was picked.

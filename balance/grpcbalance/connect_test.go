@@ -125,8 +125,8 @@ func TestConnectLimit_admitsOneForEachThatEndsOrIsSlow(t *testing.T) {
 }
 
 // serveInMemory starts a server without any services.
-func serveInMemory(t *testing.T) *bufconn.Listener {
-	l, s := bufconn.Listen(1<<16), grpc.NewServer()
+func serveInMemory(t *testing.T, options ...grpc.ServerOption) *bufconn.Listener {
+	l, s := bufconn.Listen(1<<16), grpc.NewServer(options...)
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(s.Stop)
 	return l

@@ -1,6 +1,9 @@
 package grpcbalance
 
 import (
+	"slices"
+	"strings"
+
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -23,6 +26,9 @@ func outcomeOf(info balancer.DoneInfo) balance.Outcome {
 	if retry.ParseSignal(info.Trailer[retry.SignalKey]) == retry.Nack {
 		return balance.Refused
 	}
+	if callersFault(info) {
+		return balance.Ignored
+	}
 	switch status.Code(info.Err) {
 	case codes.Canceled:
 		return balance.Ignored
@@ -32,5 +38,25 @@ func outcomeOf(info balancer.DoneInfo) balance.Outcome {
 		return balance.Failure
 	default:
 		return balance.Success
+	}
+}
+
+// callersFault reports whether gRPC failed the call because of the caller's messages, metadata or
+// credentials. It uses the same codes for failing servers, so often only the text tells them apart.
+func callersFault(info balancer.DoneInfo) bool {
+	s := status.Convert(info.Err)
+	says := func(prefixes ...string) bool {
+		return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s.Message(), p) })
+	}
+	switch s.Code() {
+	case codes.Internal:
+		// A server that cannot marshal its reply uses the same words, but sends a trailer.
+		return !info.BytesSent || len(info.Trailer) == 0 && says(
+			"grpc: error while marshaling", "grpc: error while compressing", "SendMsg called after CloseSend",
+			"grpc: failed to unmarshal the received message: failed to unmarshal, message is")
+	case codes.ResourceExhausted:
+		return says("trying to send message larger", "grpc: message too large", "grpc: received message ", "grpc: message after decompression")
+	default:
+		return false
 	}
 }

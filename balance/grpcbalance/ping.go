@@ -35,11 +35,21 @@ func (e *entry) ping(timeout time.Duration) balance.Outcome {
 	defer release()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	_, err := healthpb.NewHealthClient(conn.(grpc.ClientConnInterface)).Check(ctx, &healthpb.HealthCheckRequest{})
-	switch {
-	case !l.ready.Load():
+	began := time.Now()
+	// NewStream waits while the connection has as many streams as the server allows.
+	stream, err := conn.(grpc.ClientConnInterface).NewStream(ctx, &grpc.StreamDesc{}, healthpb.Health_Check_FullMethodName)
+	if err != nil {
 		return balance.Ignored
-	case status.Code(err) == codes.DeadlineExceeded:
+	}
+	late := time.Since(began) > timeout/2
+	if err = stream.SendMsg(&healthpb.HealthCheckRequest{}); err == nil {
+		err = stream.RecvMsg(&healthpb.HealthCheckResponse{})
+	}
+	timedOut := status.Code(err) == codes.DeadlineExceeded
+	switch {
+	case !l.ready.Load(), timedOut && late:
+		return balance.Ignored
+	case timedOut:
 		e.abandon(l, fmt.Errorf("%s did not answer a ping within %v", keyOf(e.endpoint), timeout))
 		return balance.Failure
 	}
