@@ -54,7 +54,7 @@ func (m machine) Apply(etx engine.Tx, cmd *engine.Command) ([]byte, error) {
 // unknownCommand stops this member at a command that its version of Switchyard cannot carry out.
 // Other members may know the command. If this one skipped it, its rows would differ from theirs.
 func unknownCommand(cmd *engine.Command, why error) error {
-	return engine.Fatal(fmt.Errorf("the log calls function %q, which this version of Switchyard does not support: %w; start the version that wrote it, or a newer one", cmd.Function, why))
+	return engine.Fatal(fmt.Errorf("the log calls function %q, which this version of the program does not support: %w; start the version that wrote it, or a newer one", cmd.Function, why))
 }
 
 var (

@@ -18,8 +18,9 @@ import (
 const (
 	// sideloaded is added to the type of an entry whose data is in a side file. The frame then has a reference in place of
 	// the data: the file's id (8 bytes), its length and its CRC-32C (4 bytes each).
-	sideloaded  raft.LogType = 0x80
-	sideRefSize              = 16
+	sideloaded raft.LogType = 0x80
+
+	sideRefSize = 16
 )
 
 // sideFile holds the data of one entry.
