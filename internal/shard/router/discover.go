@@ -223,6 +223,8 @@ func (r *Router) watch(ctx context.Context, s *replicaSet, m *member) {
 			}
 			// The member works, so the next interruption is probably short.
 			pause.Reset()
+			// Even without discovery the stream is needed, because it tells the router which members are up and which one
+			// is the master.
 			if r.undiscovering.Load() {
 				r.hearMaster(s, m, resp)
 			} else {
@@ -270,6 +272,7 @@ func (r *Router) agrees(s *replicaSet, resp *v1.DiscoverResponse) error {
 func (r *Router) hear(s *replicaSet, m *member, resp *v1.DiscoverResponse) {
 	if r.hearMaster(s, m, resp) && (resp.GetFull() || len(resp.GetRanges()) > 0) {
 		r.addWaiter(s, resp)
+		// Listeners read the routes when they wake, so these are updated first.
 		r.rerouted.ring()
 	}
 }

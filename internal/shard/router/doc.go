@@ -23,4 +23,15 @@
 //
 // A replica set in the same process is a *storage.Storage that is called directly. A router that
 // has only such replica sets (on a single node) has no goroutines and no connections.
+//
+// # Files
+//
+//	call.go, mode.go, retry.go          calls on one bucket, who answers them, and when they are repeated
+//	mapcall.go                          calls on many buckets, or on a replica set
+//	notifier.go, majority.go            waiting for news, and not waiting without a majority
+//	topology.go, set.go, member.go      replica sets and their members
+//	discover.go, routes.go              finding buckets, and references that keep them in place
+//	sync.go                             waiting for replicas, and measuring their lag
+//	info.go, alerts.go, functions.go    the state of the cluster, and what is wrong with it
+//	admin.go, split.go, remains.go      administration, doubling the buckets, and what is left of a replica set
 package router

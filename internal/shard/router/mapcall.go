@@ -53,6 +53,7 @@ func (r *Router) Map(ctx context.Context, m Map) ([]Part, error) {
 	defer cancel()
 	c := &mapCall{Map: m, r: r, start: time.Now(), cancel: cancel, failed: map[shard.BucketID]error{}}
 	c.spread(ctx, buckets, m.Mode, pace.Call{Retrier: r.mapRetrier})
+	// A goroutine starts its successors before it ends, so this also waits for buckets that were sent on.
 	c.running.Wait()
 	slices.SortFunc(c.parts, func(a, b Part) int { return cmp.Compare(a.Buckets[0], b.Buckets[0]) })
 	if c.first == nil {
@@ -191,6 +192,7 @@ type mapCall struct {
 
 // spread sends buckets to the replica sets that are thought to have them. Each group continues its own copy of call.
 func (c *mapCall) spread(ctx context.Context, buckets []shard.BucketID, mode Mode, call pace.Call) {
+	// Buckets without a route would form one group and all go where the first one is, so routes are found first.
 	if slices.ContainsFunc(buckets, func(b shard.BucketID) bool { return c.r.routes[b].Load() == nil && c.r.look(b) == nil }) {
 		c.r.discoverAll(ctx)
 	}
@@ -207,6 +209,8 @@ func (c *mapCall) spread(ctx context.Context, buckets []shard.BucketID, mode Mod
 // run sends buckets to the replica set of the first one, and follows those that it refuses.
 func (c *mapCall) run(ctx context.Context, buckets []shard.BucketID, mode Mode, call pace.Call) {
 	x := mapExchange{call: &c.Map, buckets: buckets}
+	// do retries failures of the whole request, such as a lost master. Refusals of single buckets are hidden from it,
+	// because repeating the request would run the function again on the others.
 	_, err := c.r.do(ctx, &request{bucket: buckets[0], mode: mode, send: x.send})
 	refused := c.settle(&x, err)
 	if len(refused) == 0 {
@@ -221,6 +225,7 @@ func (c *mapCall) run(ctx context.Context, buckets []shard.BucketID, mode Mode, 
 		}
 	}
 	if call.Again(ctx, x.outcomes[refused[0]].err) {
+		// The refused buckets may have gone to different replica sets, so they are grouped anew.
 		c.spread(ctx, refused, mode, call)
 		return
 	}
@@ -238,12 +243,14 @@ func (c *mapCall) settle(x *mapExchange, err error) (refused []shard.BucketID) {
 	defer c.mu.Unlock()
 	var together []shard.BucketID
 	for i, b := range x.buckets {
+		// A bucket's own outcome stands even if the stream broke afterwards, so err applies only to the rest.
 		switch o, own := x.outcomes[b]; {
 		case !own && err != nil:
 			c.fail(b, err)
 		case !own:
 			together = append(together, b)
 		case o.err == nil:
+			// The capacity is limited so that a caller who appends to one part cannot overwrite the next.
 			c.parts = append(c.parts, Part{x.set.name, x.buckets[i : i+1 : i+1], o.result})
 		case passing(o.err):
 			refused = append(refused, b)
@@ -262,6 +269,8 @@ func (c *mapCall) fail(b shard.BucketID, err error) {
 	if c.failed[b] = err; c.first == nil {
 		c.first = err
 	}
+	// A failed read returns no parts, so the other requests are wasted. Cancelling writes would turn outcomes that are
+	// about to be known into unknown ones.
 	if c.Mode != CallRW {
 		c.cancel()
 	}
@@ -305,12 +314,15 @@ func (x *mapExchange) send(ctx context.Context, s *replicaSet, m *member, stale 
 	}
 	x.set, x.member, x.stale, x.outcomes = s, m, stale, map[shard.BucketID]mapOutcome{}
 	err := m.conn.mapCall(ctx, req, func(b shard.BucketID, result []byte, err error) { x.outcomes[b] = mapOutcome{result, err} })
+	// The outcome of a set function comes last, so the reply is complete however the stream has ended.
 	if o, ok := x.outcomes[0]; ok {
 		return o.err
 	}
 	if err == nil || !write {
 		return err
 	}
+	// A write is known to have done nothing only if it was never sent, or was refused before any outcome. Otherwise
+	// some buckets may have been written, and it must not be repeated.
 	_, refused := err.(*shard.Error)
 	if gone, sent := unreachable(err); len(x.outcomes) == 0 && (refused || gone && !sent) {
 		return err

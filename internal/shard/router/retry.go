@@ -73,6 +73,7 @@ type try struct {
 func (r *Router) retry(ctx context.Context, t try, q *request) (result []byte, err error) {
 	b := q.bucket
 	call := pace.Call{Retrier: r.callRetrier}
+	// Every way out passes through sure, so that no later refusal can hide an attempt whose outcome is unknown.
 	defer func() { err = t.sure(err); call.End(err) }()
 	start := time.Now()
 	hasty := false // the last attempt was made without a pause
@@ -93,6 +94,7 @@ func (r *Router) retry(ctx context.Context, t try, q *request) (result []byte, e
 			return nil, t.err
 		}
 		if t.set != nil && what == waitFor {
+			// Without a majority no election can end the wait, so the caller is told now and not at its deadline.
 			if lost := t.set.noMajority(b); lost != nil {
 				return nil, lost
 			}
@@ -113,6 +115,7 @@ func (r *Router) retry(ctx context.Context, t try, q *request) (result []byte, e
 		if t.set == nil {
 			continue
 		}
+		// If the deadline cuts the next attempt off, late can still say what the call was waiting for.
 		t.cause = t.err
 		r.once(ctx, &t, q)
 		if t.err == nil {
@@ -154,6 +157,7 @@ func (r *Router) wait(ctx context.Context, t *try, b shard.BucketID, pause time.
 	// Random pauses keep callers that failed together from returning together.
 	pause = pace.Jitter(pause)
 	if t.set != nil {
+		// A replica set without a majority may send no news, so the call wakes by itself when the check is due.
 		if left := t.set.untilMajorityCheck(); left > 0 {
 			pause = min(pause, left)
 		}

@@ -48,6 +48,7 @@ func (r *Router) Unref(ctx context.Context, b shard.BucketID, id string) error {
 // onOwner calls fn for the master that has a bucket, and repeats it like a read.
 func (r *Router) onOwner(ctx context.Context, b shard.BucketID, fn func(context.Context, v1.StorageServiceClient) error) (set string, err error) {
 	_, err = r.call(ctx, &request{bucket: b, mode: CallMR, send: func(ctx context.Context, s *replicaSet, m *member, _ bool) error {
+		// Attempts follow the bucket, so only the last one knows which replica set has it.
 		set = s.name
 		return m.conn.admin(ctx, fn)
 	}})

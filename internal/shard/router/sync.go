@@ -44,6 +44,8 @@ func (r *Router) syncSet(ctx context.Context, s *replicaSet) error {
 	if err != nil || len(master.GetMembers()) == 1 {
 		return err
 	}
+	// The master's list counts, because the router may not have found every member yet. The target stays fixed, so
+	// further writes cannot prolong the wait, and waiting for the members in turn costs little.
 	for _, g := range master.GetMembers() {
 		for pause := pace.Doubling(r.opts.RetryPause, maxPauses*r.opts.RetryPause); !s.hasApplied(ctx, g.GetId(), master.GetApplied()); {
 			if !pause.Sleep(ctx) {
@@ -66,6 +68,7 @@ func (s *replicaSet) hasApplied(ctx context.Context, id string, command uint64) 
 // behind returns for how long a master with this history has had a command that follows applied.
 func behind(history []*v1.AppliedMark, applied uint64) time.Duration {
 	for _, m := range history {
+		// The oldest such mark was made after the command was applied, so the lag is never overstated.
 		if m.GetApplied() > applied {
 			return m.GetAge().AsDuration()
 		}

@@ -28,6 +28,8 @@ func (s *Storage) chunkCommand(b shard.BucketID, transfer, seq uint64, chunk []b
 	}
 	in := decoder{b: chunk}
 	maker, can := s.eng.(engine.TableMaker)
+	// Only a fresh chunk is sorted and replaces no rows. Any other needs a lookup of each key to keep the bucket's
+	// count and sum right.
 	if fresh := in.flag(); !can || !fresh || len(chunk) < minTableBytes || len(chunk) > maxTableBytes {
 		return engine.Command{Function: fnChunk, Args: chunkArgs(b, transfer, seq, chunk)}, nil
 	}
@@ -42,6 +44,7 @@ func (s *Storage) chunkCommand(b shard.BucketID, transfer, seq uint64, chunk []b
 			}
 		}
 	})
+	// The totals travel in the label, so that members can account for the table without reading it.
 	totals := binary.BigEndian.AppendUint64(binary.AppendUvarint(nil, rows), sum)
 	return engine.Command{Function: fnTable, Args: table, Label: chunkArgs(b, transfer, seq, totals)}, err
 }
@@ -54,6 +57,7 @@ func (s *Storage) applyTable(tx *Tx, label []byte) ([]byte, error) {
 	if in.bad || len(in.b) > 0 || !can {
 		return nil, errUnreadable
 	}
+	// Ingesting cannot be undone, so it waits until takeChunk has ruled out a repeated or obsolete chunk.
 	return s.takeChunk(tx, ev, func(taken *shard.Progress) error {
 		taken.Rows += rows
 		taken.Sum += sum
@@ -68,6 +72,7 @@ func (t *bucketTable) receiving() (buckets []shard.BucketID) {
 			buckets = append(buckets, b)
 		}
 	}
+	// scanExcept skips these buckets in a single forward pass.
 	slices.Sort(buckets)
 	return buckets
 }

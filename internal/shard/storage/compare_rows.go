@@ -201,6 +201,7 @@ func (x *looks) sum(ctx context.Context, r engine.Reader, at lookAt, except []sh
 
 // scanExcept scans all rows from a key on, except those of some buckets, which are in order.
 func scanExcept(r engine.Reader, from []byte, except []shard.BucketID, fn func(key, value []byte) bool) error {
+	// Scan returns nil both at the end of its range and when fn stops it, but only the former may continue.
 	more := true
 	visit := func(key, value []byte) bool {
 		more = fn(key, value)
@@ -212,6 +213,7 @@ func scanExcept(r engine.Reader, from []byte, except []shard.BucketID, fn func(k
 				return err
 			}
 		}
+		// A look may resume beyond this bucket, and going back would sum rows a second time.
 		if end := binary.BigEndian.AppendUint32(nil, uint32(b)+1); bytes.Compare(from, end) < 0 {
 			from = end
 		}

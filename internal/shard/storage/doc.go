@@ -27,14 +27,19 @@
 //
 //	storage.go, registry.go             calls of functions, and their registration
 //	machine.go                          what a command of the log does, on every member
+//	limits.go                           limits on names, rows and results; panics of functions
+//	own_writes.go                       letting a function read what it has written
+//	peer_functions.go                   refusing functions that other members lack
 //	buckets.go, bucketrows.go           the buckets that are here, and their states
 //	move_steps.go                       the commands that change these states
 //	send*.go, move_*.go, capture.go     moving buckets away while they are written
 //	receive.go                          the destination's side of a move
+//	chunk.go, chunk_table.go            the rows of a move, as they are sent and logged
 //	recovery.go                         moves that lost the member that worked on them
 //	fence.go                            not serving buckets that may belong to others
 //	stale.go                            buckets that had left before the replica set was recovered
 //	split*.go                           doubling the number of buckets
+//	inherited.go                        rows that both halves of a split bucket keep
 //	compare*.go, differences.go         comparing the rows of the members
 //	refs.go                             keeping a bucket where it is
 //	mapcall.go                          calls on many buckets

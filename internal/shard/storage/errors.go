@@ -65,6 +65,7 @@ func encodeError(err error, depth int) *v1.StorageError {
 			return out
 		}
 	}
+	// A function can return a status of any size. It cannot be cut like a text, so a large one is left out.
 	if b, merr := proto.Marshal(st.Proto()); merr == nil && len(b) <= 2*maxText {
 		out.Status = b
 	}

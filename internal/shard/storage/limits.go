@@ -51,6 +51,8 @@ func guarded[T any](bucket shard.BucketID, name string, f func(T, []byte) ([]byt
 		_ = EncodeError(err)
 		return nil, err
 	}
+	// Replicas have no caller to deliver to, but must check as well, or they would keep writes that the master has
+	// discarded.
 	if len(result) > MaxResult {
 		return nil, &shard.Error{Code: shard.FunctionFailed, Bucket: bucket, Reason: fmt.Sprintf("%s has a result of %d bytes, the limit is %d", name, len(result), MaxResult)}
 	}

@@ -62,22 +62,28 @@ func (s *Storage) ReadMap(ctx context.Context, m *Map, stale bool, report Report
 	case !m.Together && each == nil:
 		return notFound(0, m.Function, "read")
 	case !stale:
+		// One barrier serves all buckets, because they share the snapshot that is taken after it.
 		if err := s.checkMaster(ctx, 0); err != nil {
 			return err
 		}
 	}
 	return s.viewMap(ctx, m, func(views []*View, refused map[shard.BucketID]error) error {
+		// Refusals go first, because the result of a set function counts for every bucket not reported before it.
 		for b, why := range refused {
 			if err := report(b, nil, why); err != nil {
 				return err
 			}
 		}
+		// If all buckets were refused, the result would stand for none. A call that names no buckets is addressed to the
+		// replica set, and runs even if that is empty.
 		if m.Together && (len(views) > 0 || len(refused) == 0) {
 			result, err := guarded(0, m.Function, all, views, m.Args)
 			return report(0, result, err)
 		}
 		for _, v := range views {
 			result, err := guarded(v.bucket, m.Function, each, v, m.Args)
+			// An error of the function concerns only its bucket. A caller that has left ends the loop, which would
+			// otherwise hold the snapshot for thousands of further buckets.
 			if err := cmp.Or(report(v.bucket, result, err), ctx.Err()); err != nil {
 				return err
 			}
@@ -117,6 +123,7 @@ func (s *Storage) viewMap(ctx context.Context, m *Map, fn func(views []*View, re
 			views := make([]*View, len(here))
 			for i := range here {
 				h := &here[i]
+				// All buckets are checked before fn reports anything, so starting over never reports one twice.
 				if s.table.load(h.bucket) != h.before || s.splits.state.Load() != split {
 					return errChanged
 				}
@@ -141,6 +148,7 @@ func (s *Storage) WriteSet(ctx context.Context, m *Map, report Report) error {
 	if err := cmp.Or(s.Fenced(), err, ctx.Err()); err != nil {
 		return err
 	}
+	// A member stops at a logged function that it lacks, so such a call must be refused before it is proposed.
 	if s.opts.Registry.setWrites[m.Function] == nil {
 		return notFound(0, m.Function, "set write")
 	}
@@ -150,6 +158,7 @@ func (s *Storage) WriteSet(ctx context.Context, m *Map, report Report) error {
 	out, err := wait(ctx, func(done func([]byte, error)) {
 		s.eng.Propose(engine.Command{Function: fnSetCall, View: view, Args: m.encode()}, done)
 	})
+	// The command may still be applied, so this must not be reported as the function's outcome.
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -198,14 +207,18 @@ func (s *Storage) applySetCall(etx engine.Tx, cmd *engine.Command) ([]byte, erro
 	}
 	fn := s.opts.Registry.setWrites[m.Function]
 	if fn == nil {
+		// The master had the function. Merely failing the call here would leave this member with other rows.
 		return nil, unknownCommand(&engine.Command{Function: m.Function}, errNoFunction)
 	}
 	var resp v1.MapCallResponse
 	var txs []*Tx
+	// The buckets are chosen at the command's place in the log. A choice made when it was proposed could include one
+	// that has been handed over since.
 	for _, b := range m.candidates() {
 		if len(m.Buckets) == 0 && !s.table.load(b).state().CanRead() {
 			continue
 		}
+		// The function holds all transactions at once, so the one that other commands reuse will not do.
 		tx := &Tx{rows: rows{args: m.BucketArgs[uint32(b)]}}
 		if err := s.enter(tx, etx, &engine.Command{Bucket: b, View: cmd.View, Time: cmd.Time}); err != nil {
 			if len(m.Buckets) == 0 {
@@ -219,6 +232,7 @@ func (s *Storage) applySetCall(etx engine.Tx, cmd *engine.Command) ([]byte, erro
 			tx.r = &pairReader{r: etx, p: tx.pair}
 		}
 		txs = append(txs, tx)
+		// maxWritten bounds the memory of a command, so its buckets share one allowance.
 		tx.first = txs[0]
 	}
 	if len(txs) > 0 || len(m.Buckets) == 0 {

@@ -172,6 +172,7 @@ func (s *Storage) receiveCommit(ctx context.Context, req *v1.TransferRequest) ([
 		if err != nil {
 			return nil, err
 		}
+		// A count that ran out of its allowance is incomplete, and must not be taken for lost rows.
 		if left >= 0 && (has.Rows != row.Taken.Rows || has.Sum != row.Taken.Sum) {
 			s.opts.Logger.Error("rejecting a bucket whose stored rows do not match those received", "replica_set", s.opts.ReplicaSet, "source", req.GetFrom(), "bucket", b,
 				"rows", has.Rows, "rows_that_came", row.Taken.Rows)

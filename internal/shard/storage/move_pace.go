@@ -157,6 +157,7 @@ func (p *pacer) wait(ctx context.Context, size int, rate int64) {
 func (p *pacer) count(size int) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Counting stops at the threshold, so that the channel is closed only once.
 	if p.copied < probeAfter {
 		if p.copied += size; p.copied < probeAfter {
 			return nil

@@ -30,6 +30,7 @@ func (s *Storage) observe(ctx context.Context) {
 		return // a node outside a cluster has no replicas
 	}
 	if link, ok := s.opts.Link.(MemberLink); ok && len(s.Functions()) > 0 {
+		// checkPeers lets everything through until there is a verdict, so the first one precedes any call.
 		s.judgeFunctions(nil)
 		s.observers.Go(func() { s.watchFunctions(ctx, link) })
 	}
@@ -45,6 +46,7 @@ func (s *Storage) observe(ctx context.Context) {
 func (s *Storage) announce(ctx context.Context, fn func(shard.BucketID, shard.State)) {
 	told := map[shard.BucketID]shard.Row{}
 	for {
+		// The channel is taken before the pass, so a change to a bucket that was already visited causes another.
 		changed := s.table.change()
 		for b := shard.BucketID(1); s.table.has(b) && ctx.Err() == nil; b++ {
 			// The number of the transfer reveals a bucket that has left and returned.
@@ -76,6 +78,7 @@ type appliedMark struct {
 func (h *history) add(applied uint64, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	// Lag counts from when a position was first reached, so an idle member keeps its earlier mark.
 	if n := len(h.marks); n > 0 && h.marks[n-1].applied == applied {
 		return
 	}

@@ -54,7 +54,9 @@ func (t *Tx) noteOwnRange(from, to []byte) {
 	if !ok {
 		return
 	}
+	// The bounds are scratch buffers of the transaction, which its next call overwrites.
 	o.cleared = append(o.cleared, [2][]byte{bytes.Clone(from), bytes.Clone(to)})
+	// A tree must not change while it is walked, so the walk is over a clone.
 	o.rows.Clone().AscendRange(ownRow{key: from}, ownRow{key: to}, func(r ownRow) bool {
 		o.rows.Delete(r)
 		return true
@@ -63,6 +65,7 @@ func (t *Tx) noteOwnRange(from, to []byte) {
 
 // Get implements engine.Reader.
 func (o *ownWrites) Get(key []byte) ([]byte, bool, error) {
+	// Written rows come first, because a key may have been written again after its range was deleted.
 	if r, ok := o.rows.Get(ownRow{key: key}); ok {
 		return r.value, r.value != nil, nil
 	}
@@ -74,12 +77,15 @@ func (o *ownWrites) Get(key []byte) ([]byte, bool, error) {
 
 // Scan implements engine.Reader.
 func (o *ownWrites) Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
+	// fn may write, and a scan that met those rows might never end. The clone is cheap, because it shares its nodes
+	// until one of the trees changes.
 	rows, cleared := o.rows.Clone(), o.cleared
 	walk, start, direction := rows.AscendGreaterOrEqual, from, 1
 	if reverse {
 		walk, start, direction = rows.DescendLessOrEqual, to, -1
 	}
 	var own ownRow // the next written row of the range; it has no key if there is none
+	// The tree has no cursor that could pause between two stored rows, so each step searches from the last key.
 	seek := func(key []byte, skip bool) {
 		own = ownRow{}
 		walk(ownRow{key: key}, func(r ownRow) bool {
@@ -92,6 +98,7 @@ func (o *ownWrites) Scan(from, to []byte, reverse bool, fn func(key, value []byt
 			return false
 		})
 	}
+	// A reverse scan starts at the upper bound, which is not part of the range.
 	seek(start, reverse)
 	more := true
 	passOwn := func() {
@@ -100,10 +107,12 @@ func (o *ownWrites) Scan(from, to []byte, reverse bool, fn func(key, value []byt
 	}
 	err := o.before.Scan(from, to, reverse, func(key, value []byte) bool {
 		for own.key != nil {
+			// The bucket is left out of the comparison, because during a split the key may be in the other half.
 			order := direction * bytes.Compare(own.key[prefixLen-1:], key[prefixLen-1:])
 			if order > 0 {
 				break
 			}
+			// With equal keys, the write or deletion hides the stored row.
 			if passOwn(); order == 0 || !more {
 				return more
 			}

@@ -41,6 +41,7 @@ func refusal(fn, self string, members []engine.Member, peers map[string]peerFunc
 		if known && !has {
 			lacking, running = append(lacking, m.ID), running || !peer.down
 		}
+		// Only voters count, because they must keep the replica set going if all the others stop at the call.
 		if m.Voter {
 			voters++
 			if has || m.ID == self {
@@ -61,6 +62,7 @@ func refusal(fn, self string, members []engine.Member, peers map[string]peerFunc
 // checkPeers returns nil if the other members can follow a call of a write function.
 func (s *Storage) checkPeers(bucket shard.BucketID, fn string, args []byte) error {
 	refused := s.lacking.Load()
+	// Once all members have the same functions, calls end here without decoding their envelope.
 	if refused == nil || len(*refused) == 0 {
 		return nil
 	}
@@ -90,6 +92,7 @@ func (s *Storage) judgeFunctions(peers map[string]peerFunctions) {
 	maps.DeleteFunc(peers, func(id string, _ peerFunctions) bool {
 		return !slices.ContainsFunc(st.Members, func(m engine.Member) bool { return m.ID == id })
 	})
+	// Calls read the map without a lock, so it is replaced and never changed.
 	refused := map[string]*shard.Error{}
 	for _, fn := range s.Functions() {
 		if why := refusal(fn, st.Member, st.Members, peers); why != nil {
@@ -122,6 +125,8 @@ func (s *Storage) watchFunctions(ctx context.Context, link MemberLink) {
 		case <-tick.C:
 			st := s.eng.Status()
 			for _, m := range st.Members {
+				// Each member has at most one question in flight, on a goroutine of its own. One that hangs neither delays
+				// the others nor piles up questions, and its answers cannot overtake each other.
 				if m.ID != st.Member && !asking[m.ID] {
 					asking[m.ID] = true
 					s.observers.Go(func() { ask(m.ID) })
@@ -132,6 +137,7 @@ func (s *Storage) watchFunctions(ctx context.Context, link MemberLink) {
 			if a.info != nil {
 				peers[a.id] = peerFunctions{names: a.info.GetFunctions()}
 			} else if last, ok := peers[a.id]; ok {
+				// The last answer is kept, because the member will most likely return with the same program.
 				peers[a.id] = peerFunctions{names: last.names, down: true}
 			}
 		}
@@ -147,6 +153,7 @@ func (s *Storage) runningPeer(ctx context.Context, link MemberLink, id string) (
 		info, err = c.StorageInfo(ctx, &v1.StorageInfoRequest{})
 		return err
 	})
+	// A member whose engine has failed applies nothing more, so it is no reason to refuse a function.
 	if err != nil || engine.State(info.GetEngineState()) == engine.Failed {
 		return nil
 	}

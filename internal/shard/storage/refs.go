@@ -66,10 +66,13 @@ func (r *refs) beginMove(ctx context.Context, buckets []shard.BucketID) (free []
 	if r.moves == nil {
 		r.moves = map[*moveTurn]bool{}
 	}
+	// Joining and listing the references happen under one lock, as in take. So of a move and a reference, exactly one
+	// sees the other and waits, and they can never wait for each other.
 	r.moves[turn] = true
 	earlier := slices.Collect(maps.Values(r.held))
 	r.mu.Unlock()
 
+	// All buckets share one deadline, because new references to any of them are held back meanwhile.
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
 	failed = map[shard.BucketID]error{}
@@ -94,6 +97,7 @@ func closedInTime(ctx context.Context, ch <-chan struct{}) bool {
 	case <-ch:
 	case <-ctx.Done():
 	}
+	// If both are ready, select picks at random. A closed channel must count even after the deadline.
 	select {
 	case <-ch:
 		return true
@@ -122,6 +126,7 @@ func (r *refs) take(ctx context.Context, ref Ref, term uint64, usable func() err
 	if slices.ContainsFunc(earlier, func(m *moveTurn) bool { return slices.ContainsFunc(m.buckets, h.covers) && !closedInTime(ctx, m.ended) }) {
 		err = &shard.Error{Code: shard.StorageRefAdd, Bucket: ref.Bucket, Reason: "the bucket is still moving", Err: ctx.Err()}
 	} else {
+		// Only now is the answer reliable: earlier moves have ended, and later ones wait for this reference.
 		err = usable()
 	}
 	r.mu.Lock()
@@ -130,6 +135,7 @@ func (r *refs) take(ctx context.Context, ref Ref, term uint64, usable func() err
 		r.drop(h)
 		return err
 	}
+	// The time starts after the wait, so that a slow move does not use it up.
 	h.expiry = time.AfterFunc(ref.For, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -140,6 +146,7 @@ func (r *refs) take(ctx context.Context, ref Ref, term uint64, usable func() err
 
 // drop ends a reference, unless it is nil or has ended. r.mu must be held.
 func (r *refs) drop(h *heldRef) {
+	// A repeated request reuses the ID, and a late timer of the first one must not end its successor.
 	if h == nil || r.held[h.ID] != h {
 		return
 	}
@@ -156,6 +163,7 @@ func (r *refs) keep(id string, term uint64, d time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.held[id]
+	// If Stop fails, the timer has fired and is waiting for the lock, so the reference cannot be saved.
 	held := h != nil && h.term == term && h.expiry != nil && h.expiry.Stop()
 	if held && d > 0 {
 		h.expiry.Reset(d)
@@ -195,6 +203,7 @@ func (s *Storage) Unref(ctx context.Context, id string) error {
 }
 
 func (s *Storage) keepRef(ctx context.Context, id string, d time.Duration, lost shard.Code) error {
+	// A deposed master still has the reference in memory, while its successor may have moved the bucket.
 	if err := s.checkMaster(ctx, 0); err != nil {
 		return err
 	}

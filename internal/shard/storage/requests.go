@@ -67,6 +67,7 @@ func (s *Storage) knownEnvelope(args []byte) error {
 		return errUnreadable
 	}
 	f, ok := s.writes[e.Function]
+	// Nested envelopes would recurse as deeply as the caller likes, and hide the function from checkPeers.
 	if !ok || e.Function == fnEnvelope {
 		return notFound(0, e.Function, "write")
 	}
@@ -79,6 +80,7 @@ func (s *Storage) knownEnvelope(args []byte) error {
 func (s *Storage) callEnvelope(tx *Tx, args []byte) ([]byte, error) {
 	e, _ := decodeEnvelope(args) // knownEnvelope has accepted them
 	tx.args = e.BucketArgs
+	// The next command reuses tx, and must not see these arguments.
 	defer func() { tx.args = nil }()
 	call := func() ([]byte, error) { return guarded(tx.bucket, e.Function, s.writes[e.Function].call, tx, e.Args) }
 	if e.RequestID == "" {
@@ -95,6 +97,7 @@ func (e *Envelope) key(period uint32) []byte {
 
 func (e *Envelope) fingerprint() []byte {
 	h := sha256.New()
+	// The length prefixes keep different calls apart whose parts would join to the same bytes.
 	h.Write(appendText(nil, e.Function))
 	h.Write(appendText(nil, e.Identity))
 	if len(e.Identity) == 0 {
@@ -105,6 +108,8 @@ func (e *Envelope) fingerprint() []byte {
 
 // once returns the remembered result of the request, or makes the call and remembers its result.
 func (e *Envelope) once(tx *Tx, call func() ([]byte, error)) ([]byte, error) {
+	// The time is the command's, so all members and every replay agree on what has expired. Periods start at 1 so that
+	// period-1 cannot wrap around.
 	period := uint32(max(tx.time.UnixNano()/int64(RequestRetention), 1))
 	fingerprint := e.fingerprint()
 	// The next period counts too, because the bucket may come from a replica set whose clock is ahead.
@@ -114,12 +119,15 @@ func (e *Envelope) once(tx *Tx, call func() ([]byte, error)) ([]byte, error) {
 			return nil, err
 		}
 		if result, same := bytes.CutPrefix(row, fingerprint); same {
+			// The row is valid only until the next read, and the result outlives the command.
 			return bytes.Clone(result), nil
 		}
 		if found {
 			return nil, &shard.Error{Code: shard.RequestIDUsed, Bucket: tx.bucket, Reason: fmt.Sprintf("%q was used with another function or other arguments, so this call was not run", e.RequestID)}
 		}
 	}
+	// A failure is not remembered: the engine discards all writes of a failed command, so it is safe to run again. For
+	// the same reason, the limits below undo the call instead of leaving it without a record.
 	result, err := call()
 	if err != nil {
 		return nil, err
@@ -136,6 +144,8 @@ func (e *Envelope) once(tx *Tx, call func() ([]byte, error)) ([]byte, error) {
 
 // chargePeriod accounts for a row. The first one of a period deletes the periods that have expired.
 func chargePeriod(tx *Tx, period uint32, size int) error {
+	// The key includes the bucket because callers with the old count see both halves of a split as one bucket, in
+	// which the two counters must not have the same key.
 	key := binary.BigEndian.AppendUint32(append(periodKey(period), 0), uint32(tx.bucket))
 	row, begun, err := tx.Get(SpaceRequests, key)
 	if err != nil {
@@ -147,6 +157,7 @@ func chargePeriod(tx *Tx, period uint32, size int) error {
 		return &shard.Error{Code: shard.Overloaded, Bucket: tx.bucket, Reason: fmt.Sprintf("request IDs and their results have taken %d bytes within %v; return smaller results, or retry later", maxPeriodBytes, RequestRetention)}
 	}
 	if !begun {
+		// The previous period stays, because its last requests may be only a moment old.
 		if err := forgetPeriods(tx, periodKey(period-1)); err != nil {
 			return err
 		}

@@ -33,6 +33,7 @@ func (s *Storage) runScrub(ctx context.Context) {
 
 func (s *Storage) scrub(ctx context.Context) error {
 	for from := uint64(0); ; {
+		// A pass can take hours, so the rate is read again for each part.
 		rate := s.compareRate.Load()
 		if rate == 0 {
 			return nil

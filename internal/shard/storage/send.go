@@ -96,6 +96,7 @@ func (s *Storage) SendBuckets(ctx context.Context, buckets []shard.BucketID, des
 	defer cancel()
 	// Close cancels the moves that it finds here.
 	defer s.moving.track(cancel)()
+	// This can wait for seconds, so it comes after track, which lets Close interrupt it.
 	buckets, failed, end := s.refs.beginMove(ctx, buckets)
 	defer end()
 	sd := &send{s: s, to: destination, failed: failed, outnumbered: map[shard.BucketID]uint64{}}
@@ -287,8 +288,9 @@ func (sd *send) copy(ctx context.Context) error {
 // finish hands the buckets over: it stops their writes, sends the last rows, and logs EventSent.
 func (sd *send) finish(ctx context.Context) error {
 	s := sd.s
-	// Writes wait from here on, so copying does not yield to other traffic any more.
+	// Writes are about to wait, so copying does not yield to other traffic any more.
 	sd.unthrottle()
+	// This may take a command of its own, so it is done before the seal makes writes wait.
 	changes, _, err := sd.visibleChanges(ctx)
 	if err != nil {
 		return err
@@ -345,6 +347,7 @@ func (sd *send) phase(p string) {
 // log begins to log an event for all moves. wait must be called; it aborts those for which the
 // event is refused.
 func (sd *send) log(ctx context.Context, kind shard.EventKind) (wait func() error) {
+	// Moves can be dropped while the command is under way, and its outcomes are matched by position.
 	moves := slices.Clone(sd.moves)
 	st := step{kind: kind}
 	for _, m := range moves {
@@ -359,6 +362,7 @@ func (sd *send) log(ctx context.Context, kind shard.EventKind) (wait func() erro
 		done <- err
 	}()
 	return func() error {
+		// The outcomes are handled on the caller's goroutine, because a round may be using the moves until now.
 		if err := <-done; err != nil {
 			return err
 		}

@@ -141,6 +141,8 @@ func (s *Storage) splitOn(tx *Tx, st *splitState, b shard.BucketID, maxRows, max
 		binary.BigEndian.PutUint32(k, uint32(upper))
 		copy(k[prefixLen-1:], row.key)
 		copy(v, row.value)
+		// Both halves keep an inherited row. The copy needs a hash of its own bucket, or the next split would count it
+		// as misplaced.
 		if Space(row.key[0]) == spaceInherited {
 			binary.BigEndian.PutUint32(v, inheritedHash(upper))
 		} else {

@@ -286,6 +286,7 @@ func (s *Storage) checkCall(bucket shard.BucketID, fn string, args []byte) error
 	if !ok {
 		return notFound(bucket, fn, "write")
 	}
+	// Only the functions of users are tracked across members, so the calls of queues skip this check.
 	if f.user {
 		if err := s.checkPeers(bucket, fn, args); err != nil {
 			return err
@@ -404,6 +405,7 @@ func (s *Storage) ViewAny(ctx context.Context, bucket shard.BucketID, fn func(*V
 }
 
 func (s *Storage) viewAny(ctx context.Context, count uint32, bucket shard.BucketID, fn func(*View) error) error {
+	// Rows are not synced, so after a restart they can be older than what this member has already shown.
 	if err := cmp.Or(s.Fenced(), s.eng.CaughtUp()); err != nil {
 		return err
 	}

@@ -19,7 +19,8 @@
 // tables in the order of the batches, so after a crash the rows are those of some prefix of
 // the log, and the index says which. The engine resumes from there and applies the rest of
 // the log. No entry is ever applied twice. Only ingested tables can be ahead of that index;
-// see engine.Ingester and ingest.go.
+// see engine.Ingester and ingest.go. Such a table shares its file with the log at first;
+// side_files.go separates the two, and verifies the log's copy.
 //
 // A snapshot is a Pebble checkpoint: hard links to the tables, not a copy of the rows. One
 // is taken after a certain number of logged bytes, and always after the rows were flushed.
@@ -70,6 +71,8 @@
 //
 // The master and its replicas sync an entry at the same time; parallel_sync.go says why that is safe.
 // A read that may be slightly stale calls LeaseBarrier on any member; see read_lease.go.
+// Callers that wait at a barrier together share one question to the others (rounds.go).
+// A member that has just started serves no reads until it has caught up (caught_up.go).
 //
 // # Who is a member
 //

@@ -67,6 +67,7 @@ func (e *Engine) MakeTable(rows iter.Seq2[[]byte, []byte]) ([]byte, error) {
 	if err := w.Close(); err != nil {
 		return nil, err
 	}
+	// Raft keeps the table long after the buffer has gone back to the pool.
 	return append([]byte(nil), buf.data...), nil
 }
 
@@ -121,6 +122,7 @@ func (f *fsm) linkTable() (bool, error) {
 	if e.wal == nil {
 		return false, nil
 	}
+	// Each member decides by itself what to sideload, so the entry may have a file elsewhere and none here.
 	path, ok := e.wal.SideFile(f.index, f.cmd.Args)
 	if !ok {
 		return false, nil
@@ -132,6 +134,8 @@ func (f *fsm) linkTable() (bool, error) {
 	if err := e.log.Sync(); err != nil {
 		return false, fmt.Errorf("log: %w", err)
 	}
+	// Pebble removes the name that it is given, but the log still needs its file for replays and for replicas. A link
+	// that a crash leaves behind is removed by removeStrayRows.
 	link := e.fs.PathJoin(e.dir, ingestName)
 	if err := e.fs.Link(path, link); err != nil {
 		// The log may be on another file system, for example.
@@ -141,6 +145,8 @@ func (f *fsm) linkTable() (bool, error) {
 	f.timer.begin()
 	err := f.db.Ingest(context.Background(), []string{link})
 	f.timer.end()
+	// A full disk must not end the engine. Written one by one, the rows go to a memtable, whose flush Pebble repeats
+	// until there is space.
 	if errors.Is(err, syscall.ENOSPC) {
 		return false, e.fs.RemoveAll(link)
 	}

@@ -32,6 +32,7 @@ type parallelSync struct {
 
 // store appends entries to the log. They are durable when it returns, or when AwaitSynced does.
 func (t *timedLog) store(logs []*raft.Log) error {
+	// AwaitSynced knows only the latest sync, so the one before it must have succeeded by now.
 	if err := t.finishSync(); err != nil {
 		return err
 	}
@@ -44,6 +45,8 @@ func (t *timedLog) store(logs []*raft.Log) error {
 		return err
 	}
 	s := &parallelSync{first: logs[0].Index, done: make(chan struct{})}
+	// This must precede the return. From then on Raft sends the entries, and an answer that found the previous sync
+	// here would not be held back.
 	t.syncing.Store(s)
 	// The next commands gather in the queue. If Raft had them, it would wait above with the first one, and
 	// could not commit anything meanwhile.
@@ -59,6 +62,7 @@ func (t *timedLog) store(logs []*raft.Log) error {
 // so neither the state nor the members change meanwhile.
 func (t *timedLog) syncsInParallel(logs []*raft.Log) bool {
 	e := t.e
+	// With any other durability, StoreLogs does not wait for a sync, so there is nothing to overlap.
 	if !t.several.Load() || e.wal == nil || e.opts.Durability != Fsync {
 		return false
 	}
@@ -68,10 +72,12 @@ func (t *timedLog) syncsInParallel(logs []*raft.Log) bool {
 }
 
 func (t *timedLog) runSync(s *parallelSync) {
+	// Raft is not waiting here, so without a timer of its own a stalled disk would go unnoticed.
 	t.syncTimer.begin()
 	s.err = t.Sync()
 	t.syncTimer.end()
 	if s.err != nil {
+		// StoreLogs has already reported success, and there may be no later call to return the error from.
 		t.e.fail(fmt.Errorf("log: %w", s.err))
 	}
 	close(s.done)

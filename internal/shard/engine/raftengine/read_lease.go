@@ -39,6 +39,8 @@ func (e *Engine) LeaseBarrier(ctx context.Context) error {
 	}
 	if l := e.readLease.Load(); l != nil {
 		if age := l.age(e.opts.Now()); age < engine.ReadLease {
+			// Renewing early spares steady readers the round trip. Each lease gets one such attempt, so that a master that
+			// is down is not asked again by every read.
 			if age >= renewAfter && l.renewing.CompareAndSwap(false, true) {
 				e.nextRound(&e.renewal, (*Engine).renewLease)
 			}
@@ -88,6 +90,7 @@ func (e *Engine) ReadIndex(ctx context.Context) (uint64, error) {
 	if err := e.ReadBarrier(ctx); err != nil {
 		return 0, err
 	}
+	// A command is acknowledged only after it is applied, so readers need not wait for the commit index.
 	return e.fsm.applied.Load(), nil
 }
 

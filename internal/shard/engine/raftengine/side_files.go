@@ -38,6 +38,7 @@ func (e *Engine) tendSideFiles() {
 		case <-ctx.Done():
 			return
 		case <-e.linked:
+			// A move is still under way, and truncation will probably drop these files before a copy is of use.
 			quiet.Reset(e.opts.unshareAfter)
 		case <-quiet.C:
 			if !e.unshare(ctx) {
@@ -52,6 +53,7 @@ func (e *Engine) tendSideFiles() {
 // unshare gives the log its own copy of each side file, and reports whether it has finished.
 func (e *Engine) unshare(ctx context.Context) bool {
 	for _, index := range e.wal.Sideloaded() {
+		// The copies are only a precaution, so they yield to a new move and never take the last free space.
 		if ctx.Err() != nil || e.failure() != nil || len(e.linked) > 0 || e.room.now() != roomAmple {
 			return false
 		}
