@@ -14,6 +14,8 @@ type Entry struct {
 	ID string
 	// Hash is that of its key.
 	Hash [sha256.Size]byte
+	// Created is when a stored key was made.
+	Created time.Time
 	// Expires is when the key ends to be valid; the zero time stands for never.
 	Expires time.Time
 

@@ -7,5 +7,6 @@
 //
 //	space  key     value
 //	0x20   key id  version 1 | flags 1 | SHA-256 of the key 32 | v1.AccessKey
+//	0x2e   r or l  version 1 | Unix nanoseconds 8; see marks
 //	0x2f   key id  version 1 | last use in Unix seconds 8 | IP address 16
 package keys

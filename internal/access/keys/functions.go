@@ -28,6 +28,7 @@ const (
 	fnCreate = "access.key.create"
 	fnRevoke = "access.key.revoke"
 	fnUse    = "access.key.use"
+	fnMark   = "access.key.mark"
 )
 
 // version begins every row and the arguments of every function.
@@ -55,6 +56,7 @@ func Register(r *storage.Registry) {
 	r.RegisterVersioned(fnCreate, create, known)
 	r.RegisterVersioned(fnRevoke, revoke, known)
 	r.RegisterVersioned(fnUse, use, known)
+	r.RegisterVersioned(fnMark, mark, known)
 }
 
 // known returns an error for arguments of a later version; see storage.Registry.RegisterVersioned.
@@ -186,7 +188,7 @@ func decode(row []byte) (s stored, err error) {
 
 // entry is how the directory has a key.
 func (s stored) entry() access.Entry {
-	e := access.Entry{ID: s.key.GetId(), Hash: s.hash, Name: s.key.GetName()}
+	e := access.Entry{ID: s.key.GetId(), Hash: s.hash, Name: s.key.GetName(), Created: s.key.GetCreateTime().AsTime()}
 	if at := s.key.GetExpireTime(); at != nil {
 		e.Expires = at.AsTime()
 	}

@@ -68,6 +68,8 @@ type Service struct {
 	mu      sync.Mutex     // held by who reads the keys
 	entries []access.Entry // those read last
 	saved   []byte         // what the file has
+	marks   marks          // read only while the store has no keys
+	lost    bool           // see stayClosed
 }
 
 // New makes the service. It starts with the root key and those that the file remembers. Call Read
@@ -117,7 +119,11 @@ func (s *Service) Wait(ctx context.Context) *access.Directory {
 // publish makes a directory of what is known now.
 func (s *Service) publish() {
 	before := s.directory.Load()
-	s.directory.Store(access.NewDirectory(slices.Concat(s.entries, s.root), time.Now(), before))
+	entries := slices.Concat(s.entries, s.root)
+	if s.lost {
+		entries = append(entries, nobody)
+	}
+	s.directory.Store(access.NewDirectory(entries, time.Now(), before))
 	if before == nil {
 		close(s.known)
 	}
@@ -144,7 +150,7 @@ func (s *Service) Follow(ctx context.Context) {
 func (s *Service) Read(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found, err := s.list(ctx)
+	found, m, err := s.list(ctx)
 	expiring := slices.ContainsFunc(s.entries, func(e access.Entry) bool { return !e.Expires.IsZero() })
 	if err != nil {
 		if expiring {
@@ -152,11 +158,14 @@ func (s *Service) Read(ctx context.Context) error {
 		}
 		return err
 	}
-	if now := pack(found); s.saved == nil || !bytes.Equal(now, s.saved) {
+	s.marks = m
+	if len(found) == 0 && m.newest(s.entries) > m.revoked {
+		s.stayClosed(ctx)
+	} else if now := pack(found); s.lost || s.saved == nil || !bytes.Equal(now, s.saved) {
 		if err := save(s.opts.File, now); err != nil {
 			s.opts.Logger.Warn("cannot cache the API keys; after a restart they will be unavailable until the store is reachable", "err", err)
 		}
-		s.saved = now
+		s.saved, s.lost = now, false
 		s.entries = make([]access.Entry, len(found))
 		for i, k := range found {
 			s.entries[i] = k.entry()
@@ -173,8 +182,8 @@ func (s *Service) Read(ctx context.Context) error {
 
 func (s *Service) bucket() shard.BucketID { return shard.BucketOf(hash, s.opts.Router.BucketCount()) }
 
-// list reads all keys from the master of their bucket.
-func (s *Service) list(ctx context.Context) (found []stored, err error) {
+// list reads all keys from the master of their bucket, or the marks if there are none.
+func (s *Service) list(ctx context.Context) (found []stored, m marks, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
 	err = s.opts.Router.View(ctx, s.bucket(), router.CallRW, func(v *storage.View) error {
@@ -187,9 +196,12 @@ func (s *Service) list(ctx context.Context) (found []stored, err error) {
 			}
 			return bad == nil
 		})
+		if err == nil && len(found) == 0 {
+			m, err = readMarks(v)
+		}
 		return errors.Join(err, bad)
 	})
-	return found, err
+	return found, m, err
 }
 
 // CreateKey implements v1.AccessServiceServer.
@@ -250,7 +262,7 @@ func invalid(field, format string, args ...any) error {
 
 // ListKeys implements v1.AccessServiceServer.
 func (s *Service) ListKeys(ctx context.Context, _ *v1.ListKeysRequest) (*v1.ListKeysResponse, error) {
-	found, err := s.list(ctx)
+	found, _, err := s.list(ctx)
 	if err != nil {
 		return nil, userError(err)
 	}
@@ -273,16 +285,27 @@ func (s *Service) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) (*v1.
 	if s.root != nil && id == s.root[0].ID {
 		return nil, invalid("id", "this is the root key; to revoke it, replace access.root_key_file and restart the nodes")
 	}
-	if err := s.write(ctx, fnRevoke, append([]byte{version}, id...)); err != nil {
+	var err error
+	if req.GetAll() {
+		err = s.revokeAll(ctx)
+	} else {
+		err = s.write(ctx, fnRevoke, append([]byte{version}, id...))
+	}
+	if err != nil {
 		return nil, err
 	}
 	return &v1.RevokeKeyResponse{}, nil
 }
 
-func (s *Service) write(ctx context.Context, fn string, args []byte) error {
+func (s *Service) call(ctx context.Context, fn string, args []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	if _, err := s.opts.Router.Call(ctx, s.bucket(), router.CallRW, fn, args); err != nil {
+	_, err := s.opts.Router.Call(ctx, s.bucket(), router.CallRW, fn, args)
+	return err
+}
+
+func (s *Service) write(ctx context.Context, fn string, args []byte) error {
+	if err := s.call(ctx, fn, args); err != nil {
 		return userError(err)
 	}
 	// The next call to this node finds it done. If that fails, Follow will see to it.

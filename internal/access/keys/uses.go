@@ -58,9 +58,7 @@ func (s *Service) StoreUses(ctx context.Context) error {
 	if ids == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTime)
-	defer cancel()
-	if _, err := s.opts.Router.Call(ctx, s.bucket(), router.CallRW, fnUse, args); err != nil {
+	if err := s.call(ctx, fnUse, args); err != nil {
 		return err
 	}
 	for _, id := range ids {

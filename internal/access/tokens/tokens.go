@@ -142,6 +142,10 @@ func (v *Verifier) verify(ctx context.Context, set *keySet, token string, wait b
 	if err != nil {
 		return nil, invalid(err.Error())
 	}
+	// The audit log and the shares of connections and memory go by the subject.
+	if verified.Subject == "" {
+		return nil, invalid("it has no sub (subject) claim")
+	}
 	// The library allows five minutes. Like it, this takes a number in quotes too.
 	if nbf, err := strconv.ParseFloat(fmt.Sprint(claims["nbf"]), 64); err == nil && nbf > float64(time.Now().Add(clockSkew).Unix()) {
 		return nil, invalid("its nbf (not before) time is in the future")

@@ -77,6 +77,7 @@ func TestVerifier_refusesForgedAndExpiredTokens(t *testing.T) {
 			"another issuer":             sign("a", claimsFor("https://other.example", "us", time.Minute)),
 			"another audience":           sign("a", claimsFor(issuerURL, "them", time.Minute)),
 			"not valid yet":              sign("a", fmt.Sprintf(`{"nbf":%d,%s`, time.Now().Add(4*time.Minute).Unix(), good[1:])),
+			"no subject":                 sign("a", strings.Replace(good, "sub", "x", 1)),
 			"no expiry":                  sign("a", strings.Replace(good, "exp", "x", 1)),
 			"an unknown key":             sign("b", good),
 			"a wrong signature":          oidctest.SignIDToken(keyOf("b"), "a", oidc.EdDSA, good),
