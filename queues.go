@@ -194,7 +194,7 @@ type QueueDescription struct {
 	Counts     QueueCounts
 	Stats      QueueStats
 	Priorities []PriorityStats
-	Pollers    []Poller
+	Pollers    []Poller // a sample if there are very many; see api.DescribedPollers
 	Partitions []Partition
 	// Scaling is the state of managed scaling.
 	Scaling ScalingStatus

@@ -13,6 +13,9 @@ const MaxFairnessKeys = 1000
 // entries than were requested.
 const PageBytes = 1 << 20
 
+// DescribedPollers is how many pollers the partitions of a queue list together. Each has an equal share, and at least one.
+const DescribedPollers = 2000
+
 // Limits limits requests, and the work in progress on a node or on a frontend
 // in another process. The yaml names are the names of the settings.
 type Limits struct {

@@ -102,16 +102,32 @@ func ofFrontend(method string) bool {
 		service == v1.CallService_ServiceDesc.ServiceName || service == v1.NamespaceService_ServiceDesc.ServiceName
 }
 
-// responseBytes returns the room that a call needs in advance because it reads much more from the store than its request has.
+const (
+	// fanOutBytes is the room for a queue's row with all its fairness keys, and for the goroutines that ask its partitions.
+	fanOutBytes = 256 << 10
+	// pollerBytes is the memory of a described poller without its identity.
+	pollerBytes = 128
+)
+
+// responseBytes returns the room that a call needs in advance because it gathers much more than its request has.
 // Polls need none: most of them wait, and their tasks are in memory already.
 func responseBytes(method string, l *api.Limits) int {
 	switch method {
 	case v1.TaskService_GetTask_FullMethodName:
 		return l.PayloadBytes
-	case v1.QueueService_ListDeadTasks_FullMethodName:
+	case v1.QueueService_ListDeadTasks_FullMethodName, v1.QueueService_RedriveDeadTasks_FullMethodName:
 		return 2*api.PageBytes + l.PayloadBytes
 	case v1.QueueService_ListQueues_FullMethodName:
+		return 2*api.PageBytes + fanOutBytes
+	case v1.QueueService_DescribeQueue_FullMethodName:
+		// A poller is listed for its partition and for the queue.
+		return api.PageBytes + 2*api.DescribedPollers*(pollerBytes+l.IdentityBytes)
+	case v1.NamespaceService_ListNamespaces_FullMethodName, v1.NamespaceService_DescribeNamespace_FullMethodName,
+		v1.NamespaceService_DeleteNamespace_FullMethodName:
 		return api.PageBytes
+	case v1.QueueService_UpdateQueue_FullMethodName, v1.QueueService_DeleteQueue_FullMethodName, v1.QueueService_PurgeQueue_FullMethodName,
+		v1.QueueService_PauseQueue_FullMethodName, v1.QueueService_ResumeQueue_FullMethodName, v1.QueueService_EndWorkerPolls_FullMethodName:
+		return fanOutBytes
 	}
 	return 0
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"path"
 	"runtime"
 	"strings"
 
@@ -74,16 +75,34 @@ func keepHeaders(r *http.Request) {
 // jsonResponseCopies counts a response, and its JSON before and after it is made compact.
 const jsonResponseCopies = 4
 
+// readers are the routes of the methods that responseBytes knows, below /v1/namespaces.
+var readers = []struct{ verb, pattern, method string }{
+	{"GET", "", v1.NamespaceService_ListNamespaces_FullMethodName},
+	{"GET", "/*", v1.NamespaceService_DescribeNamespace_FullMethodName},
+	{"DELETE", "/*", v1.NamespaceService_DeleteNamespace_FullMethodName},
+	{"GET", "/*/queues", v1.QueueService_ListQueues_FullMethodName},
+	{"GET", "/*/queues/*", v1.QueueService_DescribeQueue_FullMethodName},
+	{"PATCH", "/*/queues/*", v1.QueueService_UpdateQueue_FullMethodName},
+	{"DELETE", "/*/queues/*", v1.QueueService_DeleteQueue_FullMethodName},
+	{"POST", "/*/queues/*:pause", v1.QueueService_PauseQueue_FullMethodName},
+	{"POST", "/*/queues/*:resume", v1.QueueService_ResumeQueue_FullMethodName},
+	{"POST", "/*/queues/*:purge", v1.QueueService_PurgeQueue_FullMethodName},
+	{"GET", "/*/queues/*/dead", v1.QueueService_ListDeadTasks_FullMethodName},
+	{"POST", "/*/queues/*/dead:redrive", v1.QueueService_RedriveDeadTasks_FullMethodName},
+	{"POST", "/*/queues/*/pollers:end", v1.QueueService_EndWorkerPolls_FullMethodName},
+	{"GET", "/*/queues/*/tasks/*", v1.TaskService_GetTask_FullMethodName},
+}
+
 // readerAt returns the method that a request calls if it is one of those that responseBytes knows.
 func readerAt(r *http.Request) string {
-	switch path := r.URL.Path; {
-	case r.Method != http.MethodGet:
-	case strings.HasSuffix(path, "/dead"):
-		return v1.QueueService_ListDeadTasks_FullMethodName
-	case strings.HasSuffix(path, "/queues"):
-		return v1.QueueService_ListQueues_FullMethodName
-	case strings.Contains(path, "/tasks/"):
-		return v1.TaskService_GetTask_FullMethodName
+	below := strings.TrimPrefix(r.URL.Path, "/v1/namespaces")
+	for _, route := range readers {
+		// The suffix rules out adds, polls and completions cheaply.
+		if route.verb == r.Method && strings.HasSuffix(below, route.pattern[strings.LastIndexByte(route.pattern, '*')+1:]) {
+			if ok, _ := path.Match(route.pattern, below); ok {
+				return route.method
+			}
+		}
 	}
 	return ""
 }
@@ -94,7 +113,7 @@ var largeReads = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 
 func isLargeRead(response proto.Message) bool {
 	switch response.(type) {
-	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse:
+	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse, *v1.DescribeQueueResponse, *v1.ListNamespacesResponse:
 		return proto.Size(response) > budget.Small
 	}
 	return false

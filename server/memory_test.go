@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
@@ -276,5 +278,23 @@ func TestPort_clientsThatKeepBeingRefusedArePaused(t *testing.T) {
 				return memoryMetric(t, s, "paused_seconds_total", "") > 0
 			})
 		})
+	}
+}
+
+func TestMemory_callsThatGatherReserveRoomOverEveryProtocol(t *testing.T) {
+	limits := api.DefaultLimits()
+	for method, need := range access.Needs {
+		verb, path, ok := httpOf(t, method)
+		if !ok {
+			continue
+		}
+		room := responseBytes(method, &limits)
+		if need.Right == access.Read || strings.Contains(method, "QueueService") && method != v1.QueueService_CreateQueue_FullMethodName {
+			require.Positive(t, room, method)
+		}
+		for _, namespace := range []string{"/ns", "/tasks", "/queues", "/"} {
+			r := httptest.NewRequest(verb, strings.Replace(path, "/ns", namespace, 1), nil)
+			require.Equal(t, room, responseBytes(readerAt(r), &limits), "%s %s", verb, r.URL)
+		}
 	}
 }

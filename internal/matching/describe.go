@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -25,7 +26,8 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	var d *partition.Describe
 	var o *runner
 	describe := func(to *runner, use bool) error {
-		o, d = to, &partition.Describe{}
+		partitions := max(1, int(to.partitionCounts().GetRead()))
+		o, d = to, &partition.Describe{MaxPollers: max(1, api.DescribedPollers/partitions)}
 		expect(d)
 		if err := o.submit(d, use); err != nil {
 			return err

@@ -2,6 +2,7 @@ package matching
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -51,4 +52,20 @@ func TestListQueues_pagesAreLimitedInBytes(t *testing.T) {
 	require.NoError(t, err)
 	require.Less(t, len(page.GetQueues()), 6)
 	require.NotEmpty(t, page.GetNextPageToken())
+}
+
+func TestDescribeQueue_partitionsShareALimitOfPollers(t *testing.T) {
+	const partitions = 100
+	const share = api.DescribedPollers / partitions
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", partitions)
+	for i := range 3*share + 1 {
+		req := pollRequest("q", 1, 0)
+		req.Identity = strconv.Itoa(i)
+		_, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{}, Request: req})
+		require.NoError(t, err)
+	}
+	d := f.describe("q")
+	require.Len(t, d.GetPollers(), share)
+	require.Len(t, d.GetPartitions()[0].GetPollers(), share)
 }

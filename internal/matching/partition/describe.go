@@ -1,12 +1,18 @@
 package partition
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Describe returns the condition of the partition as its owner sees it. All fields are results.
+// Describe returns the condition of the partition as its owner sees it. All fields but MaxPollers are results.
 type Describe struct {
 	Request
+	// MaxPollers limits Pollers, unless it is 0.
+	MaxPollers int
+
 	Counts  StateCounts
 	RangeID uint64
 	Loaded  int // ready tasks in memory
@@ -87,10 +93,28 @@ func (c *Partition) describe(d *Describe) {
 		if r.waiting > 0 || c.now-r.last <= pollerTTL {
 			// The history is on the monotonic clock, but users compare with their own.
 			d.Pollers = append(d.Pollers, PollerInfo{identity, c.wall - (c.now - r.last), r.waiting})
+			if len(d.Pollers) == 2*d.MaxPollers {
+				d.trimPollers()
+			}
 		}
 	}
+	d.trimPollers()
 	// The counts include changes that are not durable. If their write fails, they have never happened.
 	c.answerOnceDurable(d)
+}
+
+// trimPollers keeps the pollers with the most waiting polls, and then the most recent ones.
+func (d *Describe) trimPollers() {
+	if d.MaxPollers == 0 || len(d.Pollers) <= d.MaxPollers {
+		return
+	}
+	slices.SortFunc(d.Pollers, func(a, b PollerInfo) int {
+		if order := cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Last, a.Last)); order != 0 {
+			return order
+		}
+		return cmp.Compare(a.Identity, b.Identity)
+	})
+	d.Pollers = d.Pollers[:d.MaxPollers]
 }
 
 // Observation is what the runner and its metrics want to know after each turn.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -15,18 +16,46 @@ import (
 )
 
 // describePartitions asks all partitions of a queue how they are; those that are not
-// in memory are read from the store. With load, the root is loaded.
-func (q *Queues) describePartitions(ctx context.Context, row *v1.StoredQueue, load bool) ([]*v1.DescribePartitionResponse, error) {
+// in memory are read from the store. The root is loaded.
+func (q *Queues) describePartitions(ctx context.Context, row *v1.StoredQueue) ([]*v1.DescribePartitionResponse, error) {
 	all := make([]*v1.DescribePartitionResponse, CountsOf(row).GetRead())
-	err := q.each(ctx, int32(len(all)), func(ctx context.Context, n int32) error {
-		id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: n}
-		req := &v1.DescribePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: n, OnlyIfLoaded: n != 0 || !load}
-		return q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) (err error) {
-			all[n], err = peer.DescribePartition(ctx, req)
-			return err
-		})
+	err := q.each(ctx, int32(len(all)), func(ctx context.Context, n int32) (err error) {
+		all[n], err = q.describePartition(ctx, row, n, n == 0)
+		return err
 	})
 	return all, err
+}
+
+func (q *Queues) describePartition(ctx context.Context, row *v1.StoredQueue, n int32, load bool) (d *v1.DescribePartitionResponse, err error) {
+	id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: n}
+	req := &v1.DescribePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: n, OnlyIfLoaded: !load}
+	err = q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) (err error) {
+		d, err = peer.DescribePartition(ctx, req)
+		return err
+	})
+	return d, err
+}
+
+// countTasks returns the counts of each queue. It asks askAtOnce partitions at a time over all queues, and keeps only the sums.
+func (q *Queues) countTasks(ctx context.Context, queues ...*v1.StoredQueue) ([]*v1.QueueCounts, error) {
+	sums, ends := make([]*v1.QueueCounts, len(queues)), make([]int32, len(queues))
+	var total int32
+	for i, row := range queues {
+		total += CountsOf(row).GetRead()
+		sums[i], ends[i] = &v1.QueueCounts{}, total
+	}
+	var mu sync.Mutex
+	return sums, q.each(ctx, total, func(ctx context.Context, n int32) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		i, _ := slices.BinarySearch(ends, n+1)
+		d, err := q.describePartition(ctx, queues[i], ends[i]-1-n, false)
+		mu.Lock()
+		defer mu.Unlock()
+		addCounts(sums[i], d)
+		return err
+	})
 }
 
 // DescribeQueue tells a queue's condition; see QueueService.
@@ -35,7 +64,7 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 	if err != nil {
 		return nil, err
 	}
-	all, err := q.describePartitions(ctx, row, true)
+	all, err := q.describePartitions(ctx, row)
 	if err != nil {
 		return nil, err
 	}
@@ -92,13 +121,17 @@ func inForce(c *v1.QueueConfig) *v1.QueueConfig {
 func mergeCounts(all []*v1.DescribePartitionResponse) *v1.QueueCounts {
 	sum := &v1.QueueCounts{}
 	for _, d := range all {
-		c := d.GetPartition().GetCounts()
-		sum.Ready += c.GetReady()
-		sum.Delayed += c.GetDelayed()
-		sum.Leased += c.GetLeased()
-		sum.Dead += c.GetDead()
+		addCounts(sum, d)
 	}
 	return sum
+}
+
+func addCounts(sum *v1.QueueCounts, d *v1.DescribePartitionResponse) {
+	c := d.GetPartition().GetCounts()
+	sum.Ready += c.GetReady()
+	sum.Delayed += c.GetDelayed()
+	sum.Leased += c.GetLeased()
+	sum.Dead += c.GetDead()
 }
 
 // mergeStats makes a queue's statistics of its partitions': sums, the greatest age,

@@ -259,11 +259,11 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 		return nil, err
 	}
 	if !req.GetForce() && !row.GetDeleting() {
-		all, err := q.describePartitions(ctx, row, false)
+		counts, err := q.countTasks(ctx, row)
 		if err != nil {
 			return nil, err
 		}
-		if c := mergeCounts(all); c.GetReady()+c.GetDelayed()+c.GetLeased()+c.GetDead() > 0 {
+		if c := counts[0]; c.GetReady()+c.GetDelayed()+c.GetLeased()+c.GetDead() > 0 {
 			return nil, queueNotEmpty(req.GetQueue(), c.GetReady()+c.GetDelayed()+c.GetLeased()+c.GetDead())
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -292,20 +291,13 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 		return nil, q.StoreError(err)
 	}
 	// The counts are not in the rows. They come from the owners of all partitions.
-	resp := &v1.ListQueuesResponse{NextPageToken: found.next}
-	var g errgroup.Group
-	g.SetLimit(askAtOnce)
-	for _, row := range found.rows {
-		entry := &v1.ListQueuesResponse_Entry{Queue: public(row)}
-		resp.Queues = append(resp.Queues, entry)
-		g.Go(func() error {
-			all, err := q.describePartitions(ctx, row, false)
-			entry.Counts = mergeCounts(all)
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
+	counts, err := q.countTasks(ctx, found.rows...)
+	if err != nil {
 		return nil, err
+	}
+	resp := &v1.ListQueuesResponse{NextPageToken: found.next}
+	for i, row := range found.rows {
+		resp.Queues = append(resp.Queues, &v1.ListQueuesResponse_Entry{Queue: public(row), Counts: counts[i]})
 	}
 	return resp, nil
 }

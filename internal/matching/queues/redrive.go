@@ -146,6 +146,9 @@ func (r *redrive) longest(ctx context.Context, limit int64) error {
 			for _, at := range resp.GetDeadAt() {
 				all = append(all, death{at: at, partition: n})
 			}
+			if int64(len(all))/2 > limit-before {
+				all = earliest(all, limit-before)
+			}
 			return err
 		})
 		if err != nil {

@@ -24,11 +24,16 @@ type Usage struct {
 
 // Usage counts what a namespace stores, including sticky queues. It reads one row of each partition and loads none.
 func (q *Queues) Usage(ctx context.Context, namespace string) (Usage, error) {
-	all, err := ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (all []*v1.StoredQueue, bad error) {
+	// Whole rows can be large, with their fairness keys.
+	type queue struct {
+		name       string
+		partitions int32
+	}
+	all, err := ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (all []queue, bad error) {
 		err := scanQueues(v, namespace, func(_, value []byte) bool {
 			var row *v1.StoredQueue
 			row, bad = DecodeRow(value)
-			all = append(all, row)
+			all = append(all, queue{row.GetName(), CountsOf(row).GetRead()})
 			return bad == nil
 		})
 		return all, cmp.Or(err, bad)
@@ -42,13 +47,13 @@ func (q *Queues) Usage(ctx context.Context, namespace string) (Usage, error) {
 	g.SetLimit(askAtOnce)
 	for _, row := range all {
 		g.Go(func() error {
-			root := routing.Root(namespace, row.GetName())
+			root := routing.Root(namespace, row.name)
 			ids, err := q.StickyQueues(ctx, root, math.MaxInt64)
 			if err != nil {
 				return err
 			}
 			sticky := len(ids)
-			for n := range CountsOf(row).GetRead() {
+			for n := range row.partitions {
 				ids = append(ids, root.Sibling(n))
 			}
 			var tasks, size int64
