@@ -237,6 +237,12 @@ func (s *Storage) applySetCall(etx engine.Tx, cmd *engine.Command) ([]byte, erro
 	}
 	if len(txs) > 0 || len(m.Buckets) == 0 {
 		result, err := guarded(0, m.Function, fn, txs, m.Args)
+		// As in callWrite, a function that has to wait for a split gets it soon.
+		for _, tx := range txs {
+			if e, ok := errors.AsType[*shard.Error](err); ok && tx.pair != nil && e.Code == shard.TransferIsInProgress && e.Bucket == tx.Bucket() {
+				s.splits.unthrottle(tx.pair.lower)
+			}
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -87,7 +87,8 @@ func (e *Engine) pebbleEvents(r *rows) *pebble.EventListener {
 			e.opts.Logger.Warn("the disk is slow", "operation", info.OpType.String(), "path", info.Path, "duration", info.Duration)
 		},
 		LowDiskSpace: func(info pebble.LowDiskSpaceInfo) {
-			e.opts.Logger.Warn("the disk is nearly full", "available_bytes", info.AvailBytes, "total_bytes", info.TotalBytes)
+			// Pebble begins at 10 %, which can be plenty. watchRoom warns when it matters.
+			e.opts.Logger.Debug("the disk is filling up", "available_bytes", info.AvailBytes, "total_bytes", info.TotalBytes)
 		},
 		FlushBegin: func(pebble.FlushInfo) {
 			// The tables must never contain entries that the log on disk lacks: after a power
