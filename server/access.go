@@ -318,7 +318,7 @@ func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerI
 // register makes r serve the keys, if there are any.
 func (g gate) register(r grpc.ServiceRegistrar) {
 	if g.keys != nil {
-		v1.RegisterAccessServiceServer(r, accessService{g.keys, g.audit})
+		v1.RegisterAccessServiceServer(r, accessService{g.keys, g})
 	}
 }
 

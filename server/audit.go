@@ -7,8 +7,6 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/access/audit"
-	"github.com/switchyard-dev/switchyard/internal/access/keys"
 )
 
 // auditCall returns a function that records the outcome of a call.
@@ -53,15 +51,4 @@ type auditedStream struct {
 func (s *auditedStream) RecvMsg(m any) error {
 	s.request = m
 	return s.ServerStream.RecvMsg(m)
-}
-
-// accessService serves the cluster's keys and the node's audit log.
-type accessService struct {
-	*keys.Service
-	log *audit.Log
-}
-
-// ListAuditEvents implements v1.AccessServiceServer.
-func (s accessService) ListAuditEvents(_ context.Context, req *v1.ListAuditEventsRequest) (*v1.ListAuditEventsResponse, error) {
-	return &v1.ListAuditEventsResponse{Events: s.log.Last(req.GetLast())}, nil
 }

@@ -26,6 +26,7 @@ const hash uint32 = 0x61636373
 // The functions in the store. What they do with given arguments must never change.
 const (
 	fnCreate = "access.key.create"
+	fnFirst  = "access.key.first"
 	fnRevoke = "access.key.revoke"
 	fnUse    = "access.key.use"
 	fnMark   = "access.key.mark"
@@ -47,6 +48,7 @@ const (
 var (
 	errFirst   = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "the first key must have the right admin, because only its owner can create others")
 	errLast    = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "this is the last key with the right admin; create another one first, or revoke all keys together")
+	errClosed  = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "somebody else has just created the first API key, so this call needs one")
 	errNoKey   = reason.New(codes.NotFound, reason.AccessKeyNotFound, nil, "there is no key with this ID")
 	errTooMany = reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "there are already %d keys, which is the limit", maxKeys)
 )
@@ -54,6 +56,7 @@ var (
 // Register adds the functions to a store's registry.
 func Register(r *storage.Registry) {
 	r.RegisterVersioned(fnCreate, create, known)
+	r.RegisterVersioned(fnFirst, createFirst, known)
 	r.RegisterVersioned(fnRevoke, revoke, known)
 	r.RegisterVersioned(fnUse, use, known)
 	r.RegisterVersioned(fnMark, mark, known)
@@ -86,6 +89,16 @@ func create(tx *storage.Tx, args []byte) ([]byte, error) {
 		return nil, errFirst
 	}
 	return nil, tx.Put(space, hash, id, row)
+}
+
+// createFirst is create, unless there is a key already.
+func createFirst(tx *storage.Tx, args []byte) ([]byte, error) {
+	if count, _, err := survey(tx, nil); err != nil {
+		return nil, err
+	} else if count > 0 {
+		return nil, errClosed
+	}
+	return create(tx, args)
 }
 
 // revoke removes a key, or all of them. Its arguments are version | id, or version alone.

@@ -206,6 +206,16 @@ func (s *Service) list(ctx context.Context) (found []stored, m marks, err error)
 
 // CreateKey implements v1.AccessServiceServer.
 func (s *Service) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
+	return s.createWith(ctx, fnCreate, req)
+}
+
+// CreateFirstKey is CreateKey for a caller without a credential. The store decides whether the key is the first,
+// because this node learns of others only a moment later.
+func (s *Service) CreateFirstKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
+	return s.createWith(ctx, fnFirst, req)
+}
+
+func (s *Service) createWith(ctx context.Context, fn string, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
 	if err := checkCreate(req); err != nil {
 		return nil, err
 	}
@@ -223,7 +233,7 @@ func (s *Service) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.
 		return nil, err
 	}
 	args := append([]byte{version}, id...)
-	if err := s.write(ctx, fnCreate, append(args, row...)); err != nil {
+	if err := s.write(ctx, fn, append(args, row...)); err != nil {
 		return nil, err
 	}
 	return &v1.CreateKeyResponse{Key: key, Secret: secret}, nil
