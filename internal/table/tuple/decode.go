@@ -72,6 +72,7 @@ func (d *decoder) new(t reflect.Type) reflect.Value {
 func (d *decoder) value(v reflect.Value) {
 	switch t, kind := v.Type(), v.Kind(); {
 	case v.CanInt():
+		// All integers are stored with 64 bits, and SetInt would silently truncate one that does not fit.
 		n := d.int()
 		d.require(!v.OverflowInt(n))
 		v.SetInt(n)
@@ -107,6 +108,7 @@ func (d *decoder) value(v reflect.Value) {
 			v.Set(d.new(t.Elem()).Addr())
 		}
 	case kind == reflect.Slice:
+		// There is no length to trust, so a slice grows only with the input that is really there.
 		for i := 0; d.flag(); i++ {
 			v.Grow(1)
 			v.SetLen(i + 1)

@@ -45,6 +45,7 @@ func (e *encoder) append(b []byte, v reflect.Value) []byte {
 		if math.IsNaN(f) {
 			e.err = errors.New("NaN cannot be stored")
 		}
+		// The bytes must sort like the numbers, but the bits of a negative one grow with its magnitude.
 		if f < 0 {
 			return binary.BigEndian.AppendUint64(b, ^math.Float64bits(f))
 		}
@@ -72,6 +73,7 @@ func (e *encoder) append(b []byte, v reflect.Value) []byte {
 		}
 		return b
 	case v.IsZero():
+		// Only false and nil get here. They sort before all other values of their types.
 		return append(b, 0)
 	case kind == reflect.Bool:
 		return append(b, 1)
@@ -83,6 +85,7 @@ func (e *encoder) append(b []byte, v reflect.Value) []byte {
 		}
 		return append(b, 0)
 	}
+	// What remains is a map. Its pairs are sorted, because every member must write the same bytes.
 	var pairs [][]byte
 	for key, value := range v.Seq2() {
 		pairs = append(pairs, e.append(e.append([]byte{1}, key), value))
