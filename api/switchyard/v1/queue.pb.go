@@ -77,7 +77,7 @@ func (x QueueScaling_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QueueScaling_Mode.Descriptor instead.
 func (QueueScaling_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{2, 0}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // QueueConfig has the settings of a queue, and defaults for its tasks. Empty fields select the
@@ -86,7 +86,8 @@ type QueueConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Default 30 s.
 	LeaseTime *durationpb.Duration `protobuf:"bytes,1,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
-	// Default 25. Waiting tasks that have had as many attempts become dead when this is lowered.
+	// Default 25; -1: unlimited. Waiting tasks that have had as many attempts become dead when this
+	// is lowered.
 	MaxAttempts int32        `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	Retry       *RetryPolicy `protobuf:"bytes,3,opt,name=retry,proto3" json:"retry,omitempty"`
 	// By default, tasks do not expire.
@@ -103,7 +104,29 @@ type QueueConfig struct {
 	// Settings of individual fairness keys; at most 1000.
 	FairnessKeys []*FairnessKey `protobuf:"bytes,8,rep,name=fairness_keys,json=fairnessKeys,proto3" json:"fairness_keys,omitempty"`
 	// Adapts the number of partitions to the load. Off by default.
-	Scaling       *QueueScaling `protobuf:"bytes,10,opt,name=scaling,proto3" json:"scaling,omitempty"`
+	Scaling *QueueScaling `protobuf:"bytes,10,opt,name=scaling,proto3" json:"scaling,omitempty"`
+	// Maximum number of leased tasks, over all partitions. 0 stops delivery. Unset: no limit.
+	Concurrency *int32 `protobuf:"varint,11,opt,name=concurrency,proto3,oneof" json:"concurrency,omitempty"`
+	// The same for each key. Tasks without a key are not limited.
+	KeyConcurrency *int32 `protobuf:"varint,12,opt,name=key_concurrency,json=keyConcurrency,proto3,oneof" json:"key_concurrency,omitempty"`
+	// Overrides key_concurrency for at most 1000 keys.
+	KeyOverrides []*KeyOverride `protobuf:"bytes,13,rep,name=key_overrides,json=keyOverrides,proto3" json:"key_overrides,omitempty"`
+	// Delivers the tasks of each key one at a time, in the order in which they were added. It can only
+	// be set when the queue is created.
+	Ordered bool `protobuf:"varint,14,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	// In an ordered queue, a dead task blocks its key until it is redriven or removed. With this, the
+	// next task is delivered instead.
+	SkipDead bool `protobuf:"varint,15,opt,name=skip_dead,json=skipDead,proto3" json:"skip_dead,omitempty"`
+	// Dead tasks are removed after this time. Empty: never.
+	DeadMaxAge *durationpb.Duration `protobuf:"bytes,16,opt,name=dead_max_age,json=deadMaxAge,proto3" json:"dead_max_age,omitempty"`
+	// Above this number, the tasks that have been dead longest are removed. 0: no limit.
+	DeadMaxCount int64 `protobuf:"varint,17,opt,name=dead_max_count,json=deadMaxCount,proto3" json:"dead_max_count,omitempty"`
+	// Tasks that become dead are moved to this queue of the same namespace.
+	DeadLetterQueue string `protobuf:"bytes,18,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
+	// Maximum number of waiting tasks. Further adds fail with QUEUE_FULL. 0: no limit.
+	MaxLength int64 `protobuf:"varint,19,opt,name=max_length,json=maxLength,proto3" json:"max_length,omitempty"`
+	// At max_length, drops the oldest waiting tasks instead of refusing new ones.
+	DropOldest    bool `protobuf:"varint,20,opt,name=drop_oldest,json=dropOldest,proto3" json:"drop_oldest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +224,130 @@ func (x *QueueConfig) GetScaling() *QueueScaling {
 	return nil
 }
 
+func (x *QueueConfig) GetConcurrency() int32 {
+	if x != nil && x.Concurrency != nil {
+		return *x.Concurrency
+	}
+	return 0
+}
+
+func (x *QueueConfig) GetKeyConcurrency() int32 {
+	if x != nil && x.KeyConcurrency != nil {
+		return *x.KeyConcurrency
+	}
+	return 0
+}
+
+func (x *QueueConfig) GetKeyOverrides() []*KeyOverride {
+	if x != nil {
+		return x.KeyOverrides
+	}
+	return nil
+}
+
+func (x *QueueConfig) GetOrdered() bool {
+	if x != nil {
+		return x.Ordered
+	}
+	return false
+}
+
+func (x *QueueConfig) GetSkipDead() bool {
+	if x != nil {
+		return x.SkipDead
+	}
+	return false
+}
+
+func (x *QueueConfig) GetDeadMaxAge() *durationpb.Duration {
+	if x != nil {
+		return x.DeadMaxAge
+	}
+	return nil
+}
+
+func (x *QueueConfig) GetDeadMaxCount() int64 {
+	if x != nil {
+		return x.DeadMaxCount
+	}
+	return 0
+}
+
+func (x *QueueConfig) GetDeadLetterQueue() string {
+	if x != nil {
+		return x.DeadLetterQueue
+	}
+	return ""
+}
+
+func (x *QueueConfig) GetMaxLength() int64 {
+	if x != nil {
+		return x.MaxLength
+	}
+	return 0
+}
+
+func (x *QueueConfig) GetDropOldest() bool {
+	if x != nil {
+		return x.DropOldest
+	}
+	return false
+}
+
+// KeyOverride is the concurrency limit of one key.
+type KeyOverride struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// 0 stops the key.
+	Concurrency   *int32 `protobuf:"varint,2,opt,name=concurrency,proto3,oneof" json:"concurrency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyOverride) Reset() {
+	*x = KeyOverride{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyOverride) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyOverride) ProtoMessage() {}
+
+func (x *KeyOverride) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyOverride.ProtoReflect.Descriptor instead.
+func (*KeyOverride) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *KeyOverride) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *KeyOverride) GetConcurrency() int32 {
+	if x != nil && x.Concurrency != nil {
+		return *x.Concurrency
+	}
+	return 0
+}
+
 // FairnessKey has the settings of a fairness key in a queue.
 type FairnessKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -216,7 +363,7 @@ type FairnessKey struct {
 
 func (x *FairnessKey) Reset() {
 	*x = FairnessKey{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[1]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -228,7 +375,7 @@ func (x *FairnessKey) String() string {
 func (*FairnessKey) ProtoMessage() {}
 
 func (x *FairnessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[1]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -241,7 +388,7 @@ func (x *FairnessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairnessKey.ProtoReflect.Descriptor instead.
 func (*FairnessKey) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{1}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FairnessKey) GetKey() string {
@@ -293,7 +440,7 @@ type QueueScaling struct {
 
 func (x *QueueScaling) Reset() {
 	*x = QueueScaling{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[2]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -305,7 +452,7 @@ func (x *QueueScaling) String() string {
 func (*QueueScaling) ProtoMessage() {}
 
 func (x *QueueScaling) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[2]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -318,7 +465,7 @@ func (x *QueueScaling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueScaling.ProtoReflect.Descriptor instead.
 func (*QueueScaling) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{2}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *QueueScaling) GetMode() QueueScaling_Mode {
@@ -401,7 +548,7 @@ type QueueScalingStatus struct {
 
 func (x *QueueScalingStatus) Reset() {
 	*x = QueueScalingStatus{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[3]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -413,7 +560,7 @@ func (x *QueueScalingStatus) String() string {
 func (*QueueScalingStatus) ProtoMessage() {}
 
 func (x *QueueScalingStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[3]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -426,7 +573,7 @@ func (x *QueueScalingStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueScalingStatus.ProtoReflect.Descriptor instead.
 func (*QueueScalingStatus) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QueueScalingStatus) GetTarget() int32 {
@@ -478,7 +625,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[4]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +637,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[4]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +650,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Queue) GetNamespace() string {
@@ -580,7 +727,7 @@ type CreateQueueRequest struct {
 
 func (x *CreateQueueRequest) Reset() {
 	*x = CreateQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[5]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -592,7 +739,7 @@ func (x *CreateQueueRequest) String() string {
 func (*CreateQueueRequest) ProtoMessage() {}
 
 func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[5]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -605,7 +752,7 @@ func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueRequest.ProtoReflect.Descriptor instead.
 func (*CreateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreateQueueRequest) GetNamespace() string {
@@ -638,7 +785,7 @@ type CreateQueueResponse struct {
 
 func (x *CreateQueueResponse) Reset() {
 	*x = CreateQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +797,7 @@ func (x *CreateQueueResponse) String() string {
 func (*CreateQueueResponse) ProtoMessage() {}
 
 func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +810,7 @@ func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueResponse.ProtoReflect.Descriptor instead.
 func (*CreateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateQueueResponse) GetQueue() *Queue {
@@ -685,13 +832,15 @@ type UpdateQueueRequest struct {
 	// the settings that are set. A key that is listed without settings is removed. A PATCH over
 	// HTTP that lists keys and has no update_mask always merges.
 	MergeFairnessKeys bool `protobuf:"varint,5,opt,name=merge_fairness_keys,json=mergeFairnessKeys,proto3" json:"merge_fairness_keys,omitempty"`
+	// The same for the path "key_overrides".
+	MergeKeyOverrides bool `protobuf:"varint,6,opt,name=merge_key_overrides,json=mergeKeyOverrides,proto3" json:"merge_key_overrides,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *UpdateQueueRequest) Reset() {
 	*x = UpdateQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +852,7 @@ func (x *UpdateQueueRequest) String() string {
 func (*UpdateQueueRequest) ProtoMessage() {}
 
 func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +865,7 @@ func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueRequest.ProtoReflect.Descriptor instead.
 func (*UpdateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UpdateQueueRequest) GetNamespace() string {
@@ -754,6 +903,13 @@ func (x *UpdateQueueRequest) GetMergeFairnessKeys() bool {
 	return false
 }
 
+func (x *UpdateQueueRequest) GetMergeKeyOverrides() bool {
+	if x != nil {
+		return x.MergeKeyOverrides
+	}
+	return false
+}
+
 type UpdateQueueResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -763,7 +919,7 @@ type UpdateQueueResponse struct {
 
 func (x *UpdateQueueResponse) Reset() {
 	*x = UpdateQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -775,7 +931,7 @@ func (x *UpdateQueueResponse) String() string {
 func (*UpdateQueueResponse) ProtoMessage() {}
 
 func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -788,7 +944,7 @@ func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueResponse.ProtoReflect.Descriptor instead.
 func (*UpdateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UpdateQueueResponse) GetQueue() *Queue {
@@ -809,7 +965,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -821,7 +977,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -834,7 +990,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeleteQueueRequest) GetNamespace() string {
@@ -866,7 +1022,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +1034,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +1047,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{11}
 }
 
 type ListQueuesRequest struct {
@@ -906,7 +1062,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1074,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1087,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -965,7 +1121,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1133,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1146,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*ListQueuesResponse_Entry {
@@ -1012,16 +1168,18 @@ type QueueCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ready int64                  `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
 	// Tasks in the states DELAYED and RETRYING.
-	Delayed       int64 `protobuf:"varint,2,opt,name=delayed,proto3" json:"delayed,omitempty"`
-	Leased        int64 `protobuf:"varint,3,opt,name=leased,proto3" json:"leased,omitempty"`
-	Dead          int64 `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
+	Delayed int64 `protobuf:"varint,2,opt,name=delayed,proto3" json:"delayed,omitempty"`
+	Leased  int64 `protobuf:"varint,3,opt,name=leased,proto3" json:"leased,omitempty"`
+	Dead    int64 `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
+	// Tasks that wait for their key or for other tasks.
+	Held          int64 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueueCounts) Reset() {
 	*x = QueueCounts{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1191,7 @@ func (x *QueueCounts) String() string {
 func (*QueueCounts) ProtoMessage() {}
 
 func (x *QueueCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1204,7 @@ func (x *QueueCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueCounts.ProtoReflect.Descriptor instead.
 func (*QueueCounts) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *QueueCounts) GetReady() int64 {
@@ -1077,6 +1235,13 @@ func (x *QueueCounts) GetDead() int64 {
 	return 0
 }
 
+func (x *QueueCounts) GetHeld() int64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
 type Poller struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Identity   string                 `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
@@ -1089,7 +1254,7 @@ type Poller struct {
 
 func (x *Poller) Reset() {
 	*x = Poller{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1266,7 @@ func (x *Poller) String() string {
 func (*Poller) ProtoMessage() {}
 
 func (x *Poller) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1279,7 @@ func (x *Poller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Poller.ProtoReflect.Descriptor instead.
 func (*Poller) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Poller) GetIdentity() string {
@@ -1161,7 +1326,7 @@ type PartitionDescription struct {
 
 func (x *PartitionDescription) Reset() {
 	*x = PartitionDescription{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1338,7 @@ func (x *PartitionDescription) String() string {
 func (*PartitionDescription) ProtoMessage() {}
 
 func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1351,7 @@ func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDescription.ProtoReflect.Descriptor instead.
 func (*PartitionDescription) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PartitionDescription) GetPartition() int32 {
@@ -1287,7 +1452,7 @@ type PriorityStats struct {
 
 func (x *PriorityStats) Reset() {
 	*x = PriorityStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1464,7 @@ func (x *PriorityStats) String() string {
 func (*PriorityStats) ProtoMessage() {}
 
 func (x *PriorityStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1477,7 @@ func (x *PriorityStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriorityStats.ProtoReflect.Descriptor instead.
 func (*PriorityStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PriorityStats) GetPriority() int32 {
@@ -1369,14 +1534,16 @@ type QueueStats struct {
 	// Share of the tasks delivered within the last 30 s for which a poll was already waiting.
 	SyncMatchShare float64 `protobuf:"fixed64,6,opt,name=sync_match_share,json=syncMatchShare,proto3" json:"sync_match_share,omitempty"`
 	// Tasks are waiting because of a rate limit.
-	RateLimited   bool `protobuf:"varint,7,opt,name=rate_limited,json=rateLimited,proto3" json:"rate_limited,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RateLimited bool `protobuf:"varint,7,opt,name=rate_limited,json=rateLimited,proto3" json:"rate_limited,omitempty"`
+	// Tasks are waiting because of the queue's concurrency limit.
+	ConcurrencyLimited bool `protobuf:"varint,8,opt,name=concurrency_limited,json=concurrencyLimited,proto3" json:"concurrency_limited,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1555,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1568,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *QueueStats) GetBacklogAge() *durationpb.Duration {
@@ -1453,6 +1620,13 @@ func (x *QueueStats) GetRateLimited() bool {
 	return false
 }
 
+func (x *QueueStats) GetConcurrencyLimited() bool {
+	if x != nil {
+		return x.ConcurrencyLimited
+	}
+	return false
+}
+
 type DescribeQueueRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -1463,7 +1637,7 @@ type DescribeQueueRequest struct {
 
 func (x *DescribeQueueRequest) Reset() {
 	*x = DescribeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1649,7 @@ func (x *DescribeQueueRequest) String() string {
 func (*DescribeQueueRequest) ProtoMessage() {}
 
 func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1662,7 @@ func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueRequest.ProtoReflect.Descriptor instead.
 func (*DescribeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DescribeQueueRequest) GetNamespace() string {
@@ -1523,7 +1697,7 @@ type DescribeQueueResponse struct {
 
 func (x *DescribeQueueResponse) Reset() {
 	*x = DescribeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1709,7 @@ func (x *DescribeQueueResponse) String() string {
 func (*DescribeQueueResponse) ProtoMessage() {}
 
 func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1722,7 @@ func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueResponse.ProtoReflect.Descriptor instead.
 func (*DescribeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DescribeQueueResponse) GetQueue() *Queue {
@@ -1617,7 +1791,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1803,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1816,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PauseQueueRequest) GetNamespace() string {
@@ -1668,7 +1842,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1854,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1867,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -1713,7 +1887,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +1899,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +1912,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResumeQueueRequest) GetNamespace() string {
@@ -1764,7 +1938,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1950,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1963,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -1810,7 +1984,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1996,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +2009,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PurgeQueueRequest) GetNamespace() string {
@@ -1869,7 +2043,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +2055,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2068,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PurgeQueueResponse) GetPurged() int64 {
@@ -1917,7 +2091,7 @@ type ListDeadTasksRequest struct {
 
 func (x *ListDeadTasksRequest) Reset() {
 	*x = ListDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2103,7 @@ func (x *ListDeadTasksRequest) String() string {
 func (*ListDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2116,7 @@ func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListDeadTasksRequest) GetNamespace() string {
@@ -1983,7 +2157,7 @@ type ListDeadTasksResponse struct {
 
 func (x *ListDeadTasksResponse) Reset() {
 	*x = ListDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1995,7 +2169,7 @@ func (x *ListDeadTasksResponse) String() string {
 func (*ListDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2008,7 +2182,7 @@ func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListDeadTasksResponse) GetTasks() []*Task {
@@ -2035,14 +2209,16 @@ type RedriveDeadTasksRequest struct {
 	// Maximum number of tasks; 0 means no limit. Those that have been dead longest are redriven.
 	Limit int64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// All dead tasks. Cannot be combined with ids.
-	All           bool `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`
+	All bool `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`
+	// Moves the tasks to this queue of the same namespace. Empty: they stay in their queue.
+	ToQueue       string `protobuf:"bytes,6,opt,name=to_queue,json=toQueue,proto3" json:"to_queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RedriveDeadTasksRequest) Reset() {
 	*x = RedriveDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2230,7 @@ func (x *RedriveDeadTasksRequest) String() string {
 func (*RedriveDeadTasksRequest) ProtoMessage() {}
 
 func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2243,7 @@ func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RedriveDeadTasksRequest) GetNamespace() string {
@@ -2105,6 +2281,13 @@ func (x *RedriveDeadTasksRequest) GetAll() bool {
 	return false
 }
 
+func (x *RedriveDeadTasksRequest) GetToQueue() string {
+	if x != nil {
+		return x.ToQueue
+	}
+	return ""
+}
+
 type RedriveDeadTasksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Redriven      int64                  `protobuf:"varint,1,opt,name=redriven,proto3" json:"redriven,omitempty"`
@@ -2114,7 +2297,7 @@ type RedriveDeadTasksResponse struct {
 
 func (x *RedriveDeadTasksResponse) Reset() {
 	*x = RedriveDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2126,7 +2309,7 @@ func (x *RedriveDeadTasksResponse) String() string {
 func (*RedriveDeadTasksResponse) ProtoMessage() {}
 
 func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2139,7 +2322,7 @@ func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RedriveDeadTasksResponse) GetRedriven() int64 {
@@ -2161,7 +2344,7 @@ type EndWorkerPollsRequest struct {
 
 func (x *EndWorkerPollsRequest) Reset() {
 	*x = EndWorkerPollsRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2356,7 @@ func (x *EndWorkerPollsRequest) String() string {
 func (*EndWorkerPollsRequest) ProtoMessage() {}
 
 func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2369,7 @@ func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EndWorkerPollsRequest) GetNamespace() string {
@@ -2220,7 +2403,7 @@ type EndWorkerPollsResponse struct {
 
 func (x *EndWorkerPollsResponse) Reset() {
 	*x = EndWorkerPollsResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2415,7 @@ func (x *EndWorkerPollsResponse) String() string {
 func (*EndWorkerPollsResponse) ProtoMessage() {}
 
 func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2428,7 @@ func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EndWorkerPollsResponse) GetEnded() int32 {
@@ -2267,7 +2450,7 @@ type QueueScaling_Rule struct {
 
 func (x *QueueScaling_Rule) Reset() {
 	*x = QueueScaling_Rule{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2279,7 +2462,7 @@ func (x *QueueScaling_Rule) String() string {
 func (*QueueScaling_Rule) ProtoMessage() {}
 
 func (x *QueueScaling_Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2292,7 +2475,7 @@ func (x *QueueScaling_Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueScaling_Rule.ProtoReflect.Descriptor instead.
 func (*QueueScaling_Rule) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{2, 0}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{3, 0}
 }
 
 func (x *QueueScaling_Rule) GetWindow() *durationpb.Duration {
@@ -2319,7 +2502,7 @@ type ListQueuesResponse_Entry struct {
 
 func (x *ListQueuesResponse_Entry) Reset() {
 	*x = ListQueuesResponse_Entry{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2514,7 @@ func (x *ListQueuesResponse_Entry) String() string {
 func (*ListQueuesResponse_Entry) ProtoMessage() {}
 
 func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2527,7 @@ func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse_Entry.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse_Entry) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{12, 0}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{13, 0}
 }
 
 func (x *ListQueuesResponse_Entry) GetQueue() *Queue {
@@ -2365,7 +2548,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xe2\x03\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xa2\a\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
 	"lease_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12!\n" +
@@ -2381,9 +2564,28 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x0ekey_rate_limit\x18\a \x01(\x01H\x01R\fkeyRateLimit\x88\x01\x01\x12?\n" +
 	"\rfairness_keys\x18\b \x03(\v2\x1a.switchyard.v1.FairnessKeyR\ffairnessKeys\x125\n" +
 	"\ascaling\x18\n" +
-	" \x01(\v2\x1b.switchyard.v1.QueueScalingR\ascalingB\r\n" +
+	" \x01(\v2\x1b.switchyard.v1.QueueScalingR\ascaling\x12%\n" +
+	"\vconcurrency\x18\v \x01(\x05H\x02R\vconcurrency\x88\x01\x01\x12,\n" +
+	"\x0fkey_concurrency\x18\f \x01(\x05H\x03R\x0ekeyConcurrency\x88\x01\x01\x12?\n" +
+	"\rkey_overrides\x18\r \x03(\v2\x1a.switchyard.v1.KeyOverrideR\fkeyOverrides\x12\x18\n" +
+	"\aordered\x18\x0e \x01(\bR\aordered\x12\x1b\n" +
+	"\tskip_dead\x18\x0f \x01(\bR\bskipDead\x12;\n" +
+	"\fdead_max_age\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"deadMaxAge\x12$\n" +
+	"\x0edead_max_count\x18\x11 \x01(\x03R\fdeadMaxCount\x12*\n" +
+	"\x11dead_letter_queue\x18\x12 \x01(\tR\x0fdeadLetterQueue\x12\x1d\n" +
+	"\n" +
+	"max_length\x18\x13 \x01(\x03R\tmaxLength\x12\x1f\n" +
+	"\vdrop_oldest\x18\x14 \x01(\bR\n" +
+	"dropOldestB\r\n" +
 	"\v_rate_limitB\x11\n" +
-	"\x0f_key_rate_limit\"j\n" +
+	"\x0f_key_rate_limitB\x0e\n" +
+	"\f_concurrencyB\x12\n" +
+	"\x10_key_concurrency\"V\n" +
+	"\vKeyOverride\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
+	"\vconcurrency\x18\x02 \x01(\x05H\x00R\vconcurrency\x88\x01\x01B\x0e\n" +
+	"\f_concurrency\"j\n" +
 	"\vFairnessKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x01R\x06weight\x12\"\n" +
@@ -2431,14 +2633,15 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x122\n" +
 	"\x06config\x18\x03 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\"A\n" +
 	"\x13CreateQueueResponse\x12*\n" +
-	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\xe9\x01\n" +
+	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\x99\x02\n" +
 	"\x12UpdateQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x122\n" +
 	"\x06config\x18\x03 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\x12;\n" +
 	"\vupdate_mask\x18\x04 \x01(\v2\x1a.google.protobuf.FieldMaskR\n" +
 	"updateMask\x12.\n" +
-	"\x13merge_fairness_keys\x18\x05 \x01(\bR\x11mergeFairnessKeys\"A\n" +
+	"\x13merge_fairness_keys\x18\x05 \x01(\bR\x11mergeFairnessKeys\x12.\n" +
+	"\x13merge_key_overrides\x18\x06 \x01(\bR\x11mergeKeyOverrides\"A\n" +
 	"\x13UpdateQueueResponse\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"^\n" +
 	"\x12DeleteQueueRequest\x12\x1c\n" +
@@ -2456,12 +2659,13 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x1ag\n" +
 	"\x05Entry\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
-	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\"i\n" +
+	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\"}\n" +
 	"\vQueueCounts\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\x03R\x05ready\x12\x18\n" +
 	"\adelayed\x18\x02 \x01(\x03R\adelayed\x12\x16\n" +
 	"\x06leased\x18\x03 \x01(\x03R\x06leased\x12\x12\n" +
-	"\x04dead\x18\x04 \x01(\x03R\x04dead\"|\n" +
+	"\x04dead\x18\x04 \x01(\x03R\x04dead\x12\x12\n" +
+	"\x04held\x18\x05 \x01(\x03R\x04held\"|\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -2490,7 +2694,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"backlogAge\x12\x19\n" +
 	"\badd_rate\x18\x04 \x01(\x01R\aaddRate\x12#\n" +
 	"\rdispatch_rate\x18\x05 \x01(\x01R\fdispatchRate\x12(\n" +
-	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\"\x97\x02\n" +
+	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\"\xc8\x02\n" +
 	"\n" +
 	"QueueStats\x12:\n" +
 	"\vbacklog_age\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -2500,7 +2704,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\rcomplete_rate\x18\x04 \x01(\x01R\fcompleteRate\x12\x1b\n" +
 	"\tfail_rate\x18\x05 \x01(\x01R\bfailRate\x12(\n" +
 	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\x12!\n" +
-	"\frate_limited\x18\a \x01(\bR\vrateLimited\"J\n" +
+	"\frate_limited\x18\a \x01(\bR\vrateLimited\x12/\n" +
+	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\"J\n" +
 	"\x14DescribeQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"\xd1\x03\n" +
@@ -2542,13 +2747,14 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\"j\n" +
 	"\x15ListDeadTasksResponse\x12)\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.switchyard.v1.TaskR\x05tasks\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x87\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa2\x01\n" +
 	"\x17RedriveDeadTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x10\n" +
 	"\x03ids\x18\x03 \x03(\tR\x03ids\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x03R\x05limit\x12\x10\n" +
-	"\x03all\x18\x05 \x01(\bR\x03all\"6\n" +
+	"\x03all\x18\x05 \x01(\bR\x03all\x12\x19\n" +
+	"\bto_queue\x18\x06 \x01(\tR\atoQueue\"6\n" +
 	"\x18RedriveDeadTasksResponse\x12\x1a\n" +
 	"\bredriven\x18\x01 \x01(\x03R\bredriven\"g\n" +
 	"\x15EndWorkerPollsRequest\x12\x1c\n" +
@@ -2586,115 +2792,118 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_switchyard_v1_queue_proto_goTypes = []any{
 	(QueueScaling_Mode)(0),           // 0: switchyard.v1.QueueScaling.Mode
 	(*QueueConfig)(nil),              // 1: switchyard.v1.QueueConfig
-	(*FairnessKey)(nil),              // 2: switchyard.v1.FairnessKey
-	(*QueueScaling)(nil),             // 3: switchyard.v1.QueueScaling
-	(*QueueScalingStatus)(nil),       // 4: switchyard.v1.QueueScalingStatus
-	(*Queue)(nil),                    // 5: switchyard.v1.Queue
-	(*CreateQueueRequest)(nil),       // 6: switchyard.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),      // 7: switchyard.v1.CreateQueueResponse
-	(*UpdateQueueRequest)(nil),       // 8: switchyard.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),      // 9: switchyard.v1.UpdateQueueResponse
-	(*DeleteQueueRequest)(nil),       // 10: switchyard.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),      // 11: switchyard.v1.DeleteQueueResponse
-	(*ListQueuesRequest)(nil),        // 12: switchyard.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),       // 13: switchyard.v1.ListQueuesResponse
-	(*QueueCounts)(nil),              // 14: switchyard.v1.QueueCounts
-	(*Poller)(nil),                   // 15: switchyard.v1.Poller
-	(*PartitionDescription)(nil),     // 16: switchyard.v1.PartitionDescription
-	(*PriorityStats)(nil),            // 17: switchyard.v1.PriorityStats
-	(*QueueStats)(nil),               // 18: switchyard.v1.QueueStats
-	(*DescribeQueueRequest)(nil),     // 19: switchyard.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),    // 20: switchyard.v1.DescribeQueueResponse
-	(*PauseQueueRequest)(nil),        // 21: switchyard.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),       // 22: switchyard.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),       // 23: switchyard.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),      // 24: switchyard.v1.ResumeQueueResponse
-	(*PurgeQueueRequest)(nil),        // 25: switchyard.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),       // 26: switchyard.v1.PurgeQueueResponse
-	(*ListDeadTasksRequest)(nil),     // 27: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),    // 28: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),  // 29: switchyard.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil), // 30: switchyard.v1.RedriveDeadTasksResponse
-	(*EndWorkerPollsRequest)(nil),    // 31: switchyard.v1.EndWorkerPollsRequest
-	(*EndWorkerPollsResponse)(nil),   // 32: switchyard.v1.EndWorkerPollsResponse
-	(*QueueScaling_Rule)(nil),        // 33: switchyard.v1.QueueScaling.Rule
-	(*ListQueuesResponse_Entry)(nil), // 34: switchyard.v1.ListQueuesResponse.Entry
-	(*durationpb.Duration)(nil),      // 35: google.protobuf.Duration
-	(*RetryPolicy)(nil),              // 36: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),    // 37: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),    // 38: google.protobuf.FieldMask
-	(*Task)(nil),                     // 39: switchyard.v1.Task
+	(*KeyOverride)(nil),              // 2: switchyard.v1.KeyOverride
+	(*FairnessKey)(nil),              // 3: switchyard.v1.FairnessKey
+	(*QueueScaling)(nil),             // 4: switchyard.v1.QueueScaling
+	(*QueueScalingStatus)(nil),       // 5: switchyard.v1.QueueScalingStatus
+	(*Queue)(nil),                    // 6: switchyard.v1.Queue
+	(*CreateQueueRequest)(nil),       // 7: switchyard.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),      // 8: switchyard.v1.CreateQueueResponse
+	(*UpdateQueueRequest)(nil),       // 9: switchyard.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),      // 10: switchyard.v1.UpdateQueueResponse
+	(*DeleteQueueRequest)(nil),       // 11: switchyard.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),      // 12: switchyard.v1.DeleteQueueResponse
+	(*ListQueuesRequest)(nil),        // 13: switchyard.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),       // 14: switchyard.v1.ListQueuesResponse
+	(*QueueCounts)(nil),              // 15: switchyard.v1.QueueCounts
+	(*Poller)(nil),                   // 16: switchyard.v1.Poller
+	(*PartitionDescription)(nil),     // 17: switchyard.v1.PartitionDescription
+	(*PriorityStats)(nil),            // 18: switchyard.v1.PriorityStats
+	(*QueueStats)(nil),               // 19: switchyard.v1.QueueStats
+	(*DescribeQueueRequest)(nil),     // 20: switchyard.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),    // 21: switchyard.v1.DescribeQueueResponse
+	(*PauseQueueRequest)(nil),        // 22: switchyard.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),       // 23: switchyard.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),       // 24: switchyard.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),      // 25: switchyard.v1.ResumeQueueResponse
+	(*PurgeQueueRequest)(nil),        // 26: switchyard.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),       // 27: switchyard.v1.PurgeQueueResponse
+	(*ListDeadTasksRequest)(nil),     // 28: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),    // 29: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),  // 30: switchyard.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil), // 31: switchyard.v1.RedriveDeadTasksResponse
+	(*EndWorkerPollsRequest)(nil),    // 32: switchyard.v1.EndWorkerPollsRequest
+	(*EndWorkerPollsResponse)(nil),   // 33: switchyard.v1.EndWorkerPollsResponse
+	(*QueueScaling_Rule)(nil),        // 34: switchyard.v1.QueueScaling.Rule
+	(*ListQueuesResponse_Entry)(nil), // 35: switchyard.v1.ListQueuesResponse.Entry
+	(*durationpb.Duration)(nil),      // 36: google.protobuf.Duration
+	(*RetryPolicy)(nil),              // 37: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),    // 38: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),    // 39: google.protobuf.FieldMask
+	(*Task)(nil),                     // 40: switchyard.v1.Task
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	35, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	36, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	35, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
-	2,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
-	3,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
-	0,  // 5: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	33, // 6: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	33, // 7: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
-	1,  // 8: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	37, // 9: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	37, // 10: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
-	1,  // 11: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	5,  // 12: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	1,  // 13: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	38, // 14: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	5,  // 15: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	34, // 16: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	37, // 17: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	14, // 18: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	18, // 19: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	17, // 20: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	15, // 21: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	35, // 22: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	35, // 23: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	5,  // 24: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	14, // 25: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	18, // 26: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	15, // 27: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	16, // 28: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	17, // 29: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	4,  // 30: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	1,  // 31: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	5,  // 32: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	5,  // 33: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	39, // 34: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	35, // 35: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	5,  // 36: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	14, // 37: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	6,  // 38: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	8,  // 39: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	10, // 40: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	12, // 41: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	19, // 42: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	21, // 43: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	23, // 44: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	25, // 45: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	27, // 46: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	29, // 47: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	31, // 48: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	7,  // 49: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	9,  // 50: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	11, // 51: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	13, // 52: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	20, // 53: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	22, // 54: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	24, // 55: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	26, // 56: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	28, // 57: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	30, // 58: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	32, // 59: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	49, // [49:60] is the sub-list for method output_type
-	38, // [38:49] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	36, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	37, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	36, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	3,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
+	4,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
+	2,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
+	36, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	0,  // 7: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
+	34, // 8: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	34, // 9: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	1,  // 10: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
+	38, // 11: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	38, // 12: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	1,  // 13: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	6,  // 14: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	1,  // 15: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	39, // 16: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	6,  // 17: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	35, // 18: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	38, // 19: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	15, // 20: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
+	19, // 21: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	18, // 22: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	16, // 23: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	36, // 24: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	36, // 25: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	6,  // 26: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	15, // 27: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	19, // 28: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	16, // 29: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	17, // 30: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	18, // 31: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	5,  // 32: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	1,  // 33: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	6,  // 34: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	6,  // 35: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	40, // 36: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	36, // 37: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	6,  // 38: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	15, // 39: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	7,  // 40: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	9,  // 41: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	11, // 42: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	13, // 43: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	20, // 44: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	22, // 45: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	24, // 46: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	26, // 47: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	28, // 48: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	30, // 49: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	32, // 50: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	8,  // 51: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	10, // 52: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	12, // 53: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	14, // 54: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	21, // 55: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	23, // 56: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	25, // 57: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	27, // 58: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	29, // 59: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	31, // 60: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	33, // 61: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	51, // [51:62] is the sub-list for method output_type
+	40, // [40:51] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -2705,14 +2914,15 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_task_proto_init()
 	file_switchyard_v1_queue_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}
-	file_switchyard_v1_queue_proto_msgTypes[15].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[2].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_queue_proto_rawDesc), len(file_switchyard_v1_queue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -100,6 +100,8 @@ const (
 	TaskState_TASK_STATE_CANCELLED TaskState = 7
 	// Dropped because its time to live ended. Remembered as long as COMPLETED.
 	TaskState_TASK_STATE_EXPIRED TaskState = 8
+	// Waiting for other tasks; see HoldReason.
+	TaskState_TASK_STATE_HELD TaskState = 9
 )
 
 // Enum value maps for TaskState.
@@ -114,6 +116,7 @@ var (
 		6: "TASK_STATE_COMPLETED",
 		7: "TASK_STATE_CANCELLED",
 		8: "TASK_STATE_EXPIRED",
+		9: "TASK_STATE_HELD",
 	}
 	TaskState_value = map[string]int32{
 		"TASK_STATE_UNSPECIFIED": 0,
@@ -125,6 +128,7 @@ var (
 		"TASK_STATE_COMPLETED":   6,
 		"TASK_STATE_CANCELLED":   7,
 		"TASK_STATE_EXPIRED":     8,
+		"TASK_STATE_HELD":        9,
 	}
 )
 
@@ -155,6 +159,126 @@ func (TaskState) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{1}
 }
 
+// HoldReason says what a held task is waiting for.
+type HoldReason int32
+
+const (
+	HoldReason_HOLD_REASON_UNSPECIFIED HoldReason = 0
+	// Its key is at its concurrency limit.
+	HoldReason_HOLD_REASON_KEY_CONCURRENCY HoldReason = 1
+	// An earlier task of its group has not ended.
+	HoldReason_HOLD_REASON_GROUP HoldReason = 2
+	// A task that it depends on, or a member of its batch, has not ended.
+	HoldReason_HOLD_REASON_DEPENDENCY HoldReason = 3
+	// The task with the same unique value has not ended.
+	HoldReason_HOLD_REASON_RUN_AGAIN HoldReason = 4
+)
+
+// Enum value maps for HoldReason.
+var (
+	HoldReason_name = map[int32]string{
+		0: "HOLD_REASON_UNSPECIFIED",
+		1: "HOLD_REASON_KEY_CONCURRENCY",
+		2: "HOLD_REASON_GROUP",
+		3: "HOLD_REASON_DEPENDENCY",
+		4: "HOLD_REASON_RUN_AGAIN",
+	}
+	HoldReason_value = map[string]int32{
+		"HOLD_REASON_UNSPECIFIED":     0,
+		"HOLD_REASON_KEY_CONCURRENCY": 1,
+		"HOLD_REASON_GROUP":           2,
+		"HOLD_REASON_DEPENDENCY":      3,
+		"HOLD_REASON_RUN_AGAIN":       4,
+	}
+)
+
+func (x HoldReason) Enum() *HoldReason {
+	p := new(HoldReason)
+	*p = x
+	return p
+}
+
+func (x HoldReason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HoldReason) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_task_proto_enumTypes[2].Descriptor()
+}
+
+func (HoldReason) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_task_proto_enumTypes[2]
+}
+
+func (x HoldReason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HoldReason.Descriptor instead.
+func (HoldReason) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
+}
+
+type Unique_Mode int32
+
+const (
+	// The same as MODE_KEEP_FIRST.
+	Unique_MODE_UNSPECIFIED Unique_Mode = 0
+	// The new task is dropped while the first one is queued or running.
+	Unique_MODE_KEEP_FIRST Unique_Mode = 1
+	// A task that has not started yet gets the new payload and headers, and keeps its place.
+	Unique_MODE_REPLACE Unique_Mode = 2
+	// Like MODE_REPLACE, and the task starts only after a quiet period.
+	Unique_MODE_DEBOUNCE Unique_Mode = 3
+	// Like MODE_REPLACE, and if a task has started, the next one is held until that one has ended.
+	Unique_MODE_RUN_AGAIN Unique_Mode = 4
+)
+
+// Enum value maps for Unique_Mode.
+var (
+	Unique_Mode_name = map[int32]string{
+		0: "MODE_UNSPECIFIED",
+		1: "MODE_KEEP_FIRST",
+		2: "MODE_REPLACE",
+		3: "MODE_DEBOUNCE",
+		4: "MODE_RUN_AGAIN",
+	}
+	Unique_Mode_value = map[string]int32{
+		"MODE_UNSPECIFIED": 0,
+		"MODE_KEEP_FIRST":  1,
+		"MODE_REPLACE":     2,
+		"MODE_DEBOUNCE":    3,
+		"MODE_RUN_AGAIN":   4,
+	}
+)
+
+func (x Unique_Mode) Enum() *Unique_Mode {
+	p := new(Unique_Mode)
+	*p = x
+	return p
+}
+
+func (x Unique_Mode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Unique_Mode) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_task_proto_enumTypes[3].Descriptor()
+}
+
+func (Unique_Mode) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_task_proto_enumTypes[3]
+}
+
+func (x Unique_Mode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Unique_Mode.Descriptor instead.
+func (Unique_Mode) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3, 0}
+}
+
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
 // backoff is initial_backoff * multiplier^(n-1), but at most max_backoff. Empty fields default to
 // the settings of the queue, then to those of the server.
@@ -168,7 +292,9 @@ type RetryPolicy struct {
 	Multiplier float64 `protobuf:"fixed64,3,opt,name=multiplier,proto3" json:"multiplier,omitempty"`
 	// Share of the backoff that is random, 0 to 1; default 0.25. The task waits for a uniformly
 	// distributed time in [backoff * (1 - jitter), backoff].
-	Jitter        *float64 `protobuf:"fixed64,4,opt,name=jitter,proto3,oneof" json:"jitter,omitempty"`
+	Jitter *float64 `protobuf:"fixed64,4,opt,name=jitter,proto3,oneof" json:"jitter,omitempty"`
+	// A failed task is ready again immediately. The other fields must be empty.
+	NoBackoff     bool `protobuf:"varint,5,opt,name=no_backoff,json=noBackoff,proto3" json:"no_backoff,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +357,13 @@ func (x *RetryPolicy) GetJitter() float64 {
 	return 0
 }
 
+func (x *RetryPolicy) GetNoBackoff() bool {
+	if x != nil {
+		return x.NoBackoff
+	}
+	return false
+}
+
 // TaskSpec is a task to add.
 type TaskSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -250,7 +383,8 @@ type TaskSpec struct {
 	// started, it is kept through all retries. Empty: the queue's setting, by default never. A task
 	// whose run_at is later than that is rejected.
 	TimeToLive *durationpb.Duration `protobuf:"bytes,6,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
-	// Number of attempts before the task becomes dead. 0: the queue's setting, by default 25.
+	// Number of attempts before the task becomes dead. 0: the queue's setting, by default 25. -1:
+	// unlimited.
 	MaxAttempts int32        `protobuf:"varint,7,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	Retry       *RetryPolicy `protobuf:"bytes,8,opt,name=retry,proto3" json:"retry,omitempty"`
 	// Lease time, unless the poll sets one. Empty: the queue's setting, by default 30 s.
@@ -267,9 +401,24 @@ type TaskSpec struct {
 	PayloadFormat *PayloadFormat `protobuf:"varint,13,opt,name=payload_format,json=payloadFormat,proto3,enum=switchyard.v1.PayloadFormat,oneof" json:"payload_format,omitempty"`
 	// How long after its arrival at the server the task can start. Unlike run_at, this does not depend
 	// on the clock of the producer. If both are set, the later time applies.
-	Delay         *durationpb.Duration `protobuf:"bytes,14,opt,name=delay,proto3" json:"delay,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Delay *durationpb.Duration `protobuf:"bytes,14,opt,name=delay,proto3" json:"delay,omitempty"`
+	// What the task works on, such as a customer; at most 255 bytes. Tasks with the same key share the
+	// queue's key_concurrency and, in an ordered queue, form a group.
+	Key string `protobuf:"bytes,15,opt,name=key,proto3" json:"key,omitempty"`
+	// Merges the task with another one that has the same key and unique value.
+	Unique *Unique `protobuf:"bytes,16,opt,name=unique,proto3" json:"unique,omitempty"`
+	// The task is held until all of these are completed; at most 1000. An unknown task is refused.
+	After []*TaskRef `protobuf:"bytes,17,rep,name=after,proto3" json:"after,omitempty"`
+	// Makes this the final task of a batch, which is held until so many members are completed. Add it
+	// before the members. -1: the size is set later, by CloseBatch.
+	BatchSize int64 `protobuf:"varint,18,opt,name=batch_size,json=batchSize,proto3" json:"batch_size,omitempty"`
+	// Makes this task a member of the batch with this final task.
+	Batch *TaskRef `protobuf:"bytes,19,opt,name=batch,proto3" json:"batch,omitempty"`
+	// By default, the task becomes dead if a task that it waits for becomes dead, is cancelled or
+	// expires. With this, such a task counts as completed.
+	IgnoreFailedDependencies bool `protobuf:"varint,20,opt,name=ignore_failed_dependencies,json=ignoreFailedDependencies,proto3" json:"ignore_failed_dependencies,omitempty"`
+	unknownFields            protoimpl.UnknownFields
+	sizeCache                protoimpl.SizeCache
 }
 
 func (x *TaskSpec) Reset() {
@@ -400,6 +549,203 @@ func (x *TaskSpec) GetDelay() *durationpb.Duration {
 	return nil
 }
 
+func (x *TaskSpec) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *TaskSpec) GetUnique() *Unique {
+	if x != nil {
+		return x.Unique
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetAfter() []*TaskRef {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetBatchSize() int64 {
+	if x != nil {
+		return x.BatchSize
+	}
+	return 0
+}
+
+func (x *TaskSpec) GetBatch() *TaskRef {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetIgnoreFailedDependencies() bool {
+	if x != nil {
+		return x.IgnoreFailedDependencies
+	}
+	return false
+}
+
+// TaskRef names a task in the same namespace.
+type TaskRef struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Empty: the queue of the request.
+	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// The task's key, if it has one. Optional; it saves a search in all partitions.
+	Key           string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskRef) Reset() {
+	*x = TaskRef{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskRef) ProtoMessage() {}
+
+func (x *TaskRef) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskRef.ProtoReflect.Descriptor instead.
+func (*TaskRef) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TaskRef) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *TaskRef) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *TaskRef) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+// Unique says what happens when a task with the same key and value exists. Dead, cancelled and
+// expired tasks never count. The mode of the new task applies.
+type Unique struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 255 bytes.
+	Value string      `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
+	Mode  Unique_Mode `protobuf:"varint,2,opt,name=mode,proto3,enum=switchyard.v1.Unique_Mode" json:"mode,omitempty"`
+	// For MODE_KEEP_FIRST: the first task counts only until it starts.
+	UntilStarted bool `protobuf:"varint,3,opt,name=until_started,json=untilStarted,proto3" json:"until_started,omitempty"`
+	// For MODE_KEEP_FIRST: the first task counts for exactly this long after it was added, whether it
+	// is completed or not. Cannot be combined with until_started.
+	Window *durationpb.Duration `protobuf:"bytes,4,opt,name=window,proto3" json:"window,omitempty"`
+	// Required for MODE_DEBOUNCE: the task starts this long after the last add.
+	Debounce *durationpb.Duration `protobuf:"bytes,5,opt,name=debounce,proto3" json:"debounce,omitempty"`
+	// For MODE_DEBOUNCE: it starts at the latest this long after the first add. Empty: no limit.
+	MaxDelay      *durationpb.Duration `protobuf:"bytes,6,opt,name=max_delay,json=maxDelay,proto3" json:"max_delay,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unique) Reset() {
+	*x = Unique{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unique) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unique) ProtoMessage() {}
+
+func (x *Unique) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unique.ProtoReflect.Descriptor instead.
+func (*Unique) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Unique) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *Unique) GetMode() Unique_Mode {
+	if x != nil {
+		return x.Mode
+	}
+	return Unique_MODE_UNSPECIFIED
+}
+
+func (x *Unique) GetUntilStarted() bool {
+	if x != nil {
+		return x.UntilStarted
+	}
+	return false
+}
+
+func (x *Unique) GetWindow() *durationpb.Duration {
+	if x != nil {
+		return x.Window
+	}
+	return nil
+}
+
+func (x *Unique) GetDebounce() *durationpb.Duration {
+	if x != nil {
+		return x.Debounce
+	}
+	return nil
+}
+
+func (x *Unique) GetMaxDelay() *durationpb.Duration {
+	if x != nil {
+		return x.MaxDelay
+	}
+	return nil
+}
+
 // ItemError is the error of an item in a batch.
 type ItemError struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -417,7 +763,7 @@ type ItemError struct {
 
 func (x *ItemError) Reset() {
 	*x = ItemError{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[2]
+	mi := &file_switchyard_v1_task_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +775,7 @@ func (x *ItemError) String() string {
 func (*ItemError) ProtoMessage() {}
 
 func (x *ItemError) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[2]
+	mi := &file_switchyard_v1_task_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +788,7 @@ func (x *ItemError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemError.ProtoReflect.Descriptor instead.
 func (*ItemError) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ItemError) GetCode() int32 {
@@ -487,7 +833,7 @@ type AddTasksRequest struct {
 
 func (x *AddTasksRequest) Reset() {
 	*x = AddTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[3]
+	mi := &file_switchyard_v1_task_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -499,7 +845,7 @@ func (x *AddTasksRequest) String() string {
 func (*AddTasksRequest) ProtoMessage() {}
 
 func (x *AddTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[3]
+	mi := &file_switchyard_v1_task_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -512,7 +858,7 @@ func (x *AddTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksRequest.ProtoReflect.Descriptor instead.
 func (*AddTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AddTasksRequest) GetNamespace() string {
@@ -552,7 +898,7 @@ type AddTasksResponse struct {
 
 func (x *AddTasksResponse) Reset() {
 	*x = AddTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[4]
+	mi := &file_switchyard_v1_task_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +910,7 @@ func (x *AddTasksResponse) String() string {
 func (*AddTasksResponse) ProtoMessage() {}
 
 func (x *AddTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[4]
+	mi := &file_switchyard_v1_task_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +923,7 @@ func (x *AddTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksResponse.ProtoReflect.Descriptor instead.
 func (*AddTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AddTasksResponse) GetResults() []*AddTasksResponse_Result {
@@ -603,14 +949,17 @@ type PollTasksRequest struct {
 	// Lease time of the tasks. Empty: the lease time of each task.
 	LeaseTime *durationpb.Duration `protobuf:"bytes,6,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
 	// Polls the sticky queue of this worker.
-	StickyWorker  string `protobuf:"bytes,7,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StickyWorker string `protobuf:"bytes,7,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
+	// In an ordered queue: how many consecutive tasks of one key the poll may get. 0 means 1. The key
+	// delivers nothing more until all of their leases have ended.
+	MaxTasksPerKey int32 `protobuf:"varint,9,opt,name=max_tasks_per_key,json=maxTasksPerKey,proto3" json:"max_tasks_per_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	mi := &file_switchyard_v1_task_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +971,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	mi := &file_switchyard_v1_task_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +984,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PollTasksRequest) GetNamespace() string {
@@ -694,6 +1043,13 @@ func (x *PollTasksRequest) GetStickyWorker() string {
 	return ""
 }
 
+func (x *PollTasksRequest) GetMaxTasksPerKey() int32 {
+	if x != nil {
+		return x.MaxTasksPerKey
+	}
+	return 0
+}
+
 // LeasedTask is a task that a worker holds until lease_deadline.
 type LeasedTask struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -715,13 +1071,16 @@ type LeasedTask struct {
 	FairnessKey string `protobuf:"bytes,12,opt,name=fairness_key,json=fairnessKey,proto3" json:"fairness_key,omitempty"`
 	// As it was added.
 	PayloadFormat *PayloadFormat `protobuf:"varint,13,opt,name=payload_format,json=payloadFormat,proto3,enum=switchyard.v1.PayloadFormat,oneof" json:"payload_format,omitempty"`
+	Key           string         `protobuf:"bytes,14,opt,name=key,proto3" json:"key,omitempty"`
+	// As in AddTasksResponse.
+	Sequence      uint64 `protobuf:"varint,15,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeasedTask) Reset() {
 	*x = LeasedTask{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	mi := &file_switchyard_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +1092,7 @@ func (x *LeasedTask) String() string {
 func (*LeasedTask) ProtoMessage() {}
 
 func (x *LeasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	mi := &file_switchyard_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -746,7 +1105,7 @@ func (x *LeasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedTask.ProtoReflect.Descriptor instead.
 func (*LeasedTask) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LeasedTask) GetId() string {
@@ -840,6 +1199,20 @@ func (x *LeasedTask) GetPayloadFormat() PayloadFormat {
 	return PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED
 }
 
+func (x *LeasedTask) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *LeasedTask) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
 type PollTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Tasks []*LeasedTask          `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
@@ -852,7 +1225,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[7]
+	mi := &file_switchyard_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +1237,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[7]
+	mi := &file_switchyard_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +1250,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PollTasksResponse) GetTasks() []*LeasedTask {
@@ -904,7 +1277,7 @@ type ItemResult struct {
 
 func (x *ItemResult) Reset() {
 	*x = ItemResult{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[8]
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -916,7 +1289,7 @@ func (x *ItemResult) String() string {
 func (*ItemResult) ProtoMessage() {}
 
 func (x *ItemResult) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[8]
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -929,7 +1302,7 @@ func (x *ItemResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemResult.ProtoReflect.Descriptor instead.
 func (*ItemResult) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ItemResult) GetError() *ItemError {
@@ -940,17 +1313,19 @@ func (x *ItemResult) GetError() *ItemError {
 }
 
 type CompleteTasksRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	LeaseTokens   [][]byte               `protobuf:"bytes,3,rep,name=lease_tokens,json=leaseTokens,proto3" json:"lease_tokens,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Namespace   string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue       string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	LeaseTokens [][]byte               `protobuf:"bytes,3,rep,name=lease_tokens,json=leaseTokens,proto3" json:"lease_tokens,omitempty"`
+	// Also completes a task whose lease has expired, unless it has been leased again since.
+	AcceptExpired bool `protobuf:"varint,4,opt,name=accept_expired,json=acceptExpired,proto3" json:"accept_expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CompleteTasksRequest) Reset() {
 	*x = CompleteTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[9]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -962,7 +1337,7 @@ func (x *CompleteTasksRequest) String() string {
 func (*CompleteTasksRequest) ProtoMessage() {}
 
 func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[9]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -975,7 +1350,7 @@ func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*CompleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CompleteTasksRequest) GetNamespace() string {
@@ -999,6 +1374,13 @@ func (x *CompleteTasksRequest) GetLeaseTokens() [][]byte {
 	return nil
 }
 
+func (x *CompleteTasksRequest) GetAcceptExpired() bool {
+	if x != nil {
+		return x.AcceptExpired
+	}
+	return false
+}
+
 type CompleteTasksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*ItemResult          `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -1008,7 +1390,7 @@ type CompleteTasksResponse struct {
 
 func (x *CompleteTasksResponse) Reset() {
 	*x = CompleteTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1402,7 @@ func (x *CompleteTasksResponse) String() string {
 func (*CompleteTasksResponse) ProtoMessage() {}
 
 func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1415,7 @@ func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*CompleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CompleteTasksResponse) GetResults() []*ItemResult {
@@ -1054,7 +1436,7 @@ type FailTasksRequest struct {
 
 func (x *FailTasksRequest) Reset() {
 	*x = FailTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1448,7 @@ func (x *FailTasksRequest) String() string {
 func (*FailTasksRequest) ProtoMessage() {}
 
 func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1461,7 @@ func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FailTasksRequest) GetNamespace() string {
@@ -1112,7 +1494,7 @@ type FailTasksResponse struct {
 
 func (x *FailTasksResponse) Reset() {
 	*x = FailTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1506,7 @@ func (x *FailTasksResponse) String() string {
 func (*FailTasksResponse) ProtoMessage() {}
 
 func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1519,7 @@ func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FailTasksResponse) GetResults() []*FailTasksResponse_Result {
@@ -1158,7 +1540,7 @@ type ExtendLeasesRequest struct {
 
 func (x *ExtendLeasesRequest) Reset() {
 	*x = ExtendLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1552,7 @@ func (x *ExtendLeasesRequest) String() string {
 func (*ExtendLeasesRequest) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1565,7 @@ func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ExtendLeasesRequest) GetNamespace() string {
@@ -1216,7 +1598,7 @@ type ExtendLeasesResponse struct {
 
 func (x *ExtendLeasesResponse) Reset() {
 	*x = ExtendLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1610,7 @@ func (x *ExtendLeasesResponse) String() string {
 func (*ExtendLeasesResponse) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1623,7 @@ func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
@@ -1252,17 +1634,19 @@ func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
 }
 
 type ReleaseTasksRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	LeaseTokens   [][]byte               `protobuf:"bytes,3,rep,name=lease_tokens,json=leaseTokens,proto3" json:"lease_tokens,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Namespace   string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue       string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	LeaseTokens [][]byte               `protobuf:"bytes,3,rep,name=lease_tokens,json=leaseTokens,proto3" json:"lease_tokens,omitempty"`
+	// Snoozes the tasks: they are ready again after this time.
+	Delay         *durationpb.Duration `protobuf:"bytes,4,opt,name=delay,proto3" json:"delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReleaseTasksRequest) Reset() {
 	*x = ReleaseTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1658,7 @@ func (x *ReleaseTasksRequest) String() string {
 func (*ReleaseTasksRequest) ProtoMessage() {}
 
 func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1671,7 @@ func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReleaseTasksRequest) GetNamespace() string {
@@ -1311,6 +1695,13 @@ func (x *ReleaseTasksRequest) GetLeaseTokens() [][]byte {
 	return nil
 }
 
+func (x *ReleaseTasksRequest) GetDelay() *durationpb.Duration {
+	if x != nil {
+		return x.Delay
+	}
+	return nil
+}
+
 type ReleaseTasksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*ItemResult          `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -1320,7 +1711,7 @@ type ReleaseTasksResponse struct {
 
 func (x *ReleaseTasksResponse) Reset() {
 	*x = ReleaseTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1723,7 @@ func (x *ReleaseTasksResponse) String() string {
 func (*ReleaseTasksResponse) ProtoMessage() {}
 
 func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1736,7 @@ func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
@@ -1386,13 +1777,21 @@ type Task struct {
 	FairnessWeight float32 `protobuf:"fixed32,19,opt,name=fairness_weight,json=fairnessWeight,proto3" json:"fairness_weight,omitempty"`
 	// As it was added.
 	PayloadFormat *PayloadFormat `protobuf:"varint,20,opt,name=payload_format,json=payloadFormat,proto3,enum=switchyard.v1.PayloadFormat,oneof" json:"payload_format,omitempty"`
+	Key           string         `protobuf:"bytes,21,opt,name=key,proto3" json:"key,omitempty"`
+	Unique        string         `protobuf:"bytes,22,opt,name=unique,proto3" json:"unique,omitempty"`
+	// As in AddTasksResponse.
+	Sequence uint64 `protobuf:"varint,23,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// For HELD.
+	HeldBy HoldReason `protobuf:"varint,24,opt,name=held_by,json=heldBy,proto3,enum=switchyard.v1.HoldReason" json:"held_by,omitempty"`
+	// Number of dependencies and batch members that have not ended; -1 for a batch that is still open.
+	WaitingFor    int64 `protobuf:"varint,25,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1803,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1816,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Task) GetId() string {
@@ -1560,18 +1959,55 @@ func (x *Task) GetPayloadFormat() PayloadFormat {
 	return PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED
 }
 
+func (x *Task) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Task) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *Task) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *Task) GetHeldBy() HoldReason {
+	if x != nil {
+		return x.HeldBy
+	}
+	return HoldReason_HOLD_REASON_UNSPECIFIED
+}
+
+func (x *Task) GetWaitingFor() int64 {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return 0
+}
+
 type GetTaskRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The task's key, if it has one. Optional; it saves a search in all partitions.
+	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +2019,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +2032,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -1620,6 +2056,13 @@ func (x *GetTaskRequest) GetId() string {
 	return ""
 }
 
+func (x *GetTaskRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type GetTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -1629,7 +2072,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1641,7 +2084,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1654,7 +2097,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -1665,17 +2108,19 @@ func (x *GetTaskResponse) GetTask() *Task {
 }
 
 type CancelTaskRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The task's key, if it has one. Optional; it saves a search in all partitions.
+	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +2132,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +2145,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -1724,6 +2169,13 @@ func (x *CancelTaskRequest) GetId() string {
 	return ""
 }
 
+func (x *CancelTaskRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type CancelTaskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// State of the task before it was cancelled.
@@ -1734,7 +2186,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +2198,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +2211,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -1771,17 +2223,22 @@ func (x *CancelTaskResponse) GetState() TaskState {
 
 type AddTasksResponse_Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The task that stands for this one: itself, unless merged is set.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// An earlier request has added the task.
-	AlreadyAdded  bool       `protobuf:"varint,2,opt,name=already_added,json=alreadyAdded,proto3" json:"already_added,omitempty"`
-	Error         *ItemError `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	AlreadyAdded bool       `protobuf:"varint,2,opt,name=already_added,json=alreadyAdded,proto3" json:"already_added,omitempty"`
+	Error        *ItemError `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// No task was added, because another one has the same unique value.
+	Merged bool `protobuf:"varint,4,opt,name=merged,proto3" json:"merged,omitempty"`
+	// For tasks with a key: grows with each task of the key, with gaps.
+	Sequence      uint64 `protobuf:"varint,5,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1793,7 +2250,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1806,7 +2263,7 @@ func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AddTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{4, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6, 0}
 }
 
 func (x *AddTasksResponse_Result) GetId() string {
@@ -1830,6 +2287,20 @@ func (x *AddTasksResponse_Result) GetError() *ItemError {
 	return nil
 }
 
+func (x *AddTasksResponse_Result) GetMerged() bool {
+	if x != nil {
+		return x.Merged
+	}
+	return false
+}
+
+func (x *AddTasksResponse_Result) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
 type FailTasksRequest_Failure struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
@@ -1846,7 +2317,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +2329,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +2342,7 @@ func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest_Failure.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest_Failure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13, 0}
 }
 
 func (x *FailTasksRequest_Failure) GetLeaseToken() []byte {
@@ -1915,7 +2386,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2398,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2411,7 @@ func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14, 0}
 }
 
 func (x *FailTasksResponse_Result) GetState() TaskState {
@@ -1975,7 +2446,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1987,7 +2458,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2000,7 +2471,7 @@ func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest_Extension.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest_Extension) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15, 0}
 }
 
 func (x *ExtendLeasesRequest_Extension) GetLeaseToken() []byte {
@@ -2027,7 +2498,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2510,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2523,7 @@ func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse_Result.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16, 0}
 }
 
 func (x *ExtendLeasesResponse_Result) GetLeaseDeadline() *timestamppb.Timestamp {
@@ -2073,7 +2544,7 @@ var File_switchyard_v1_task_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
-	"\x18switchyard/v1/task.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\x01\n" +
+	"\x18switchyard/v1/task.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf4\x01\n" +
 	"\vRetryPolicy\x12B\n" +
 	"\x0finitial_backoff\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x0einitialBackoff\x12:\n" +
 	"\vmax_backoff\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -2081,8 +2552,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"multiplier\x18\x03 \x01(\x01R\n" +
 	"multiplier\x12\x1b\n" +
-	"\x06jitter\x18\x04 \x01(\x01H\x00R\x06jitter\x88\x01\x01B\t\n" +
-	"\a_jitter\"\xb9\x05\n" +
+	"\x06jitter\x18\x04 \x01(\x01H\x00R\x06jitter\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"no_backoff\x18\x05 \x01(\bR\tnoBackoffB\t\n" +
+	"\a_jitter\"\xb3\a\n" +
 	"\bTaskSpec\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -2100,11 +2573,35 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\ffairness_key\x18\v \x01(\tR\vfairnessKey\x12'\n" +
 	"\x0ffairness_weight\x18\f \x01(\x02R\x0efairnessWeight\x12H\n" +
 	"\x0epayload_format\x18\r \x01(\x0e2\x1c.switchyard.v1.PayloadFormatH\x00R\rpayloadFormat\x88\x01\x01\x12/\n" +
-	"\x05delay\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x05delay\x1a:\n" +
+	"\x05delay\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12\x10\n" +
+	"\x03key\x18\x0f \x01(\tR\x03key\x12-\n" +
+	"\x06unique\x18\x10 \x01(\v2\x15.switchyard.v1.UniqueR\x06unique\x12,\n" +
+	"\x05after\x18\x11 \x03(\v2\x16.switchyard.v1.TaskRefR\x05after\x12\x1d\n" +
+	"\n" +
+	"batch_size\x18\x12 \x01(\x03R\tbatchSize\x12,\n" +
+	"\x05batch\x18\x13 \x01(\v2\x16.switchyard.v1.TaskRefR\x05batch\x12<\n" +
+	"\x1aignore_failed_dependencies\x18\x14 \x01(\bR\x18ignoreFailedDependencies\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_payload_format\"\x8d\x01\n" +
+	"\x0f_payload_format\"A\n" +
+	"\aTaskRef\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\"\x81\x03\n" +
+	"\x06Unique\x12\x14\n" +
+	"\x05value\x18\x01 \x01(\tR\x05value\x12.\n" +
+	"\x04mode\x18\x02 \x01(\x0e2\x1a.switchyard.v1.Unique.ModeR\x04mode\x12#\n" +
+	"\runtil_started\x18\x03 \x01(\bR\funtilStarted\x121\n" +
+	"\x06window\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06window\x125\n" +
+	"\bdebounce\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\bdebounce\x126\n" +
+	"\tmax_delay\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\bmaxDelay\"j\n" +
+	"\x04Mode\x12\x14\n" +
+	"\x10MODE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fMODE_KEEP_FIRST\x10\x01\x12\x10\n" +
+	"\fMODE_REPLACE\x10\x02\x12\x11\n" +
+	"\rMODE_DEBOUNCE\x10\x03\x12\x12\n" +
+	"\x0eMODE_RUN_AGAIN\x10\x04\"\x8d\x01\n" +
 	"\tItemError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -2115,13 +2612,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12-\n" +
 	"\x05tasks\x18\x03 \x03(\v2\x17.switchyard.v1.TaskSpecR\x05tasks\x12#\n" +
-	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"\xc3\x01\n" +
+	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"\xf8\x01\n" +
 	"\x10AddTasksResponse\x12@\n" +
-	"\aresults\x18\x01 \x03(\v2&.switchyard.v1.AddTasksResponse.ResultR\aresults\x1am\n" +
+	"\aresults\x18\x01 \x03(\v2&.switchyard.v1.AddTasksResponse.ResultR\aresults\x1a\xa1\x01\n" +
 	"\x06Result\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\ralready_added\x18\x02 \x01(\bR\falreadyAdded\x12.\n" +
-	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xb7\x02\n" +
+	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\x12\x16\n" +
+	"\x06merged\x18\x04 \x01(\bR\x06merged\x12\x1a\n" +
+	"\bsequence\x18\x05 \x01(\x04R\bsequence\"\xe2\x02\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -2131,7 +2630,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04wait\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x128\n" +
 	"\n" +
 	"lease_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12#\n" +
-	"\rsticky_worker\x18\a \x01(\tR\fstickyWorker\"\xdb\x04\n" +
+	"\rsticky_worker\x18\a \x01(\tR\fstickyWorker\x12)\n" +
+	"\x11max_tasks_per_key\x18\t \x01(\x05R\x0emaxTasksPerKey\"\x89\x05\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -2149,7 +2649,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	" \x01(\tR\tlastError\x12\x1a\n" +
 	"\bpriority\x18\v \x01(\x05R\bpriority\x12!\n" +
 	"\ffairness_key\x18\f \x01(\tR\vfairnessKey\x12H\n" +
-	"\x0epayload_format\x18\r \x01(\x0e2\x1c.switchyard.v1.PayloadFormatH\x00R\rpayloadFormat\x88\x01\x01\x1a:\n" +
+	"\x0epayload_format\x18\r \x01(\x0e2\x1c.switchyard.v1.PayloadFormatH\x00R\rpayloadFormat\x88\x01\x01\x12\x10\n" +
+	"\x03key\x18\x0e \x01(\tR\x03key\x12\x1a\n" +
+	"\bsequence\x18\x0f \x01(\x04R\bsequence\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -2160,11 +2662,12 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"serverTime\"<\n" +
 	"\n" +
 	"ItemResult\x12.\n" +
-	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"m\n" +
+	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\x94\x01\n" +
 	"\x14CompleteTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
-	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\"L\n" +
+	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\x12%\n" +
+	"\x0eaccept_expired\x18\x04 \x01(\bR\racceptExpired\"L\n" +
 	"\x15CompleteTasksResponse\x123\n" +
 	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xaf\x02\n" +
 	"\x10FailTasksRequest\x12\x1c\n" +
@@ -2199,13 +2702,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2*.switchyard.v1.ExtendLeasesResponse.ResultR\aresults\x1a{\n" +
 	"\x06Result\x12A\n" +
 	"\x0elease_deadline\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\rleaseDeadline\x12.\n" +
-	"\x05error\x18\x02 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"l\n" +
+	"\x05error\x18\x02 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\x9d\x01\n" +
 	"\x13ReleaseTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
-	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\"K\n" +
+	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\x12/\n" +
+	"\x05delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"K\n" +
 	"\x14ReleaseTasksResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\x87\a\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xa2\b\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -2229,27 +2733,35 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\bpriority\x18\x11 \x01(\x05R\bpriority\x12!\n" +
 	"\ffairness_key\x18\x12 \x01(\tR\vfairnessKey\x12'\n" +
 	"\x0ffairness_weight\x18\x13 \x01(\x02R\x0efairnessWeight\x12H\n" +
-	"\x0epayload_format\x18\x14 \x01(\x0e2\x1c.switchyard.v1.PayloadFormatH\x00R\rpayloadFormat\x88\x01\x01\x1a:\n" +
+	"\x0epayload_format\x18\x14 \x01(\x0e2\x1c.switchyard.v1.PayloadFormatH\x00R\rpayloadFormat\x88\x01\x01\x12\x10\n" +
+	"\x03key\x18\x15 \x01(\tR\x03key\x12\x16\n" +
+	"\x06unique\x18\x16 \x01(\tR\x06unique\x12\x1a\n" +
+	"\bsequence\x18\x17 \x01(\x04R\bsequence\x122\n" +
+	"\aheld_by\x18\x18 \x01(\x0e2\x19.switchyard.v1.HoldReasonR\x06heldBy\x12\x1f\n" +
+	"\vwaiting_for\x18\x19 \x01(\x03R\n" +
+	"waitingFor\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_payload_format\"T\n" +
+	"\x0f_payload_format\"f\n" +
 	"\x0eGetTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\":\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\":\n" +
 	"\x0fGetTaskResponse\x12'\n" +
-	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"W\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"i\n" +
 	"\x11CancelTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"D\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\"D\n" +
 	"\x12CancelTaskResponse\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state*a\n" +
 	"\rPayloadFormat\x12\x1e\n" +
 	"\x1aPAYLOAD_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13PAYLOAD_FORMAT_TEXT\x10\x01\x12\x17\n" +
-	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\xe6\x01\n" +
+	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\xfb\x01\n" +
 	"\tTaskState\x12\x1a\n" +
 	"\x16TASK_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12TASK_STATE_DELAYED\x10\x01\x12\x14\n" +
@@ -2259,7 +2771,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fTASK_STATE_DEAD\x10\x05\x12\x18\n" +
 	"\x14TASK_STATE_COMPLETED\x10\x06\x12\x18\n" +
 	"\x14TASK_STATE_CANCELLED\x10\a\x12\x16\n" +
-	"\x12TASK_STATE_EXPIRED\x10\b2\xa5\x05\n" +
+	"\x12TASK_STATE_EXPIRED\x10\b\x12\x13\n" +
+	"\x0fTASK_STATE_HELD\x10\t*\x98\x01\n" +
+	"\n" +
+	"HoldReason\x12\x1b\n" +
+	"\x17HOLD_REASON_UNSPECIFIED\x10\x00\x12\x1f\n" +
+	"\x1bHOLD_REASON_KEY_CONCURRENCY\x10\x01\x12\x15\n" +
+	"\x11HOLD_REASON_GROUP\x10\x02\x12\x1a\n" +
+	"\x16HOLD_REASON_DEPENDENCY\x10\x03\x12\x19\n" +
+	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xa5\x05\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -2283,111 +2803,124 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_task_proto_rawDescData
 }
 
-var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(TaskState)(0),                        // 1: switchyard.v1.TaskState
-	(*RetryPolicy)(nil),                   // 2: switchyard.v1.RetryPolicy
-	(*TaskSpec)(nil),                      // 3: switchyard.v1.TaskSpec
-	(*ItemError)(nil),                     // 4: switchyard.v1.ItemError
-	(*AddTasksRequest)(nil),               // 5: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),              // 6: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),              // 7: switchyard.v1.PollTasksRequest
-	(*LeasedTask)(nil),                    // 8: switchyard.v1.LeasedTask
-	(*PollTasksResponse)(nil),             // 9: switchyard.v1.PollTasksResponse
-	(*ItemResult)(nil),                    // 10: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 11: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 12: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 13: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 14: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 15: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 16: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 17: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 18: switchyard.v1.ReleaseTasksResponse
-	(*Task)(nil),                          // 19: switchyard.v1.Task
-	(*GetTaskRequest)(nil),                // 20: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 21: switchyard.v1.GetTaskResponse
-	(*CancelTaskRequest)(nil),             // 22: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 23: switchyard.v1.CancelTaskResponse
-	nil,                                   // 24: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 25: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 26: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 27: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 28: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 29: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 30: switchyard.v1.ExtendLeasesResponse.Result
-	nil,                                   // 31: switchyard.v1.Task.HeadersEntry
-	(*durationpb.Duration)(nil),           // 32: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 33: google.protobuf.Timestamp
+	(HoldReason)(0),                       // 2: switchyard.v1.HoldReason
+	(Unique_Mode)(0),                      // 3: switchyard.v1.Unique.Mode
+	(*RetryPolicy)(nil),                   // 4: switchyard.v1.RetryPolicy
+	(*TaskSpec)(nil),                      // 5: switchyard.v1.TaskSpec
+	(*TaskRef)(nil),                       // 6: switchyard.v1.TaskRef
+	(*Unique)(nil),                        // 7: switchyard.v1.Unique
+	(*ItemError)(nil),                     // 8: switchyard.v1.ItemError
+	(*AddTasksRequest)(nil),               // 9: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),              // 10: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),              // 11: switchyard.v1.PollTasksRequest
+	(*LeasedTask)(nil),                    // 12: switchyard.v1.LeasedTask
+	(*PollTasksResponse)(nil),             // 13: switchyard.v1.PollTasksResponse
+	(*ItemResult)(nil),                    // 14: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 15: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 16: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 17: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 18: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 19: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 20: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 21: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 22: switchyard.v1.ReleaseTasksResponse
+	(*Task)(nil),                          // 23: switchyard.v1.Task
+	(*GetTaskRequest)(nil),                // 24: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 25: switchyard.v1.GetTaskResponse
+	(*CancelTaskRequest)(nil),             // 26: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 27: switchyard.v1.CancelTaskResponse
+	nil,                                   // 28: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 29: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 30: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 31: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 32: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 33: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 34: switchyard.v1.ExtendLeasesResponse.Result
+	nil,                                   // 35: switchyard.v1.Task.HeadersEntry
+	(*durationpb.Duration)(nil),           // 36: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 37: google.protobuf.Timestamp
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	32, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	32, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	24, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	33, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	32, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
-	2,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	32, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	36, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	36, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	28, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	37, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	36, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	4,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
+	36, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	32, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
-	32, // 9: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	3,  // 10: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	25, // 11: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	32, // 12: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	32, // 13: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	26, // 14: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	33, // 15: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	33, // 16: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
-	0,  // 17: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	8,  // 18: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	33, // 19: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	4,  // 20: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	10, // 21: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	27, // 22: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	28, // 23: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	29, // 24: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	30, // 25: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	10, // 26: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	31, // 27: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	1,  // 28: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	33, // 29: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	33, // 30: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	33, // 31: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	33, // 32: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	33, // 33: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,  // 34: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	19, // 35: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	1,  // 36: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,  // 37: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	32, // 38: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 39: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	33, // 40: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	4,  // 41: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	32, // 42: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	33, // 43: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	4,  // 44: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	5,  // 45: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	7,  // 46: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	11, // 47: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	13, // 48: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	15, // 49: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	17, // 50: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	20, // 51: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	22, // 52: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	6,  // 53: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	9,  // 54: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	12, // 55: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	14, // 56: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	16, // 57: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	18, // 58: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	21, // 59: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	23, // 60: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	53, // [53:61] is the sub-list for method output_type
-	45, // [45:53] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	36, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	7,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
+	6,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
+	6,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
+	3,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
+	36, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	36, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	36, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	36, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	5,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	29, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	36, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	36, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	30, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	37, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	37, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	0,  // 24: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
+	12, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	37, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	8,  // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	14, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	31, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	32, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	33, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	34, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	36, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	14, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	35, // 35: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	1,  // 36: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	37, // 37: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	37, // 38: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	37, // 39: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	37, // 40: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	37, // 41: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,  // 42: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	2,  // 43: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	23, // 44: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	1,  // 45: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	8,  // 46: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	36, // 47: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 48: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	37, // 49: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	8,  // 50: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	36, // 51: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	37, // 52: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	8,  // 53: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	9,  // 54: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	11, // 55: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	15, // 56: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	17, // 57: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	19, // 58: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	21, // 59: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	24, // 60: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	26, // 61: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	10, // 62: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	13, // 63: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	16, // 64: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	18, // 65: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	20, // 66: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	22, // 67: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	25, // 68: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	27, // 69: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	62, // [62:70] is the sub-list for method output_type
+	54, // [54:62] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -2397,15 +2930,15 @@ func file_switchyard_v1_task_proto_init() {
 	}
 	file_switchyard_v1_task_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[6].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[17].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[8].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   30,
+			NumEnums:      4,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
