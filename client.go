@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/resolver"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	_ "github.com/switchyard-dev/switchyard/balance/grpcbalance" // several addresses are balanced with it
+	"github.com/switchyard-dev/switchyard/balance/grpcbalance"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
@@ -55,7 +55,8 @@ type Client struct {
 // Dial returns a client for the server at target. The target is "host:port", a
 // comma-separated list of these, or any target that grpc-go supports
 // ("dns:///name:port", "unix:/path"). Calls are balanced over the addresses
-// of a list or of a "dns:///" target.
+// of a list or of a "dns:///" target, and leave one that goes silent after
+// about 5 s if another one answers.
 //
 // Dial does not wait for the connection. It only fails if an option is invalid.
 func Dial(target string, opts ...DialOption) (*Client, error) {
@@ -76,7 +77,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		creds = certs.Credentials(o.tls)
 	}
 	grpcOpts := []grpc.DialOption{
-		grpc.WithTransportCredentials(creds),
+		grpc.WithTransportCredentials(grpcbalance.WithFailover(creds)),
 		grpc.WithUserAgent("switchyard-go"),
 		// Windows of a fixed, large size: batches never wait for a window update.
 		grpc.WithInitialWindowSize(8 << 20),
@@ -114,7 +115,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		grpcOpts = append(grpcOpts, grpc.WithResolvers(listResolver{}))
 	}
 	if strings.HasPrefix(target, listScheme+":/") || strings.HasPrefix(target, "dns:/") {
-		grpcOpts = append(grpcOpts, grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"switchyard_p2c_least_loaded":{}}]}`))
+		grpcOpts = append(grpcOpts, grpc.WithDefaultServiceConfig(balanced))
 	}
 	conn, err := grpc.NewClient(target, append(grpcOpts, o.grpc...)...)
 	if err != nil {
@@ -139,6 +140,10 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	}
 	return c, nil
 }
+
+// balanced is the service config for several addresses. It has pings, because gRPC's keepalive
+// cannot be shorter than 10 s and would cut off a lone server too.
+const balanced = `{"loadBalancingConfig":[{"switchyard_p2c_least_loaded":{"ping":{"interval":"2s","timeout":"3s"}}}]}`
 
 // urlSchemes are what people put before an address by habit. Other schemes may
 // belong to a resolver that is passed with WithGRPC.

@@ -219,6 +219,9 @@ func (p *rateByCount) CatchUp(successes uint64, _, _ time.Duration) {
 // parts is into how many pieces the window of request counts is cut.
 const parts = 5
 
+// part returns the index of a slice's count. A clock can be negative, as it is under testing/synctest.
+func part(slice int64) int64 { return (slice%parts + parts) % parts }
+
 type rateByTime struct {
 	record
 	required float64
@@ -242,10 +245,10 @@ func (p *rateByTime) observe(now time.Duration, x float64) {
 	default:
 		for p.slice < slice {
 			p.slice++
-			p.counts[p.slice%parts] = 0
+			p.counts[part(p.slice)] = 0
 		}
 	}
-	p.counts[p.slice%parts]++
+	p.counts[part(p.slice)]++
 	if !p.started {
 		p.started, p.rate = true, x
 		p.last = now
@@ -293,7 +296,7 @@ func (p *rateByTime) CatchUp(successes uint64, then, now time.Duration) {
 		// The part of [then, now] that lies in the slice i parts ago.
 		number := int64(now/slice) - int64(i)
 		from, to := max(then, time.Duration(number)*slice), min(now, time.Duration(number+1)*slice)
-		if number < 0 || to <= from {
+		if to <= from {
 			break
 		}
 		if number > p.slice {
@@ -301,11 +304,11 @@ func (p *rateByTime) CatchUp(successes uint64, then, now time.Duration) {
 				p.counts = [parts]int{}
 			}
 			for s := max(p.slice+1, number-parts+1); s <= number; s++ {
-				p.counts[s%parts] = 0
+				p.counts[part(s)] = 0
 			}
 			p.slice = number
 		}
-		p.counts[number%parts] += int(math.Round(float64(min(successes, 1<<30)) * float64(to-from) / float64(elapsed)))
+		p.counts[part(number)] += int(math.Round(float64(min(successes, 1<<30)) * float64(to-from) / float64(elapsed)))
 	}
 }
 

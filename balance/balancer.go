@@ -154,6 +154,10 @@ func (b *Balancer) apply(endpoints []Endpoint) {
 	b.listed = endpoints
 	next := make([]*Node, 0, len(endpoints))
 	byID := make(map[identity]*Node, len(endpoints))
+	byAddress := make(map[string]*Node, len(b.nodes))
+	for _, n := range b.nodes {
+		byAddress[n.Address()] = n
+	}
 	var added []*Node
 	changed := false
 	for _, e := range endpoints {
@@ -162,7 +166,8 @@ func (b *Balancer) apply(endpoints []Endpoint) {
 		}
 		n := b.byID[e.id()]
 		if n == nil {
-			n = b.newNode(e)
+			n = b.newNode(e, byAddress[e.Address])
+			byAddress[e.Address] = n
 			added = append(added, n)
 		} else if n.weight != e.Weight {
 			n.weight = e.Weight
@@ -212,9 +217,16 @@ func (b *Balancer) apply(endpoints []Endpoint) {
 	}
 }
 
-func (b *Balancer) newNode(e Endpoint) *Node {
+// newNode creates a node. replica is another node with the same address, or nil.
+func (b *Balancer) newNode(e Endpoint, replica *Node) *Node {
 	n := &Node{b: b, endpoint: e, weight: e.Weight, token: uint32(b.config.Rand() >> 32)}
 	n.health.link = Open
+	n.probationEnd.Store(never)
+	if replica != nil {
+		n.join(replica)
+		return n
+	}
+	n.mu, n.health.verdict = new(sync.Mutex), &verdict{replicas: []*Node{n}}
 	if b.judges {
 		now := b.config.Clock()
 		if b.config.Accrual != nil {

@@ -30,7 +30,7 @@ func (m LoadMetric) String() string {
 // PanicMode is the number of draws that Pick makes to find an open endpoint.
 // After that, it uses the next draw regardless of health. With two choices per
 // draw and a share u of unhealthy endpoints, this happens with probability
-// u^(2·mode).
+// u^(2·mode). An endpoint that fails its pings is used only if none is open.
 type PanicMode int
 
 const (

@@ -31,13 +31,8 @@ const (
 
 // health is the slow part of a node, under its mutex.
 type health struct {
-	link        Status // what SetStatus said
-	life        life
-	term        uint8         // modulo 64 in the node's word
-	until       time.Duration // when dead: the end of the ejection
-	unreachable bool          // when not alive: because no connection could be made
-	attempts    int           // failed connections in a row
-	policy      FailurePolicy // nil: no failure accrual
+	*verdict
+	link Status // what SetStatus said
 
 	pinging bool // a ping is in progress
 	silent  bool // the last ping failed
@@ -45,8 +40,20 @@ type health struct {
 	// These come from RecordConnect and are used only for statistics.
 	failedConnects   int
 	unreachableSince time.Duration
+}
 
-	// Since when, and after how many successes, the node has been clean: nothing
+// verdict is what requests have shown about a server. The replicas of an address share it, or each
+// of them would have to fail requests of its own to learn the same.
+type verdict struct {
+	replicas    []*Node // replaced, never changed
+	life        life
+	term        uint8         // modulo 64 in the node's word
+	until       time.Duration // when dead: the end of the ejection
+	unreachable bool          // when not alive: because no connection could be made
+	attempts    int           // failed connections in a row
+	policy      FailurePolicy // nil: no failure accrual
+
+	// Since when, and after how many successes, the server has been clean: nothing
 	// that a success would change. Then Done does not come here with successes.
 	cleanSince time.Duration
 	cleanFrom  uint64
@@ -75,16 +82,14 @@ type healthCounters struct {
 // unless another was quicker.
 func (n *Node) begin() {
 	n.mu.Lock()
-	changed := false
+	var changed []*Node
 	if n.health.life == probeOpen {
 		n.health.life = probing
 		n.b.count.probes.Add(1)
-		changed = n.publish()
+		changed = n.health.publishAll()
 	}
 	n.mu.Unlock()
-	if changed {
-		n.b.statusChanged(n)
-	}
+	n.b.statusesChanged(changed)
 }
 
 // judge takes the outcome of a request that began in the given term into the
@@ -92,20 +97,20 @@ func (n *Node) begin() {
 func (n *Node) judge(o Outcome, now time.Duration, term uint8) {
 	n.mu.Lock()
 	h := &n.health
-	if h.life == dead || term != wordTerm(n.word.Load()) {
+	if h.life == dead || term != h.term&(termMask>>termShift) {
 		n.mu.Unlock()
 		return
 	}
 	wake := time.Duration(-1)
 	if n.clean.Load() {
 		if f, ok := h.policy.(Forgiving); ok {
-			successes := n.results[Success].Load() - h.cleanFrom
+			successes := h.successes() - h.cleanFrom
 			if o == Success && successes > 0 {
 				successes--
 			}
 			f.CatchUp(successes, h.cleanSince, now)
 		}
-		n.clean.Store(false)
+		h.setClean(false)
 	}
 	switch o {
 	case Success:
@@ -118,14 +123,12 @@ func (n *Node) judge(o Outcome, now time.Duration, term uint8) {
 		wake = n.failed(o == Unreachable, now)
 	}
 	n.tidy(now)
-	changed := n.publish()
+	changed := n.health.publishAll()
 	n.mu.Unlock()
 	if wake >= 0 {
 		n.b.wakeAt(wake)
 	}
-	if changed {
-		n.b.statusChanged(n)
-	}
+	n.b.statusesChanged(changed)
 }
 
 // tidy finds out whether the node is clean.
@@ -139,8 +142,8 @@ func (n *Node) tidy(now time.Duration) {
 			return
 		}
 	}
-	h.cleanSince, h.cleanFrom = now, n.results[Success].Load()
-	n.clean.Store(true)
+	h.cleanSince, h.cleanFrom = now, h.successes()
+	h.setClean(true)
 }
 
 func (n *Node) succeeded(now time.Duration) {
@@ -218,10 +221,8 @@ func (n *Node) wake(now time.Duration) (until time.Duration, connect bool) {
 		connect = true
 		n.b.count.probes.Add(1)
 	}
-	changed := n.publish()
+	changed := n.health.publishAll()
 	n.mu.Unlock()
-	if changed {
-		n.b.statusChanged(n)
-	}
+	n.b.statusesChanged(changed)
 	return -1, connect
 }

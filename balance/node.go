@@ -85,7 +85,7 @@ type Node struct {
 	order    int       // its place in the common order; under b.mu
 	heap     heapPlace // under the lock of the heaps
 
-	mu     sync.Mutex
+	mu     *sync.Mutex // shared by the replicas of an address
 	health health
 }
 

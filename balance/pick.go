@@ -13,7 +13,7 @@ type Pick struct {
 	spare bool
 }
 
-// Spare reports whether PickAvoiding went outside the aperture, where the endpoint may not have a
+// Spare reports whether PickAvoiding may have gone outside the aperture, where the endpoint may not have a
 // connection yet.
 func (p Pick) Spare() bool { return p.spare }
 
@@ -45,12 +45,21 @@ func (b *Balancer) Pick() (Pick, error) {
 
 // PickAvoiding is like Pick, but prefers an open endpoint that is not in avoid.
 // Use it to retry a request. Other replicas of the addresses in avoid come second.
-// If an aperture has no other open address, it selects one outside.
+// If an aperture has no other open address, it selects one outside. After an endpoint on
+// probation, it prefers one that is listed.
 func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 	if len(avoid) == 0 {
 		return b.Pick()
 	}
 	now := b.beforePick()
+	if last := avoid[len(avoid)-1]; last != nil && last.onProbation() {
+		// Discovery was right about this one, so the others that it dropped are probably gone too.
+		if n := b.spare(avoid, true); n != nil {
+			if term, ok := b.acquire(n, now, false); ok {
+				return Pick{n, now, term, b.band != nil}, nil
+			}
+		}
+	}
 	d := *b.dist.Load()
 	for range b.effort {
 		if b.heaps != nil {
@@ -85,7 +94,7 @@ func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 			}
 		}
 		if b.band != nil && (best == nil || bestIsReplica) {
-			if n := b.spare(avoid); n != nil {
+			if n := b.spare(avoid, false); n != nil {
 				if term, ok := b.acquire(n, now, false); ok {
 					return Pick{n, now, term, true}, nil
 				}
@@ -100,10 +109,16 @@ func (b *Balancer) PickAvoiding(avoid []*Node) (Pick, error) {
 	return b.Pick()
 }
 
+// CanAvoid reports whether there is an open endpoint whose address is not in avoid.
+func (b *Balancer) CanAvoid(avoid []*Node) bool { return b.spare(avoid, false) != nil }
+
 // spare returns an open node whose address is not in avoid, or nil. Each client keeps to its own
 // random order, so that it needs few extra connections and all clients together spread out.
-func (b *Balancer) spare(avoid []*Node) (first *Node) {
+func (b *Balancer) spare(avoid []*Node, listedOnly bool) (first *Node) {
 	for _, n := range *b.all.Load() {
+		if listedOnly && n.onProbation() {
+			continue
+		}
 		if (first == nil || n.token < first.token) && n.Status() == Open && !slices.ContainsFunc(avoid, n.sameAddress) {
 			first = n
 		}
@@ -143,10 +158,31 @@ func (b *Balancer) draw(d distributor, now time.Duration) *Node {
 			return n
 		}
 	}
+	d = *b.dist.Load()
+	n := d.draw(now)
+	// Panic guards against a wrong suspicion, but silence is checked again with every ping.
+	if b.effort > 0 && b.config.Ping != nil && n != nil && n.silent() {
+		if open := b.anyOpen(d.entries()); open != nil {
+			return open
+		}
+	}
 	if b.heaps == nil {
 		b.count.panicked.Add(1)
 	}
-	return (*b.dist.Load()).draw(now)
+	return n
+}
+
+// anyOpen returns a random open node among entries, or nil.
+func (b *Balancer) anyOpen(entries []entry) (chosen *Node) {
+	var open uint64
+	for i := range entries {
+		if n := entries[i].node; n.Status() == Open {
+			if open++; (b.config.Rand()>>32)%open == 0 {
+				chosen = n
+			}
+		}
+	}
+	return chosen
 }
 
 // acquire counts the request on the node and returns the node's term. ok is

@@ -89,3 +89,9 @@ func (n *Node) endPing(o Outcome, began time.Duration) {
 		b.statusChanged(n)
 	}
 }
+
+func (n *Node) silent() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.health.silent
+}

@@ -34,3 +34,20 @@ func TestPing_coversTheApertureAndSilentEndpoints(t *testing.T) {
 		t.Errorf("%v, %+v", n.Status(), s)
 	}
 }
+
+func TestPing_panicAvoidsSilentEndpoints(t *testing.T) {
+	pending := map[*Node]func(Outcome){}
+	b, _ := newTest(t, Config{Ping: &Ping{Send: func(n *Node, _ time.Duration, done func(Outcome)) { pending[n] = done }}}, 10)
+	b.Tick()
+	nodes := b.Nodes()
+	for _, n := range nodes[1:] {
+		pending[n](Failure)
+	}
+	for range 100 {
+		if pick(t, b).Node() != nodes[0] {
+			t.Fatal("picked a silent endpoint")
+		}
+	}
+	pending[nodes[0]](Failure)
+	pick(t, b) // A silent one is better than none.
+}

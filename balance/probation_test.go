@@ -34,3 +34,15 @@ func TestProbation_keepsAnEndpointWhileItIsHealthy(t *testing.T) {
 		expect("closed", 0, 0)
 	}
 }
+
+func TestProbation_aRetryGoesToAListedEndpoint(t *testing.T) {
+	for name, c := range policies() {
+		c.Probation = time.Minute
+		b, _ := newTest(t, c, 30)
+		update(t, b, endpoints(1))
+		nodes := b.Nodes()
+		if p, err := b.PickAvoiding(nodes[1:2]); err != nil || p.Node() != nodes[0] {
+			t.Errorf("%s: %v, %v", name, p, err)
+		}
+	}
+}

@@ -1,6 +1,11 @@
 package balance
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
 
 func TestReplicas_aRetryPrefersAnotherAddress(t *testing.T) {
 	for _, policy := range []Policy{P2C{}, Heap{}, RoundRobin{}, Aperture{Min: 3}} {
@@ -57,5 +62,24 @@ func TestAperture_aRetryGoesOutsideRatherThanBack(t *testing.T) {
 			t.Fatalf("attempt %d: %+v, %v", i, p, err)
 		}
 		avoid = append(avoid, p.Node())
+	}
+}
+
+func TestReplicas_areEjectedAndRevivedTogether(t *testing.T) {
+	for name, c := range policies() {
+		c.Accrual = ConsecutiveFailures(5, ConstantEjectionTime(time.Minute))
+		b, clock := newTest(t, c, 0)
+		list := []Endpoint{{Address: "a"}, {Address: "a", Replica: 1}, {Address: "a", Replica: 2}}
+		update(t, b, list[:2])
+		for range 5 {
+			send(t, b, Failure)
+		}
+		update(t, b, list[1:])
+		require.Zero(t, b.Stats().Open, name)
+		clock.Add(time.Minute)
+		probe := pick(t, b)
+		require.Zero(t, b.Stats().Open, "%s: one probe is enough", name)
+		probe.Done(Success)
+		require.Equal(t, 2, b.Stats().Open, name)
 	}
 }

@@ -129,9 +129,29 @@ func policyOf(s *balance.Stats) string {
 	return s.Policy
 }
 
-// collectBalancers sends the metrics of all balancers. Prometheus refuses two samples with the same
+// balancers is the prometheus.Collector of a registry.
+type balancers struct {
+	registry  *balance.Registry
+	endpoints bool
+}
+
+func (c balancers) Describe(out chan<- *prometheus.Desc) {
+	for i := range balancerMetrics {
+		out <- balancerMetrics[i].desc
+	}
+	out <- statusDesc
+	out <- resultsDesc
+	if c.endpoints {
+		for i := range endpointMetrics {
+			out <- endpointMetrics[i].desc
+		}
+		out <- endpointResultsDesc
+	}
+}
+
+// Collect sends the metrics of all balancers. Prometheus refuses two samples with the same
 // labels, so those of balancers with the same name and policy are combined first.
-func collectBalancers(r *balance.Registry, out chan<- prometheus.Metric, endpoints bool) {
+func (c balancers) Collect(out chan<- prometheus.Metric) {
 	type sums struct {
 		values   []float64
 		statuses [3]float64
@@ -144,7 +164,7 @@ func collectBalancers(r *balance.Registry, out chan<- prometheus.Metric, endpoin
 		endpoint string
 	}
 	nodes := map[nodeKey]balance.NodeStats{}
-	for _, b := range r.Balancers() {
+	for _, b := range c.registry.Balancers() {
 		s := b.Stats()
 		key := group{label(s.Name), policyOf(&s)}
 		g := groups[key]
@@ -162,7 +182,7 @@ func collectBalancers(r *balance.Registry, out chan<- prometheus.Metric, endpoin
 		for i, n := range s.Results {
 			g.results[i] += float64(n)
 		}
-		if !endpoints {
+		if !c.endpoints {
 			continue
 		}
 		for _, n := range b.NodeStats() {

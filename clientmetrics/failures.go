@@ -22,6 +22,9 @@ var (
 	connectionLost = regexp.MustCompile(`http2: (client conn|.*GOAWAY)|connection error: [A-Z]|server closed idle connection|transport connection broken`)
 )
 
+// neverConnected matches gRPC's errors for a call that waited for a connection until its deadline.
+var neverConnected = regexp.MustCompile(`latest balancer error: |while waiting for connections to become ready`)
+
 // failureType returns the label "type" of an error. The set of values is fixed,
 // so that a server cannot create any number of time series.
 func failureType(err error) string {
@@ -33,6 +36,9 @@ func failureType(err error) string {
 		return "http_" + strconv.Itoa(response.StatusCode())
 	}
 	if s, ok := status.FromError(err); ok && s.Code() <= codes.Unauthenticated {
+		if s.Code() == codes.DeadlineExceeded && neverConnected.MatchString(s.Message()) {
+			return "connect"
+		}
 		return "grpc_" + s.Code().String()
 	}
 	op, isOp := errors.AsType[*net.OpError](err)

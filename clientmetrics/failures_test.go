@@ -109,3 +109,9 @@ func TestMetrics_showDeadlinesHedgingAndAdmission(t *testing.T) {
 		`request_failures_total{client="c",method="m",type="dropped"}`: 1,
 	})
 }
+
+func TestFailureType_waitingInVainForAConnectionIsConnect(t *testing.T) {
+	if got := failureType(status.Error(codes.DeadlineExceeded, "latest balancer error: connection refused")); got != "connect" {
+		t.Error(got)
+	}
+}

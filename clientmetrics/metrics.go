@@ -13,7 +13,6 @@ import (
 
 // Metrics is a prometheus.Collector. It is safe for concurrent use.
 type Metrics struct {
-	registry  *balance.Registry // nil: no balancers
 	endpoints bool
 
 	attempts, requests                 *prometheus.CounterVec // by class
@@ -47,10 +46,10 @@ var seconds = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1
 var perRequest = []float64{0, 1, 2, 3, 5, 10, 25}
 
 // New creates the metrics of a client. client is the value of the label
-// "client" on all metrics of retries. registry lists the balancers to include,
+// "client" on all metrics. registry lists the balancers to include,
 // and can be nil.
 func New(client string, registry *balance.Registry, options ...Option) *Metrics {
-	m := &Metrics{registry: registry}
+	m := &Metrics{}
 	for _, o := range options {
 		o(m)
 	}
@@ -86,6 +85,9 @@ func New(client string, registry *balance.Registry, options ...Option) *Metrics 
 		m.counts[c] = counter(retry.Count(c).String()+"_total", help)
 	}
 	m.balance = prometheus.NewDesc(prefix+"retry_budget", "Retries that the budget currently allows.", nil, labels)
+	if registry != nil {
+		m.all = append(m.all, prometheus.WrapCollectorWith(labels, balancers{registry, m.endpoints}))
+	}
 	return m
 }
 
@@ -197,20 +199,6 @@ func (m *Metrics) Describe(out chan<- *prometheus.Desc) {
 		c.Describe(out)
 	}
 	out <- m.balance
-	if m.registry == nil {
-		return
-	}
-	for i := range balancerMetrics {
-		out <- balancerMetrics[i].desc
-	}
-	out <- statusDesc
-	out <- resultsDesc
-	if m.endpoints {
-		for i := range endpointMetrics {
-			out <- endpointMetrics[i].desc
-		}
-		out <- endpointResultsDesc
-	}
 }
 
 // Collect implements prometheus.Collector.
@@ -227,8 +215,5 @@ func (m *Metrics) Collect(out chan<- prometheus.Metric) {
 	m.mu.Unlock()
 	if watched {
 		out <- prometheus.MustNewConstMetric(m.balance, prometheus.GaugeValue, float64(total))
-	}
-	if m.registry != nil {
-		collectBalancers(m.registry, out, m.endpoints)
 	}
 }

@@ -49,19 +49,19 @@ func TestMetrics_showBalancers(t *testing.T) {
 	if err := testutil.CollectAndCompare(m, strings.NewReader(`
 # HELP switchyard_client_balancer_load Outstanding requests.
 # TYPE switchyard_client_balancer_load gauge
-switchyard_client_balancer_load{balancer="shop",policy="p2c_peak_ewma"} 1
+switchyard_client_balancer_load{balancer="shop",client="c",policy="p2c_peak_ewma"} 1
 # HELP switchyard_client_balancer_endpoints Endpoints by status: open, busy (temporarily avoided) or closed.
 # TYPE switchyard_client_balancer_endpoints gauge
-switchyard_client_balancer_endpoints{balancer="shop",policy="p2c_peak_ewma",status="busy"} 1
-switchyard_client_balancer_endpoints{balancer="shop",policy="p2c_peak_ewma",status="closed"} 0
-switchyard_client_balancer_endpoints{balancer="shop",policy="p2c_peak_ewma",status="open"} 3
+switchyard_client_balancer_endpoints{balancer="shop",client="c",policy="p2c_peak_ewma",status="busy"} 1
+switchyard_client_balancer_endpoints{balancer="shop",client="c",policy="p2c_peak_ewma",status="closed"} 0
+switchyard_client_balancer_endpoints{balancer="shop",client="c",policy="p2c_peak_ewma",status="open"} 3
 # HELP switchyard_client_balancer_results_total Finished requests by what they indicate about the endpoint.
 # TYPE switchyard_client_balancer_results_total counter
-switchyard_client_balancer_results_total{balancer="shop",outcome="failure",policy="p2c_peak_ewma"} 0
-switchyard_client_balancer_results_total{balancer="shop",outcome="ignored",policy="p2c_peak_ewma"} 0
-switchyard_client_balancer_results_total{balancer="shop",outcome="refused",policy="p2c_peak_ewma"} 1
-switchyard_client_balancer_results_total{balancer="shop",outcome="success",policy="p2c_peak_ewma"} 0
-switchyard_client_balancer_results_total{balancer="shop",outcome="unreachable",policy="p2c_peak_ewma"} 0
+switchyard_client_balancer_results_total{balancer="shop",client="c",outcome="failure",policy="p2c_peak_ewma"} 0
+switchyard_client_balancer_results_total{balancer="shop",client="c",outcome="ignored",policy="p2c_peak_ewma"} 0
+switchyard_client_balancer_results_total{balancer="shop",client="c",outcome="refused",policy="p2c_peak_ewma"} 1
+switchyard_client_balancer_results_total{balancer="shop",client="c",outcome="success",policy="p2c_peak_ewma"} 0
+switchyard_client_balancer_results_total{balancer="shop",client="c",outcome="unreachable",policy="p2c_peak_ewma"} 0
 `), "switchyard_client_balancer_load", "switchyard_client_balancer_endpoints", "switchyard_client_balancer_results_total"); err != nil {
 		t.Error(err)
 	}
@@ -152,5 +152,15 @@ func TestDocs_listAllMetrics(t *testing.T) {
 	}
 	for name := range documented {
 		t.Errorf("docs/client.md lists %s, which does not exist", name)
+	}
+}
+
+func TestMetrics_ofSeveralClientsShareARegistry(t *testing.T) {
+	var r balance.Registry
+	newBalancer(t, &r, "a")
+	reg := prometheus.NewPedanticRegistry()
+	reg.MustRegister(New("a", &r, WithEndpoints()), New("b", &r, WithEndpoints()))
+	if n, err := testutil.GatherAndCount(reg, "switchyard_client_balancer_size"); n != 2 || err != nil {
+		t.Errorf("%d series, %v", n, err)
 	}
 }

@@ -23,6 +23,8 @@ type answer struct {
 	caller  context.Context
 	cancel  context.CancelCauseFunc
 	timeout time.Duration // of each Read; 0 means none
+	began   time.Time     // when the header arrived
+	stalled atomic.Bool   // the Read that failed took most of the time since then
 	ended   atomic.Bool
 	expired atomic.Bool
 	closed  atomic.Bool
@@ -40,6 +42,8 @@ func (a *answer) end(err error) {
 		class = retry.Ignored // The server is not to blame.
 	case a.upload.atFault(err):
 		outcome, class = balance.Ignored, retry.Failed
+	case outcome == balance.Success && overdueAt(a.caller, time.Now()) && !a.expired.Load() && !a.stalled.Load():
+		outcome, class = balance.Ignored, retry.Failed // The caller was slow, or the body is long.
 	default:
 		outcome, class = max(outcome, balance.Failure), retry.Failed
 	}
@@ -72,6 +76,7 @@ func (a *answer) Read(p []byte) (int, error) {
 	if a.timeout > 0 {
 		defer time.AfterFunc(a.timeout, a.expire).Stop()
 	}
+	before := time.Since(a.began)
 	n, err := a.ReadCloser.Read(p)
 	switch err {
 	case nil:
@@ -81,6 +86,8 @@ func (a *answer) Read(p []byte) (int, error) {
 		if a.expired.Load() {
 			err = errReadTimeout // HTTP/2 does not pass on the cause.
 		}
+		a.stalled.Store(time.Since(a.began) > 2*before && !overdueAt(a.caller, a.began.Add(before)))
+		err = asTimeout(a.caller, err)
 		a.end(err)
 	}
 	return n, err

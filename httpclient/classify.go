@@ -3,6 +3,7 @@ package httpclient
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -103,6 +104,20 @@ func retryAfter(resp *http.Response, now time.Time) time.Duration {
 	return 0
 }
 
+// pauseAfter returns how long the servers want the next attempt to wait. The Retry-After of a
+// server error is about that server, so it applies only once no other is left. That of a 429 is
+// about the caller.
+func (c *call) pauseAfter(a attempt, now time.Duration) time.Duration {
+	wait := a.wait
+	if wait > 0 && a.Response.StatusCode >= 500 {
+		c.owed, c.owedSince, wait = max(wait, c.owed-(now-c.owedSince)), now, 0
+	}
+	if c.owed > 0 && !c.t.balancer.CanAvoid(c.avoid) {
+		wait = max(wait, c.owed-(now-c.owedSince))
+	}
+	return wait
+}
+
 // unconnected tells errors of connecting from all others.
 func unconnected(err error) bool {
 	var op *net.OpError
@@ -140,6 +155,21 @@ func (e timeoutError) Error() string {
 func (timeoutError) Unwrap() error   { return context.DeadlineExceeded }
 func (timeoutError) Timeout() bool   { return true }
 func (timeoutError) Temporary() bool { return true }
+
+// overdueAt reports whether the deadline of ctx has passed at t. ctx.Err can lag behind, because
+// http.Client.Timeout also cancels the request with a timer of its own.
+func overdueAt(ctx context.Context, t time.Time) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && !t.Before(deadline)
+}
+
+// asTimeout marks an error as a timeout if the deadline of ctx has passed and it does not say so.
+func asTimeout(ctx context.Context, err error) error {
+	if !overdueAt(ctx, time.Now()) || os.IsTimeout(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", timeoutError("the request"), err)
+}
 
 // outcomeOf says what an attempt tells about its endpoint.
 func outcomeOf(r Result) balance.Outcome {

@@ -164,3 +164,55 @@ func TestTransport_closesHTTP2ConnectionsOfRemovedEndpoints(t *testing.T) {
 		})
 	}
 }
+
+func TestTransport_aCallersDeadlineCountsOnlyIfTheBodyStalls(t *testing.T) {
+	for name, c := range map[string]struct {
+		server, caller time.Duration
+		failures       uint64
+	}{"slow reader": {time.Minute, 2 * time.Second, 0}, "long body": {70 * time.Millisecond, 0, 0}, "stall": {time.Minute, 0, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			config, _ := inMemory(t, false, func(w http.ResponseWriter, _ *http.Request) {
+				for range 20 {
+					_, _ = io.WriteString(w, "x")
+					w.(http.Flusher).Flush()
+					time.Sleep(c.server)
+				}
+			})
+			_, tr, _ := newClient(t, config)
+			// Like http.Client.Timeout, a cause makes net/http return an error that is not a timeout.
+			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, io.ErrNoProgress)
+			defer cancel()
+			r, _ := http.NewRequestWithContext(ctx, "GET", "http://catalog/", nil)
+			resp, err := tr.RoundTrip(r)
+			require.NoError(t, err)
+			defer resp.Body.Close()
+			time.Sleep(c.caller)
+			_, err = io.ReadAll(resp.Body)
+			require.ErrorIs(t, err, context.DeadlineExceeded, name)
+			require.Equal(t, c.failures, tr.Balancer().Stats().Results[balance.Failure], name)
+		})
+	}
+}
+
+func TestRetryAfter_ofOneServerDoesNotHoldForOthers(t *testing.T) {
+	for code, attempts := range map[int]int{503: 2, 429: 1} {
+		c, _, rec := newClient(t, Config{Endpoints: []Endpoint{{URL: "a"}, {URL: "b"}}, Base: roundTripper(func(*http.Request) (*http.Response, error) {
+			return &http.Response{StatusCode: code, Header: http.Header{"Retry-After": {"86400"}}, Body: http.NoBody}, nil
+		})})
+		_, _, err := do(c, "GET", "")
+		require.NoError(t, err)
+		require.Len(t, rec.attempt, attempts, "status %d", code)
+	}
+}
+
+func TestPing_sparesAFullPool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config, _ := inMemory(t, false, func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) })
+		config.Base.(*http.Transport).MaxConnsPerHost = 1
+		c, tr, _ := newClient(t, config)
+		r := newRequest(t, "GET", "http://catalog/", nil)
+		go func() { _, _, _ = send(c, r) }()
+		synctest.Wait()
+		require.Equal(t, balance.Ignored, tr.ping(tr.Balancer().Nodes()[0].Value().(*pool), *r.URL, time.Second))
+	})
+}

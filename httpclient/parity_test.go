@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/balance"
-	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func serveParity(w http.ResponseWriter, r *http.Request) {
@@ -173,13 +172,4 @@ func TestStalledUpload_endsWithEveryTimeout(t *testing.T) {
 			require.True(t, os.IsTimeout(err), "%s: %v", path, err)
 		}
 	})
-}
-
-func TestPing_sparesAFullPool(t *testing.T) {
-	s := start(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	c, tr, _ := newClient(t, Config{Endpoints: urls(s), Base: &http.Transport{MaxConnsPerHost: 1}})
-	r := newRequest(t, "GET", s.URL, nil)
-	go func() { _, _, _ = send(c, r) }()
-	await.True(t, "the connection is in use", func() bool { return s.calls.Load() == 1 })
-	require.Equal(t, balance.Ignored, tr.ping(tr.Balancer().Nodes()[0].Value().(*pool), *r.URL, time.Millisecond))
 }

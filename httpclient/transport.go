@@ -88,6 +88,8 @@ type call struct {
 	observer   retry.Observer
 	avoid      []*balance.Node
 	beside     bool // an attempt that can run beside another; see detached
+
+	owed, owedSince time.Duration // the longest pause that a server has asked for; see pauseAfter
 }
 
 // detached returns the call for attempts that can outlast it. The caller may
@@ -111,6 +113,10 @@ func (c *call) run(now time.Duration) (*http.Response, error) {
 		if a.class > retry.NotRetryable && !c.source.again() {
 			a.class = retry.Failed // the body is gone
 		}
+		if a.class > retry.NotRetryable && a.node != nil {
+			c.avoid = append(c.avoid, a.node)
+			a.wait = c.pauseAfter(a, now)
+		}
 		if a.wait > maxRetryAfter && a.class > retry.NotRetryable {
 			a.class = retry.Failed
 		}
@@ -124,9 +130,6 @@ func (c *call) run(now time.Duration) (*http.Response, error) {
 			return finish(a, d)
 		}
 		discard(a.Response)
-		if a.node != nil {
-			c.avoid = append(c.avoid, a.node)
-		}
 		if ctx := c.request.Context(); !pace.Sleep(ctx, d.Wait) {
 			err := ctx.Err()
 			class := retry.Failed
@@ -385,7 +388,7 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 		_ = resp.Body.Close()
 		err = errAttemptTimeout
 	}
-	a.CallerGone = parent.Err() != nil
+	a.CallerGone = parent.Err() != nil || overdueAt(parent, time.Now())
 	if err != nil {
 		cancel(nil)
 		if timedOut {
@@ -393,6 +396,7 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 		} else if errors.Is(context.Cause(ctx), errBroken) {
 			err = errBroken
 		}
+		err = asTimeout(parent, err)
 		a.Err = err
 		a.AttemptTimeout = timedOut && own
 		a.CallerGone = a.CallerGone || timedOut && !own
@@ -425,7 +429,7 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 		p.Done(outcome)
 		return a
 	}
-	body := &answer{ReadCloser: resp.Body, pick: p, outcome: outcome, upload: a.upload, caller: parent, cancel: cancel}
+	body := &answer{ReadCloser: resp.Body, pick: p, outcome: outcome, upload: a.upload, caller: parent, cancel: cancel, began: time.Now()}
 	if w, ok := resp.Body.(io.Writer); ok {
 		resp.Body = &duplex{body, w}
 	} else {

@@ -48,3 +48,27 @@ func TestPing_sparesAFullConnection(t *testing.T) {
 		require.Zero(t, stats(t).MarkedSilent)
 	})
 }
+
+func TestDeadline_countsOnlyIfTheServerHasNotAnswered(t *testing.T) {
+	for messages := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			l := serveInMemory(t, grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
+				for range messages {
+					_ = s.SendMsg(&message{})
+				}
+				<-t.Context().Done()
+				return nil
+			}))
+			conn := grpctest.Dial(t, grpctest.Resolver("a"), config(leastLoaded, `{}`),
+				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			s, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/a/B")
+			for err == nil {
+				err = s.RecvMsg(&message{})
+			}
+			synctest.Wait()
+			require.EqualValues(t, 1-messages, stats(t).Results[balance.Failure])
+		})
+	}
+}

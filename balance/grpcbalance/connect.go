@@ -24,6 +24,7 @@ const (
 // released, or that has failed a ping, gets a new one.
 type nodeConn struct {
 	sc      balancer.SubConn
+	socket  atomic.Pointer[socket] // nil without WithFailover
 	ready   atomic.Bool
 	phase   atomic.Int32
 	settled chan struct{} // signals the end of an attempt to connect

@@ -32,7 +32,7 @@ type entry struct {
 func (e *entry) renew() error {
 	l := &nodeConn{settled: make(chan struct{}, 1), closed: make(chan struct{})}
 	//lint:ignore SA1019 Only its way to take several addresses will change; there is no other.
-	sc, err := e.lb.cc.NewSubConn(e.endpoint.Addresses, balancer.NewSubConnOptions{
+	sc, err := e.lb.cc.NewSubConn(l.tag(e.endpoint.Addresses), balancer.NewSubConnOptions{
 		HealthCheckEnabled: true,
 		StateListener:      func(s balancer.SubConnState) { e.changed(l, s) },
 	})

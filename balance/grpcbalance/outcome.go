@@ -1,8 +1,10 @@
 package grpcbalance
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/codes"
@@ -15,7 +17,7 @@ import (
 // outcomeOf says what the end of a request tells about the endpoint. Errors that
 // the request itself is to blame for, such as InvalidArgument, show a server that
 // works.
-func outcomeOf(info balancer.DoneInfo) balance.Outcome {
+func outcomeOf(ctx context.Context, info balancer.DoneInfo) balance.Outcome {
 	if info.Err == nil {
 		if !info.BytesSent {
 			// Picked, but the connection was gone before the request began.
@@ -26,7 +28,7 @@ func outcomeOf(info balancer.DoneInfo) balance.Outcome {
 	if retry.ParseSignal(info.Trailer[retry.SignalKey]) == retry.Nack {
 		return balance.Refused
 	}
-	if callersFault(info) {
+	if callersFault(info) || answeredUntilDeadline(ctx, info) {
 		return balance.Ignored
 	}
 	switch status.Code(info.Err) {
@@ -39,6 +41,17 @@ func outcomeOf(info balancer.DoneInfo) balance.Outcome {
 	default:
 		return balance.Success
 	}
+}
+
+// answeredUntilDeadline reports whether the call's deadline ended an answer that had begun, which is
+// how many streams are meant to end. The timeouts of grpcretry's streams come before the deadline.
+func answeredUntilDeadline(ctx context.Context, info balancer.DoneInfo) bool {
+	// A trailer has a content type only if the server has sent nothing else.
+	if status.Code(info.Err) != codes.DeadlineExceeded || !info.BytesReceived || len(info.Trailer["content-type"]) > 0 {
+		return false
+	}
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) <= 0
 }
 
 // callersFault reports whether gRPC failed the call because of the caller's messages, metadata or

@@ -1,6 +1,7 @@
 package grpcbalance
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -64,7 +65,7 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 			if attempt != nil {
 				attempt.Chosen(pick.Node())
 			}
-			return balancer.PickResult{SubConn: l.sc, Done: done(pick, attempt)}, nil
+			return balancer.PickResult{SubConn: l.sc, Done: done(info.Ctx, pick, attempt)}, nil
 		}
 		// The balancer does not know that gRPC has lost this connection. The request must not count
 		// against the endpoint.
@@ -94,6 +95,7 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 // request is a call in progress. A closure would cost an allocation per pick,
 // so requests are reused, which is safe because gRPC reports each end once.
 type request struct {
+	ctx     context.Context
 	pick    balance.Pick
 	attempt *retry.Attempt
 	done    func(balancer.DoneInfo) // the method finish
@@ -102,22 +104,22 @@ type request struct {
 var requests sync.Pool
 
 // done returns the function with which gRPC reports the end of a call.
-func done(pick balance.Pick, attempt *retry.Attempt) func(balancer.DoneInfo) {
+func done(ctx context.Context, pick balance.Pick, attempt *retry.Attempt) func(balancer.DoneInfo) {
 	r, ok := requests.Get().(*request)
 	if !ok {
 		r = &request{}
 		r.done = r.finish
 	}
-	r.pick, r.attempt = pick, attempt
+	r.ctx, r.pick, r.attempt = ctx, pick, attempt
 	return r.done
 }
 
 func (r *request) finish(info balancer.DoneInfo) {
-	pick, attempt := r.pick, r.attempt
+	ctx, pick, attempt := r.ctx, r.pick, r.attempt
 	*r = request{done: r.done}
 	requests.Put(r)
 	if attempt != nil && info.Err != nil && !info.BytesSent {
 		attempt.NotSent()
 	}
-	pick.Done(outcomeOf(info))
+	pick.Done(outcomeOf(ctx, info))
 }

@@ -37,7 +37,7 @@ func TestDone_tellsWhatWasNotWritten(t *testing.T) {
 				t.Fatal(err)
 			}
 			a := &retry.Attempt{}
-			done(pick, a)(c.info)
+			done(t.Context(), pick, a)(c.info)
 			before[c.outcome]++
 			if after := core.Stats().Results; after != before || a.Unsent() != c.unsent {
 				t.Errorf("outcomes %v, want %v; unsent %v, want %v", after, before, a.Unsent(), c.unsent)

@@ -35,7 +35,8 @@ func (e *entry) ping(timeout time.Duration) balance.Outcome {
 	defer release()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	began := time.Now()
+	s := l.socket.Load()
+	began, sent := time.Now(), s.sent()
 	// NewStream waits while the connection has as many streams as the server allows.
 	stream, err := conn.(grpc.ClientConnInterface).NewStream(ctx, &grpc.StreamDesc{}, healthpb.Health_Check_FullMethodName)
 	if err != nil {
@@ -49,6 +50,8 @@ func (e *entry) ping(timeout time.Duration) balance.Outcome {
 	switch {
 	case !l.ready.Load(), timedOut && late:
 		return balance.Ignored
+	case timedOut && s != nil && (s.heardSince(began) || s.sent()-sent >= uploadBytes || !e.othersHeardSince(began)):
+		return balance.Ignored // The server is busy, or there is no better one.
 	case timedOut:
 		e.abandon(l, fmt.Errorf("%s did not answer a ping within %v", keyOf(e.endpoint), timeout))
 		return balance.Failure
@@ -67,5 +70,8 @@ func (e *entry) abandon(l *nodeConn, cause error) {
 	}
 	e.failed, b.lastErr = true, cause
 	e.disconnect()
+	if s := l.socket.Load(); s != nil {
+		_ = s.Close()
+	}
 	e.connect()
 }
