@@ -90,11 +90,10 @@ type roundTripper func(*http.Request) (*http.Response, error)
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 func TestHedge_theRequestIsTheCallersOnceItHasAResponse(t *testing.T) {
-	var racing atomic.Bool
 	var n atomic.Int32
 	backup, changed, seen := make(chan struct{}), make(chan struct{}), make(chan string, 1)
 	base := roundTripper(func(r *http.Request) (*http.Response, error) {
-		if racing.Load() {
+		if r.URL.Path != "/items" { // An attempt of the warm-up can arrive late.
 			if n.Add(1) == 1 {
 				<-backup
 			} else {
@@ -118,7 +117,6 @@ func TestHedge_theRequestIsTheCallersOnceItHasAResponse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	racing.Store(true)
 	r, err := http.NewRequest("PUT", "http://catalog/old", strings.NewReader("old"))
 	if err != nil {
 		t.Fatal(err)
