@@ -30,6 +30,7 @@ const (
 	MatchingService_OfferTasks_FullMethodName             = "/switchyard.v1.MatchingService/OfferTasks"
 	MatchingService_TakeAllowance_FullMethodName          = "/switchyard.v1.MatchingService/TakeAllowance"
 	MatchingService_ReturnAllowance_FullMethodName        = "/switchyard.v1.MatchingService/ReturnAllowance"
+	MatchingService_DeliverMessages_FullMethodName        = "/switchyard.v1.MatchingService/DeliverMessages"
 	MatchingService_CancelPoll_FullMethodName             = "/switchyard.v1.MatchingService/CancelPoll"
 	MatchingService_CancelWorkerPolls_FullMethodName      = "/switchyard.v1.MatchingService/CancelWorkerPolls"
 	MatchingService_ForceLoadPartition_FullMethodName     = "/switchyard.v1.MatchingService/ForceLoadPartition"
@@ -76,6 +77,8 @@ type MatchingServiceClient interface {
 	// sent by a root, and makes a partition return what it does not use.
 	TakeAllowance(ctx context.Context, in *TakeAllowanceRequest, opts ...grpc.CallOption) (*TakeAllowanceResponse, error)
 	ReturnAllowance(ctx context.Context, in *ReturnAllowanceRequest, opts ...grpc.CallOption) (*ReturnAllowanceResponse, error)
+	// DeliverMessages brings messages from the outbox of another partition.
+	DeliverMessages(ctx context.Context, in *DeliverMessagesRequest, opts ...grpc.CallOption) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
 	// what it has been given already. An id that is not known is no error.
 	CancelPoll(ctx context.Context, in *CancelPollRequest, opts ...grpc.CallOption) (*CancelPollResponse, error)
@@ -221,6 +224,16 @@ func (c *matchingServiceClient) ReturnAllowance(ctx context.Context, in *ReturnA
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReturnAllowanceResponse)
 	err := c.cc.Invoke(ctx, MatchingService_ReturnAllowance_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) DeliverMessages(ctx context.Context, in *DeliverMessagesRequest, opts ...grpc.CallOption) (*DeliverMessagesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeliverMessagesResponse)
+	err := c.cc.Invoke(ctx, MatchingService_DeliverMessages_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -415,6 +428,8 @@ type MatchingServiceServer interface {
 	// sent by a root, and makes a partition return what it does not use.
 	TakeAllowance(context.Context, *TakeAllowanceRequest) (*TakeAllowanceResponse, error)
 	ReturnAllowance(context.Context, *ReturnAllowanceRequest) (*ReturnAllowanceResponse, error)
+	// DeliverMessages brings messages from the outbox of another partition.
+	DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
 	// what it has been given already. An id that is not known is no error.
 	CancelPoll(context.Context, *CancelPollRequest) (*CancelPollResponse, error)
@@ -488,6 +503,9 @@ func (UnimplementedMatchingServiceServer) TakeAllowance(context.Context, *TakeAl
 }
 func (UnimplementedMatchingServiceServer) ReturnAllowance(context.Context, *ReturnAllowanceRequest) (*ReturnAllowanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReturnAllowance not implemented")
+}
+func (UnimplementedMatchingServiceServer) DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeliverMessages not implemented")
 }
 func (UnimplementedMatchingServiceServer) CancelPoll(context.Context, *CancelPollRequest) (*CancelPollResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelPoll not implemented")
@@ -752,6 +770,24 @@ func _MatchingService_ReturnAllowance_Handler(srv interface{}, ctx context.Conte
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).ReturnAllowance(ctx, req.(*ReturnAllowanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_DeliverMessages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeliverMessagesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).DeliverMessages(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_DeliverMessages_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).DeliverMessages(ctx, req.(*DeliverMessagesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1094,6 +1130,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReturnAllowance",
 			Handler:    _MatchingService_ReturnAllowance_Handler,
+		},
+		{
+			MethodName: "DeliverMessages",
+			Handler:    _MatchingService_DeliverMessages_Handler,
 		},
 		{
 			MethodName: "CancelPoll",

@@ -121,7 +121,7 @@ type QueueConfig struct {
 	DeadMaxAge *durationpb.Duration `protobuf:"bytes,16,opt,name=dead_max_age,json=deadMaxAge,proto3" json:"dead_max_age,omitempty"`
 	// Above this number, the tasks that have been dead longest are removed. 0: no limit.
 	DeadMaxCount int64 `protobuf:"varint,17,opt,name=dead_max_count,json=deadMaxCount,proto3" json:"dead_max_count,omitempty"`
-	// Tasks that become dead are moved to this queue of the same namespace.
+	// Dead tasks are moved to this queue of the same namespace. They stay while it is missing or full.
 	DeadLetterQueue string `protobuf:"bytes,18,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
 	// Maximum number of waiting tasks. Further adds fail with QUEUE_FULL. 0: no limit.
 	MaxLength int64 `protobuf:"varint,19,opt,name=max_length,json=maxLength,proto3" json:"max_length,omitempty"`

@@ -102,21 +102,24 @@ const (
 	TaskState_TASK_STATE_EXPIRED TaskState = 8
 	// Waiting for other tasks; see HoldReason.
 	TaskState_TASK_STATE_HELD TaskState = 9
+	// Moved to another queue. Remembered as long as COMPLETED.
+	TaskState_TASK_STATE_MOVED TaskState = 10
 )
 
 // Enum value maps for TaskState.
 var (
 	TaskState_name = map[int32]string{
-		0: "TASK_STATE_UNSPECIFIED",
-		1: "TASK_STATE_DELAYED",
-		2: "TASK_STATE_READY",
-		3: "TASK_STATE_LEASED",
-		4: "TASK_STATE_RETRYING",
-		5: "TASK_STATE_DEAD",
-		6: "TASK_STATE_COMPLETED",
-		7: "TASK_STATE_CANCELLED",
-		8: "TASK_STATE_EXPIRED",
-		9: "TASK_STATE_HELD",
+		0:  "TASK_STATE_UNSPECIFIED",
+		1:  "TASK_STATE_DELAYED",
+		2:  "TASK_STATE_READY",
+		3:  "TASK_STATE_LEASED",
+		4:  "TASK_STATE_RETRYING",
+		5:  "TASK_STATE_DEAD",
+		6:  "TASK_STATE_COMPLETED",
+		7:  "TASK_STATE_CANCELLED",
+		8:  "TASK_STATE_EXPIRED",
+		9:  "TASK_STATE_HELD",
+		10: "TASK_STATE_MOVED",
 	}
 	TaskState_value = map[string]int32{
 		"TASK_STATE_UNSPECIFIED": 0,
@@ -129,6 +132,7 @@ var (
 		"TASK_STATE_CANCELLED":   7,
 		"TASK_STATE_EXPIRED":     8,
 		"TASK_STATE_HELD":        9,
+		"TASK_STATE_MOVED":       10,
 	}
 )
 
@@ -2761,7 +2765,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rPayloadFormat\x12\x1e\n" +
 	"\x1aPAYLOAD_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13PAYLOAD_FORMAT_TEXT\x10\x01\x12\x17\n" +
-	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\xfb\x01\n" +
+	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\x91\x02\n" +
 	"\tTaskState\x12\x1a\n" +
 	"\x16TASK_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12TASK_STATE_DELAYED\x10\x01\x12\x14\n" +
@@ -2772,7 +2776,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x14TASK_STATE_COMPLETED\x10\x06\x12\x18\n" +
 	"\x14TASK_STATE_CANCELLED\x10\a\x12\x16\n" +
 	"\x12TASK_STATE_EXPIRED\x10\b\x12\x13\n" +
-	"\x0fTASK_STATE_HELD\x10\t*\x98\x01\n" +
+	"\x0fTASK_STATE_HELD\x10\t\x12\x14\n" +
+	"\x10TASK_STATE_MOVED\x10\n" +
+	"*\x98\x01\n" +
 	"\n" +
 	"HoldReason\x12\x1b\n" +
 	"\x17HOLD_REASON_UNSPECIFIED\x10\x00\x12\x1f\n" +

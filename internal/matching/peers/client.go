@@ -154,6 +154,11 @@ func (c *Client) ConfirmPlacement(ctx context.Context, req *v1.ConfirmPlacementR
 	return call(ctx, CallTimeout, c.client.ConfirmPlacement, req)
 }
 
+// DeliverMessages implements v1.MatchingServiceServer.
+func (c *Client) DeliverMessages(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
+	return call(ctx, CallTimeout, c.client.DeliverMessages, req)
+}
+
 // PublishCounts implements v1.MatchingServiceServer.
 func (c *Client) PublishCounts(ctx context.Context, req *v1.PublishCountsRequest) (*v1.PublishCountsResponse, error) {
 	return call(ctx, CallTimeout, c.client.PublishCounts, req)
