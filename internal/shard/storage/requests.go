@@ -2,12 +2,15 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Rows of SpaceRequests. They are ordinary rows with the hash of the call's sharding key, and are written by
@@ -30,7 +33,8 @@ const (
 	maxPeriodBytes   = 256 << 20 // of one bucket
 	fingerprintLen   = 8
 
-	fnEnvelope = "_call" // on a bucket; args: see Envelope.Encode
+	fnEnvelope       = "_call"            // on a bucket; args: see Envelope.Encode
+	fnExpireRequests = "_expire_requests" // on a bucket; no args
 )
 
 // Envelope is a call of a write function that carries more than its arguments.
@@ -89,6 +93,9 @@ func (s *Storage) callEnvelope(tx *Tx, args []byte) ([]byte, error) {
 	return e.once(tx, call)
 }
 
+// periodOf starts at 1, so that the previous period cannot wrap around.
+func periodOf(t time.Time) uint32 { return uint32(max(t.UnixNano()/int64(RequestRetention), 1)) }
+
 func periodKey(period uint32) []byte { return binary.BigEndian.AppendUint32(nil, period) }
 
 func (e *Envelope) key(period uint32) []byte {
@@ -108,9 +115,8 @@ func (e *Envelope) fingerprint() []byte {
 
 // once returns the remembered result of the request, or makes the call and remembers its result.
 func (e *Envelope) once(tx *Tx, call func() ([]byte, error)) ([]byte, error) {
-	// The time is the command's, so all members and every replay agree on what has expired. Periods start at 1 so that
-	// period-1 cannot wrap around.
-	period := uint32(max(tx.time.UnixNano()/int64(RequestRetention), 1))
+	// The time is the command's, so all members and every replay agree on what has expired.
+	period := periodOf(tx.time)
 	fingerprint := e.fingerprint()
 	// The next period counts too, because the bucket may come from a replica set whose clock is ahead.
 	for p := period - 1; p <= period+1; p++ {
@@ -157,8 +163,7 @@ func chargePeriod(tx *Tx, period uint32, size int) error {
 		return &shard.Error{Code: shard.Overloaded, Bucket: tx.bucket, Reason: fmt.Sprintf("request IDs and their results have taken %d bytes within %v; return smaller results, or retry later", maxPeriodBytes, RequestRetention)}
 	}
 	if !begun {
-		// The previous period stays, because its last requests may be only a moment old.
-		if err := forgetPeriods(tx, periodKey(period-1)); err != nil {
+		if _, err := expireRequests(tx, nil); err != nil {
 			return err
 		}
 	}
@@ -166,11 +171,40 @@ func chargePeriod(tx *Tx, period uint32, size int) error {
 	return tx.Put(SpaceRequests, uint32(tx.bucket)-1, key, binary.AppendUvarint(nil, used))
 }
 
-// forgetPeriods deletes the rows below a key, if there are any: deleted ranges slow down reads.
-func forgetPeriods(tx *Tx, below []byte) error {
-	found := false
-	if err := tx.Scan(SpaceRequests, nil, below, false, func(_, _ []byte) bool { found = true; return false }); err != nil || !found {
-		return err
+// expiredBelow returns the key below which rows have expired, or nil if there are no such rows.
+func expiredBelow(r *rows, now time.Time) (below []byte, err error) {
+	// The previous period stays, because its last requests may be only a moment old.
+	end := periodKey(periodOf(now) - 1)
+	err = r.Scan(SpaceRequests, nil, end, false, func(_, _ []byte) bool { below = end; return false })
+	return below, err
+}
+
+// expireRequests deletes the expired periods, but only if there are any: deleted ranges slow down reads.
+func expireRequests(tx *Tx, _ []byte) ([]byte, error) {
+	below, err := expiredBelow(&tx.rows, tx.time)
+	if err != nil || below == nil {
+		return nil, err
 	}
-	return tx.DeleteRange(SpaceRequests, nil, below)
+	return nil, tx.DeleteRange(SpaceRequests, nil, below)
+}
+
+// runRequestExpiry has the master delete expired periods from the buckets that get no further request ids.
+func (s *Storage) runRequestExpiry(ctx context.Context) {
+	for pace.Sleep(ctx, RequestRetention) {
+		if s.Status().State != engine.Master {
+			continue
+		}
+		for b := shard.BucketID(1); s.table.has(b) && ctx.Err() == nil; b++ {
+			if !s.table.row(b).State.CanRead() {
+				continue
+			}
+			// Looking first keeps the log free of commands that would do nothing.
+			var below []byte
+			err := s.ViewAny(ctx, b, func(v *View) (err error) { below, err = expiredBelow(&v.rows, time.Now()); return err })
+			if err == nil && below != nil {
+				// A bucket that refuses, for example during a move, is left to the next pass of its master.
+				_, _ = s.Write(ctx, b, fnExpireRequests, nil)
+			}
+		}
+	}
 }

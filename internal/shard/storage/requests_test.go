@@ -47,7 +47,7 @@ func TestRequestID_aFullBucketRefusesNewOnesAndForgetsNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _, request := openCounting(t)
 		s.writes["fill"] = writeFunc{call: func(tx *Tx, _ []byte) ([]byte, error) {
-			return nil, chargePeriod(tx, uint32(tx.time.UnixNano()/int64(RequestRetention)), maxPeriodBytes-30)
+			return nil, chargePeriod(tx, periodOf(tx.time), maxPeriodBytes-30)
 		}}
 		if _, err := s.Write(t.Context(), 1, "fill", nil); err != nil {
 			t.Fatal(err)
@@ -83,4 +83,23 @@ func TestRequestID_holdsInBothViewsOfABucketThatIsNotSplitYet(t *testing.T) {
 	}
 	check(2, 4)
 	check(1, 4)
+}
+
+func TestRequestID_isDeletedFromAnIdleBucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, e, request := openCounting(t)
+		empty := len(e.rows)
+		for range 2 {
+			if got, err := request(1, 0, "a"); got != "1" {
+				t.Fatalf("within its time: %q, %v", got, err)
+			}
+			// The engine has no lock, so this also orders the request before the next pass.
+			e.master.Store(true)
+			time.Sleep(RequestRetention)
+			synctest.Wait()
+		}
+		if n := len(e.rows) - empty; n != 0 {
+			t.Errorf("%d rows are left", n)
+		}
+	})
 }

@@ -90,7 +90,7 @@ type Storage struct {
 	compared  atomic.Int64
 	comparer  sync.WaitGroup
 	history   history
-	observers sync.WaitGroup // see observe.go
+	observers sync.WaitGroup // see observe.go and runRequestExpiry
 	// stop ends the background work. stopped is closed when the recovery tasks have ended.
 	stop    context.CancelFunc
 	stopped chan struct{}
@@ -161,6 +161,7 @@ func Open(ctx context.Context, opts Options) (*Storage, error) {
 func (s *Storage) loadFunctions() {
 	s.writes, s.reads = s.opts.Registry.freeze()
 	s.writes[fnEnvelope] = writeFunc{call: s.callEnvelope, known: s.knownEnvelope, user: true}
+	s.writes[fnExpireRequests] = writeFunc{call: expireRequests}
 }
 
 // SetRates changes Options.CopyRate, which must be positive, and Options.CompareRate, where 0 or less disables the
@@ -184,6 +185,7 @@ func (s *Storage) start() {
 	background, s.stop = context.WithCancel(context.Background())
 	// Splitting is local to the replica set, so it does not depend on a Link.
 	go s.runSplitter(background)
+	s.observers.Go(func() { s.runRequestExpiry(background) })
 	if _, ok := s.opts.Link.(MemberLink); ok {
 		s.comparer.Go(func() { s.runCompare(background) })
 		s.comparer.Go(func() { s.runCompareAgain(background) })
