@@ -192,17 +192,58 @@ type mapCall struct {
 
 // spread sends buckets to the replica sets that are thought to have them. Each group continues its own copy of call.
 func (c *mapCall) spread(ctx context.Context, buckets []shard.BucketID, mode Mode, call pace.Call) {
-	// Buckets without a route would form one group and all go where the first one is, so routes are found first.
+	// Routes are found first, so that each replica set gets one request.
 	if slices.ContainsFunc(buckets, func(b shard.BucketID) bool { return c.r.routes[b].Load() == nil && c.r.look(b) == nil }) {
 		c.r.discoverAll(ctx)
 	}
+	if rest := c.dispatch(ctx, buckets, mode, call); len(rest) > 0 {
+		c.running.Go(func() { c.search(ctx, rest, mode, call) })
+	}
+}
+
+// dispatch starts the requests for the buckets that have a route, and returns the others.
+func (c *mapCall) dispatch(ctx context.Context, buckets []shard.BucketID, mode Mode, call pace.Call) (rest []shard.BucketID) {
 	groups := map[*replicaSet][]shard.BucketID{}
 	for _, b := range buckets {
 		s := c.r.routes[b].Load()
-		groups[s] = append(groups[s], b)
+		if s == nil {
+			s = c.r.look(b)
+		}
+		if s == nil {
+			rest = append(rest, b)
+		} else {
+			groups[s] = append(groups[s], b)
+		}
 	}
 	for _, group := range groups {
 		c.running.Go(func() { c.run(ctx, group, mode, call) })
+	}
+	return rest
+}
+
+// search looks for buckets without a route and sends each on once it is found, so a missing one holds up no other.
+func (c *mapCall) search(ctx context.Context, buckets []shard.BucketID, mode Mode, call pace.Call) {
+	var t try
+	for {
+		// The search for one bucket asks about all of them.
+		what := c.r.locate(ctx, &t, buckets[0])
+		if buckets = c.dispatch(ctx, buckets, mode, call); len(buckets) == 0 {
+			return
+		}
+		if what == giveUp || what == waitFor && !call.Again(ctx, t.err) {
+			break
+		}
+	}
+	if ctx.Err() != nil {
+		t.err = c.r.late(ctx, &t, c.start)
+	}
+	call.End(t.err)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, b := range buckets {
+		own := *t.err.(*shard.Error) // locate has left NoRouteToBucket, and late keeps it
+		own.Bucket = b
+		c.fail(b, &own)
 	}
 }
 
@@ -212,6 +253,11 @@ func (c *mapCall) run(ctx context.Context, buckets []shard.BucketID, mode Mode, 
 	// do retries failures of the whole request, such as a lost master. Refusals of single buckets are hidden from it,
 	// because repeating the request would run the function again on the others.
 	_, err := c.r.do(ctx, &request{bucket: buckets[0], mode: mode, send: x.send})
+	if e, ok := err.(*shard.Error); ok && e.Code == shard.NoRouteToBucket && len(x.outcomes) == 0 && ctx.Err() == nil {
+		// The first bucket has lost its route meanwhile, which says nothing about the others.
+		x.buckets = buckets[:1]
+		c.spread(ctx, buckets[1:], mode, call)
+	}
 	refused := c.settle(&x, err)
 	if len(refused) == 0 {
 		call.End(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // bucketRegistry has "bucket", which writes and returns its bucket's number, and "odd", which
@@ -310,4 +311,26 @@ func TestMap_aReadThatIsStuckHoldsUpNoMove(t *testing.T) {
 	})
 	<-entered
 	sendAway(t, g[0], g[1], 1)
+}
+
+func TestMap_aMissingBucketFailsNoOther(t *testing.T) {
+	a, b := newHalves(t, 1)
+	for _, lost := range []shard.BucketID{1, 3} {
+		states(t, a.store, lost, "", shard.Sending, shard.Sent, shard.Garbage, shard.Absent)
+	}
+	r := newRemoteRouter(t, Options{}, a, b)
+	// The calls start where all these buckets are thought to be in the same situation as the first.
+	for _, start := range []func(*mapCall, context.Context, []shard.BucketID, Mode, pace.Call){(*mapCall).search, (*mapCall).run} {
+		c := &mapCall{Map: Map{Mode: CallRW, Function: "bucket"}, r: r, failed: map[shard.BucketID]error{}}
+		start(c, testContext(t), []shard.BucketID{1, 2, 3, 12}, CallRW, pace.Call{Retrier: r.mapRetrier})
+		c.running.Wait()
+		if len(c.parts) != 2 || len(c.failed) != 2 {
+			t.Errorf("done: %v, failed: %v", c.parts, c.failed)
+		}
+		for bucket, err := range c.failed {
+			if wantError(t, err, shard.NoRouteToBucket).Bucket != bucket {
+				t.Errorf("bucket %d has the error of another: %v", bucket, err)
+			}
+		}
+	}
 }
