@@ -75,7 +75,7 @@ func (e *Engine) startRaft(at position) error {
 	conf.LeaderLeaseTimeout = e.opts.LeaseTimeout
 	conf.CommitTimeout = commitTimeout
 
-	r, err := raft.NewRaft(conf, e.fsm, e.log, fatalStable{e.stable, e}, e.snaps, transport)
+	r, err := raft.NewRaft(conf, e.fsm, &stubLog{timedLog: e.log}, fatalStable{e.stable, e}, e.snaps, transport)
 	e.snaps.setLive(nil)
 	if err != nil {
 		return err

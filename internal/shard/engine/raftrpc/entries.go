@@ -22,18 +22,34 @@ const (
 
 func entryBytes(l *raft.Log) int64 { return int64(len(l.Data)+len(l.Extensions)) + entryOverhead }
 
-// limit shortens a request to what is sent at once. Raft looks at the request afterwards
-// to see what it has sent.
-func limit(req *raft.AppendEntriesRequest) (size int64) {
+// stubMark identifies a stub by its address, which no real entry can share.
+var stubMark = []byte{0}
+
+// Stub returns a stand-in for a log entry. The transport replaces it by Host.ReadEntry before sending it.
+func Stub(index, term uint64) raft.Log {
+	return raft.Log{Index: index, Term: term, Extensions: stubMark}
+}
+
+// limit shortens a request to what is sent at once, and replaces the stubs in that part. Raft looks at the request
+// afterwards to see what it has sent.
+func limit(req *raft.AppendEntriesRequest, h Host) (size int64, err error) {
 	for i, l := range req.Entries {
+		if len(l.Extensions) == 1 && &l.Extensions[0] == &stubMark[0] {
+			*l = raft.Log{Index: l.Index}
+			if err := h.ReadEntry(l.Index, l); err != nil {
+				return 0, err
+			}
+		}
 		n := entryBytes(l)
 		if i > 0 && size+n > requestBytes {
+			// The array would keep the rest in memory until the request is answered.
+			clear(req.Entries[i:])
 			req.Entries = req.Entries[:i]
 			break
 		}
 		size += n
 	}
-	return size
+	return size, nil
 }
 
 // split calls send with the messages that make up req.

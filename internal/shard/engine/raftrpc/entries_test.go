@@ -54,11 +54,11 @@ func TestSplit_andJoinAreTheSameRequest(t *testing.T) {
 
 func TestLimit_cutsARequestButNotItsFirstEntry(t *testing.T) {
 	req := &raft.AppendEntriesRequest{Entries: entriesOf(requestBytes+1, 1, 1)}
-	if limit(req); len(req.Entries) != 1 {
+	if _, err := limit(req, nil); err != nil || len(req.Entries) != 1 {
 		t.Errorf("%d entries are left, want the large one alone", len(req.Entries))
 	}
 	req = &raft.AppendEntriesRequest{Entries: entriesOf(requestBytes/2, requestBytes/4, requestBytes)}
-	if limit(req); len(req.Entries) != 2 {
+	if _, err := limit(req, nil); err != nil || len(req.Entries) != 2 {
 		t.Errorf("%d entries are left, want 2", len(req.Entries))
 	}
 }
@@ -105,4 +105,31 @@ func FuzzJoiner_neverPanics(f *testing.F) {
 			_ = checkConfiguration(data)
 		}
 	})
+}
+
+// largeLog has entries of which two fit into a request.
+type largeLog struct {
+	Host
+	reads int
+}
+
+func (h *largeLog) ReadEntry(_ uint64, l *raft.Log) error {
+	h.reads++
+	l.Data = make([]byte, requestBytes/3)
+	return nil
+}
+
+func TestLimit_readsStubsOnlyUntilTheRequestIsFull(t *testing.T) {
+	req, h := &raft.AppendEntriesRequest{}, &largeLog{}
+	for i := range uint64(10) {
+		l := Stub(i+1, 1)
+		req.Entries = append(req.Entries, &l)
+	}
+	if _, err := limit(req, h); err != nil || len(req.Entries) != 2 || h.reads != 3 {
+		t.Errorf("%d entries after %d reads, %v", len(req.Entries), h.reads, err)
+	}
+	gone := Stub(1, 1)
+	if _, err := limit(&raft.AppendEntriesRequest{Entries: []*raft.Log{&gone}}, &node{}); err == nil {
+		t.Error("the stub of a dropped entry would be sent")
+	}
 }

@@ -239,7 +239,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 		*resp = raft.AppendEntriesResponse{RPCHeader: header(string(id)), Term: r.GetTerm(), LastLog: r.GetLastIndex(), Success: r.GetSuccess()}
 		return nil
 	}
-	limit(req)
+	if _, err := limit(req, t.attached()); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.AppendTimeout)
 	defer cancel()
 	// Raft waits longer after each failure, up to ten seconds. A member that comes back must

@@ -69,7 +69,11 @@ func (l *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	if err := l.t.silent(); err != nil {
 		return nil, err
 	}
-	f := &future{req: req, resp: resp, size: limit(req), start: time.Now()}
+	size, err := limit(req, l.t.attached())
+	if err != nil {
+		return nil, err
+	}
+	f := &future{req: req, resp: resp, size: size, start: time.Now()}
 	for !l.admit(f.size) {
 		select {
 		case <-l.room:
@@ -84,7 +88,7 @@ func (l *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	}
 	first := l.first
 	l.first = false
-	err := split(req, func(msg *v1.AppendEntriesRequest) error {
+	err = split(req, func(msg *v1.AppendEntriesRequest) error {
 		if first {
 			msg.Sender, first = l.t.writer(l.id), false
 		}

@@ -152,6 +152,8 @@ type Host interface {
 	// Floor returns the first log entry that Raft can look up here, and its term, when previous
 	// is before it; it and all before it are applied. Otherwise it returns 0.
 	Floor(previous uint64) (index, term uint64)
+	// ReadEntry reads the log entry that a Stub stands for. It fails if the log has dropped it since.
+	ReadEntry(index uint64, l *raft.Log) error
 	// DiskStalled tells whether this member waits for its disk for so long that it must not be the
 	// master: it sends no entries, heartbeats or requests for votes then.
 	DiskStalled() bool

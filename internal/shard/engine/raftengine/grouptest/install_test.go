@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -123,4 +124,19 @@ func TestSnapshot_receiverMayCrashAtEveryStep(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCatchUp_overLargeEntriesThatHaveLeftTheCache(t *testing.T) {
+	g := newGroupOf(t, 3, func(m *member) {
+		m.options = smallLog
+	})
+	away := g.members[0]
+	if away == g.master() {
+		away = g.members[1]
+	}
+	away.kill()
+	want := rows(strings.Repeat("x", 40<<10), 8)
+	g.addMany(want)
+	away.start()
+	g.wantEverywhere(want)
 }
