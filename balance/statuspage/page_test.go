@@ -29,7 +29,7 @@ func TestHandler_showsBalancersAsHTMLAndJSON(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Update([]balance.Endpoint{{Address: "a"}, {Address: "b", Replica: 1}}); err != nil {
+	if err := b.Update([]balance.Endpoint{{Address: "a"}, {Address: "b", Replica: 1, Weight: 1.0 / 3}}); err != nil {
 		t.Fatal(err)
 	}
 	b.Nodes()[0].Connected(false)
@@ -44,7 +44,7 @@ func TestHandler_showsBalancersAsHTMLAndJSON(t *testing.T) {
 			}
 		}
 	}
-	expect("GET", "/", "", "&lt;shop&gt;", "1 open, 1 busy", "client 1 of 3", "b #1", "busy</b>, ejected", "</html>")
+	expect("GET", "/", "", "&lt;shop&gt;", "1 open, 1 busy", "client 1 of 3", "b #1", ">0.33333<", "busy</b>, ejected", "</html>")
 	expect("GET", "/", "application/json", `"size":2,"open":1,"busy":1`, `"status":"busy","ejected":true`, `"peers":3`)
 	expect("GET", "/?format=json&name=other", "", `{"balancers":[]}`)
 	expect("POST", "/", "", "read-only")
