@@ -30,6 +30,9 @@ const (
 	MatchingService_OfferTasks_FullMethodName             = "/switchyard.v1.MatchingService/OfferTasks"
 	MatchingService_TakeAllowance_FullMethodName          = "/switchyard.v1.MatchingService/TakeAllowance"
 	MatchingService_ReturnAllowance_FullMethodName        = "/switchyard.v1.MatchingService/ReturnAllowance"
+	MatchingService_ShareSlots_FullMethodName             = "/switchyard.v1.MatchingService/ShareSlots"
+	MatchingService_CollectSlots_FullMethodName           = "/switchyard.v1.MatchingService/CollectSlots"
+	MatchingService_GrantSlots_FullMethodName             = "/switchyard.v1.MatchingService/GrantSlots"
 	MatchingService_DeliverMessages_FullMethodName        = "/switchyard.v1.MatchingService/DeliverMessages"
 	MatchingService_CancelPoll_FullMethodName             = "/switchyard.v1.MatchingService/CancelPoll"
 	MatchingService_CancelWorkerPolls_FullMethodName      = "/switchyard.v1.MatchingService/CancelWorkerPolls"
@@ -37,6 +40,7 @@ const (
 	MatchingService_ForceUnloadPartition_FullMethodName   = "/switchyard.v1.MatchingService/ForceUnloadPartition"
 	MatchingService_ConfigurePartition_FullMethodName     = "/switchyard.v1.MatchingService/ConfigurePartition"
 	MatchingService_ConfirmPlacement_FullMethodName       = "/switchyard.v1.MatchingService/ConfirmPlacement"
+	MatchingService_FindKeys_FullMethodName               = "/switchyard.v1.MatchingService/FindKeys"
 	MatchingService_PublishCounts_FullMethodName          = "/switchyard.v1.MatchingService/PublishCounts"
 	MatchingService_DropPartition_FullMethodName          = "/switchyard.v1.MatchingService/DropPartition"
 	MatchingService_RepairPartition_FullMethodName        = "/switchyard.v1.MatchingService/RepairPartition"
@@ -77,6 +81,11 @@ type MatchingServiceClient interface {
 	// sent by a root, and makes a partition return what it does not use.
 	TakeAllowance(ctx context.Context, in *TakeAllowanceRequest, opts ...grpc.CallOption) (*TakeAllowanceResponse, error)
 	ReturnAllowance(ctx context.Context, in *ReturnAllowanceRequest, opts ...grpc.CallOption) (*ReturnAllowanceResponse, error)
+	// ShareSlots asks a root to share out the queue's concurrency limit again, and returns when it
+	// has. The root does so by calling CollectSlots and GrantSlots.
+	ShareSlots(ctx context.Context, in *ShareSlotsRequest, opts ...grpc.CallOption) (*ShareSlotsResponse, error)
+	CollectSlots(ctx context.Context, in *CollectSlotsRequest, opts ...grpc.CallOption) (*CollectSlotsResponse, error)
+	GrantSlots(ctx context.Context, in *GrantSlotsRequest, opts ...grpc.CallOption) (*GrantSlotsResponse, error)
 	// DeliverMessages brings messages from the outbox of another partition.
 	DeliverMessages(ctx context.Context, in *DeliverMessagesRequest, opts ...grpc.CallOption) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
@@ -94,6 +103,9 @@ type MatchingServiceClient interface {
 	// ConfirmPlacement returns once a partition can store no more tasks under
 	// earlier placements of its queue.
 	ConfirmPlacement(ctx context.Context, in *ConfirmPlacementRequest, opts ...grpc.CallOption) (*ConfirmPlacementResponse, error)
+	// FindKeys confirms a placement too, and says which keys the partition still holds although
+	// their home is elsewhere.
+	FindKeys(ctx context.Context, in *FindKeysRequest, opts ...grpc.CallOption) (*FindKeysResponse, error)
 	// PublishCounts brings managed partition counts from the root to a loaded
 	// partition.
 	PublishCounts(ctx context.Context, in *PublishCountsRequest, opts ...grpc.CallOption) (*PublishCountsResponse, error)
@@ -230,6 +242,36 @@ func (c *matchingServiceClient) ReturnAllowance(ctx context.Context, in *ReturnA
 	return out, nil
 }
 
+func (c *matchingServiceClient) ShareSlots(ctx context.Context, in *ShareSlotsRequest, opts ...grpc.CallOption) (*ShareSlotsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShareSlotsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_ShareSlots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) CollectSlots(ctx context.Context, in *CollectSlotsRequest, opts ...grpc.CallOption) (*CollectSlotsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CollectSlotsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_CollectSlots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) GrantSlots(ctx context.Context, in *GrantSlotsRequest, opts ...grpc.CallOption) (*GrantSlotsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GrantSlotsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_GrantSlots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) DeliverMessages(ctx context.Context, in *DeliverMessagesRequest, opts ...grpc.CallOption) (*DeliverMessagesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeliverMessagesResponse)
@@ -294,6 +336,16 @@ func (c *matchingServiceClient) ConfirmPlacement(ctx context.Context, in *Confir
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConfirmPlacementResponse)
 	err := c.cc.Invoke(ctx, MatchingService_ConfirmPlacement_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) FindKeys(ctx context.Context, in *FindKeysRequest, opts ...grpc.CallOption) (*FindKeysResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindKeysResponse)
+	err := c.cc.Invoke(ctx, MatchingService_FindKeys_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -428,6 +480,11 @@ type MatchingServiceServer interface {
 	// sent by a root, and makes a partition return what it does not use.
 	TakeAllowance(context.Context, *TakeAllowanceRequest) (*TakeAllowanceResponse, error)
 	ReturnAllowance(context.Context, *ReturnAllowanceRequest) (*ReturnAllowanceResponse, error)
+	// ShareSlots asks a root to share out the queue's concurrency limit again, and returns when it
+	// has. The root does so by calling CollectSlots and GrantSlots.
+	ShareSlots(context.Context, *ShareSlotsRequest) (*ShareSlotsResponse, error)
+	CollectSlots(context.Context, *CollectSlotsRequest) (*CollectSlotsResponse, error)
+	GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error)
 	// DeliverMessages brings messages from the outbox of another partition.
 	DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
@@ -445,6 +502,9 @@ type MatchingServiceServer interface {
 	// ConfirmPlacement returns once a partition can store no more tasks under
 	// earlier placements of its queue.
 	ConfirmPlacement(context.Context, *ConfirmPlacementRequest) (*ConfirmPlacementResponse, error)
+	// FindKeys confirms a placement too, and says which keys the partition still holds although
+	// their home is elsewhere.
+	FindKeys(context.Context, *FindKeysRequest) (*FindKeysResponse, error)
 	// PublishCounts brings managed partition counts from the root to a loaded
 	// partition.
 	PublishCounts(context.Context, *PublishCountsRequest) (*PublishCountsResponse, error)
@@ -504,6 +564,15 @@ func (UnimplementedMatchingServiceServer) TakeAllowance(context.Context, *TakeAl
 func (UnimplementedMatchingServiceServer) ReturnAllowance(context.Context, *ReturnAllowanceRequest) (*ReturnAllowanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReturnAllowance not implemented")
 }
+func (UnimplementedMatchingServiceServer) ShareSlots(context.Context, *ShareSlotsRequest) (*ShareSlotsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ShareSlots not implemented")
+}
+func (UnimplementedMatchingServiceServer) CollectSlots(context.Context, *CollectSlotsRequest) (*CollectSlotsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CollectSlots not implemented")
+}
+func (UnimplementedMatchingServiceServer) GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GrantSlots not implemented")
+}
 func (UnimplementedMatchingServiceServer) DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeliverMessages not implemented")
 }
@@ -524,6 +593,9 @@ func (UnimplementedMatchingServiceServer) ConfigurePartition(context.Context, *C
 }
 func (UnimplementedMatchingServiceServer) ConfirmPlacement(context.Context, *ConfirmPlacementRequest) (*ConfirmPlacementResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConfirmPlacement not implemented")
+}
+func (UnimplementedMatchingServiceServer) FindKeys(context.Context, *FindKeysRequest) (*FindKeysResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindKeys not implemented")
 }
 func (UnimplementedMatchingServiceServer) PublishCounts(context.Context, *PublishCountsRequest) (*PublishCountsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PublishCounts not implemented")
@@ -774,6 +846,60 @@ func _MatchingService_ReturnAllowance_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_ShareSlots_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShareSlotsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).ShareSlots(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_ShareSlots_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).ShareSlots(ctx, req.(*ShareSlotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_CollectSlots_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CollectSlotsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).CollectSlots(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_CollectSlots_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).CollectSlots(ctx, req.(*CollectSlotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_GrantSlots_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GrantSlotsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).GrantSlots(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_GrantSlots_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).GrantSlots(ctx, req.(*GrantSlotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_DeliverMessages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeliverMessagesRequest)
 	if err := dec(in); err != nil {
@@ -896,6 +1022,24 @@ func _MatchingService_ConfirmPlacement_Handler(srv interface{}, ctx context.Cont
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).ConfirmPlacement(ctx, req.(*ConfirmPlacementRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_FindKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindKeysRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).FindKeys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_FindKeys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).FindKeys(ctx, req.(*FindKeysRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1132,6 +1276,18 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _MatchingService_ReturnAllowance_Handler,
 		},
 		{
+			MethodName: "ShareSlots",
+			Handler:    _MatchingService_ShareSlots_Handler,
+		},
+		{
+			MethodName: "CollectSlots",
+			Handler:    _MatchingService_CollectSlots_Handler,
+		},
+		{
+			MethodName: "GrantSlots",
+			Handler:    _MatchingService_GrantSlots_Handler,
+		},
+		{
 			MethodName: "DeliverMessages",
 			Handler:    _MatchingService_DeliverMessages_Handler,
 		},
@@ -1158,6 +1314,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ConfirmPlacement",
 			Handler:    _MatchingService_ConfirmPlacement_Handler,
+		},
+		{
+			MethodName: "FindKeys",
+			Handler:    _MatchingService_FindKeys_Handler,
 		},
 		{
 			MethodName: "PublishCounts",

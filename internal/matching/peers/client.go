@@ -124,6 +124,26 @@ func (c *Client) ReturnAllowance(ctx context.Context, req *v1.ReturnAllowanceReq
 	return call(ctx, CallTimeout, c.client.ReturnAllowance, req)
 }
 
+// ShareSlots implements v1.MatchingServiceServer.
+func (c *Client) ShareSlots(ctx context.Context, req *v1.ShareSlotsRequest) (*v1.ShareSlotsResponse, error) {
+	return call(ctx, CallTimeout, c.client.ShareSlots, req)
+}
+
+// CollectSlots implements v1.MatchingServiceServer.
+func (c *Client) CollectSlots(ctx context.Context, req *v1.CollectSlotsRequest) (*v1.CollectSlotsResponse, error) {
+	return call(ctx, CallTimeout, c.client.CollectSlots, req)
+}
+
+// GrantSlots implements v1.MatchingServiceServer.
+func (c *Client) GrantSlots(ctx context.Context, req *v1.GrantSlotsRequest) (*v1.GrantSlotsResponse, error) {
+	return call(ctx, CallTimeout, c.client.GrantSlots, req)
+}
+
+// FindKeys implements v1.MatchingServiceServer.
+func (c *Client) FindKeys(ctx context.Context, req *v1.FindKeysRequest) (*v1.FindKeysResponse, error) {
+	return call(ctx, CallTimeout, c.client.FindKeys, req)
+}
+
 // CancelPoll implements v1.MatchingServiceServer.
 func (c *Client) CancelPoll(ctx context.Context, req *v1.CancelPollRequest) (*v1.CancelPollResponse, error) {
 	return call(ctx, CallTimeout, c.client.CancelPoll, req)
