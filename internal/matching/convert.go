@@ -60,6 +60,9 @@ func bodySize(t *v1.TaskSpec) int {
 	if t.GetMaxAttempts() != 0 || t.GetLeaseTime() != nil || t.GetRetry() != nil {
 		n += 56
 	}
+	if tied := len(t.GetKey()) + len(t.GetUnique().GetValue()); tied > 0 {
+		n += 16 + tied
+	}
 	for k, v := range t.GetHeaders() {
 		n += 10 + len(k) + len(v)
 	}
@@ -93,6 +96,7 @@ func specBody(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *
 	if w := s.GetFairnessWeight(); w > 0 && w != 1 {
 		t.Weight = max(w, rows.MinWeight)
 	}
+	t.Ties = tiesOf(s)
 	t.MaxAttempts = s.GetMaxAttempts()
 	if d := s.GetLeaseTime(); d != nil {
 		t.LeaseTime = int64(d.AsDuration())
@@ -104,6 +108,29 @@ func specBody(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *
 	for k, v := range s.GetHeaders() {
 		t.Headers = append(t.Headers, rows.Header{Key: k, Value: v})
 	}
+}
+
+// tiesOf returns what connects a task with others, or nil for a plain task.
+func tiesOf(s *v1.TaskSpec) *rows.Ties {
+	key := s.GetKey()
+	if key == "" && s.GetUnique() == nil {
+		return nil
+	}
+	// The frontend refuses a longer key.
+	return &rows.Ties{Key: key[:min(len(key), rows.MaxKey)], Unique: s.GetUnique().GetValue()}
+}
+
+// holdReasonProto returns the first gate that a held task has yet to pass.
+func holdReasonProto(h *rows.Held) v1.HoldReason {
+	switch {
+	case h.Reasons&rows.HeldByDependency != 0:
+		return v1.HoldReason_HOLD_REASON_DEPENDENCY
+	case h.Reasons&rows.HeldByRunAgain != 0:
+		return v1.HoldReason_HOLD_REASON_RUN_AGAIN
+	case h.Place.Priority == 0: // the line of a group knows no priorities
+		return v1.HoldReason_HOLD_REASON_GROUP
+	}
+	return v1.HoldReason_HOLD_REASON_KEY_CONCURRENCY
 }
 
 // retryOf converts a policy; what it leaves open stays zero, and jitter -1.
@@ -128,6 +155,7 @@ func taskProto(f *rows.Found, o *runner, now int64) *v1.Task {
 		return t
 	}
 	t.Kind, t.Payload, t.Headers = f.Body.Kind, f.Body.Payload, headerMap(f.Body.Headers)
+	t.Key, t.Unique, t.Sequence = f.Ties.GetKey(), f.Ties.GetUnique(), f.Ties.GetSequence()
 	t.PayloadFormat = formatProto(f.Body.Format)
 	t.Attempt, t.MaxAttempts, t.LastError = f.Attempt, f.Body.MaxAttempts, f.LastError
 	if t.MaxAttempts == 0 {
@@ -158,6 +186,8 @@ func taskProto(f *rows.Found, o *runner, now int64) *v1.Task {
 		}
 	case rows.StoredLeased:
 		t.State, t.LeaseDeadline, t.WorkerIdentity = v1.TaskState_TASK_STATE_LEASED, queues.Timestamp(f.Deadline+drift), f.Identity
+	case rows.StoredHeld:
+		t.State, t.HeldBy = v1.TaskState_TASK_STATE_HELD, holdReasonProto(&f.Held)
 	case rows.StoredDead:
 		t.State, t.DeadAt = v1.TaskState_TASK_STATE_DEAD, queues.Timestamp(f.DeadAt)
 	}
@@ -220,5 +250,5 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 }
 
 func stateCountsProto(c partition.StateCounts) *v1.QueueCounts {
-	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Leased: c.Leased, Dead: c.Dead}
+	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Leased: c.Leased, Dead: c.Dead, Held: c.Held}
 }

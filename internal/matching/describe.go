@@ -94,7 +94,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 			return resp, nil
 		}
 	}
-	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Leased: found.Leased, Dead: found.Dead}
+	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Leased: found.Leased, Dead: found.Dead, Held: found.Held}
 	stats := &v1.QueueStats{}
 	if found.Oldest != 0 {
 		stats.BacklogAge = durationpb.New(max(0, timeSince(now, found.Oldest)))

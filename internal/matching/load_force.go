@@ -90,7 +90,7 @@ func (e *Engine) ForceLoadPartition(ctx context.Context, req *v1.ForceLoadPartit
 	if err != nil {
 		return nil, err
 	}
-	if n := m.Counts; !ok || n.Fresh+n.Scheduled+n.Leased == 0 {
+	if n := m.Counts; !ok || n.Tasks() == n.Dead {
 		return &v1.ForceLoadPartitionResponse{Empty: true}, nil
 	}
 	if _, err := e.runner(ctx, id, loadUse); err != nil {

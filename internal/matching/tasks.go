@@ -78,7 +78,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		if b.ExpiresAt != 0 {
 			b.ExpiresAt += max(e.monotonic()-now, 0) // the wall clock is behind, perhaps for a while
 		}
-		it.RunAt = b.RunAt
+		it.RunAt, it.Ties = b.RunAt, b.Ties
 		at := len(buf)
 		buf = b.Append(buf)
 		it.Body = buf[at:len(buf):len(buf)]

@@ -23,6 +23,13 @@ type AddItem struct {
 	Body    []byte
 	AddedAt int64 // unix nanoseconds; the partition may set a later one
 	RunAt   int64 // unix nanoseconds; 0: at once
+	// Ties are those in Body. If they are nil, the partition reads them from there.
+	Ties *rows.Ties
+	// Hold says what the task has to wait for, apart from its time and its key.
+	Hold rows.HoldReasons
+	// Guest says that the partition is not the home of the task's key, and accepts it because it still holds that key.
+	Guest bool
+	Seq   uint64 // result: the sequence number in the partition
 
 	// Looked says that the caller has looked up the id, and Known whether it belongs to an earlier add of the task; see
 	// rows.IDKnown. generation is when the partition asked for that.
@@ -114,13 +121,17 @@ func (c *Partition) addOne(it *AddItem) {
 	b := c.open() // before any change; see open
 	seq := c.m.NextSeq
 	c.m.NextSeq++
+	it.Seq = seq
+	if it.Ties == nil {
+		it.Ties = rows.BodyTies(it.Body)
+	}
 	priority, key, weight := rows.BodyShare(it.Body)
 	c.stats.countPriority(c.now, priority, StatAdded, 1)
 	// A delayed task gets its turn when it comes due. A pass from today would put it ahead of everything that was added
 	// in the meantime.
 	loc := rows.Location{Deferred: true}
 	delayed := it.RunAt > c.wall
-	if !delayed {
+	if !delayed && it.Hold == 0 {
 		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
 	}
 	// Later tasks must not seem older than earlier ones, even if the previous owner's clock was ahead of this one. But
@@ -135,13 +146,15 @@ func (c *Partition) addOne(it *AddItem) {
 	b.PutID(c.m.UID, it.ID, &rows.IDRow{Seq: seq, AddedAt: it.AddedAt, Loc: loc})
 	c.ids.add(it.ID, it.AddedAt)
 	if at := rows.BodyExpiresAt(it.Body); at != 0 {
-		c.expires(b, at, it, seq)
+		c.expires(b, at, it.ID, seq)
+	}
+	c.onAdded(b, taskRef{seq, it.ID, it.Ties}, it)
+	if it.Hold != 0 {
+		c.hold(b, seq, &rows.Held{Reasons: it.Hold, At: it.RunAt})
+		return
 	}
 	if delayed {
-		u := &upcomingTask{at: it.RunAt, seq: seq, batch: b.number, Scheduled: rows.Scheduled{Loc: loc}}
-		b.PutSchedule(c.m.UID, u.at, seq, &u.Scheduled)
-		c.m.Counts.Scheduled++
-		c.delays.add(u)
+		c.schedule(b, seq, it.RunAt, rows.Scheduled{})
 		return
 	}
 	c.m.Count(priority, 1)

@@ -45,12 +45,12 @@ type PriorityInfo struct {
 
 // StateCounts are numbers of tasks by what they wait for. Ready and Delayed differ from rows.Counts: a scheduled task
 // whose time has come counts as ready.
-type StateCounts struct{ Ready, Delayed, Leased, Dead int64 }
+type StateCounts struct{ Ready, Delayed, Leased, Dead, Held int64 }
 
 // queueCounts counts as ready what is known to be due: the tasks whose bodies are here or being read.
 func (c *Partition) queueCounts() StateCounts {
 	due := int64(c.ready.dueCount() + len(c.fetching))
-	return StateCounts{Ready: c.m.Counts.Fresh + due, Delayed: c.m.Counts.Scheduled - due, Leased: c.m.Counts.Leased, Dead: c.m.Counts.Dead}
+	return StateCounts{Ready: c.m.Counts.Fresh + due, Delayed: c.m.Counts.Scheduled - due, Leased: c.m.Counts.Leased, Dead: c.m.Counts.Dead, Held: c.m.Counts.Held}
 }
 
 func (c *Partition) describe(d *Describe) {
@@ -134,7 +134,7 @@ type Observation struct {
 func (c *Partition) Observe() Observation {
 	return Observation{
 		Counts: c.queueCounts(), Polls: c.pollers.n, Away: c.fwd.away.n,
-		Working: c.m.Counts.Fresh+c.m.Counts.Scheduled+c.m.Counts.Leased > 0,
+		Working: c.m.Counts.Tasks() > c.m.Counts.Dead,
 		Events:  &c.stats.total,
 	}
 }

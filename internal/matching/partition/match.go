@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -111,7 +110,7 @@ func (c *Partition) lease(t *task, p *Poll) {
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
 	l := &heldLease{seq: t.seq, Lease: rows.Lease{
 		Attempt: t.attempt + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
-		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)),
+		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: rows.BodyTies(t.body),
 	}}
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,
 	// and the flags show that without decoding the body.
@@ -140,6 +139,7 @@ func (c *Partition) lease(t *task, p *Poll) {
 	c.leaveReady(b, t)
 	c.m.Counts.Leased++
 	c.leases.add(l)
+	c.onLeased(b, l)
 	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + l.Duration,
 		LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
 }
@@ -166,8 +166,7 @@ func (c *Partition) leaveReady(b *Batch, t *task) {
 func (c *Partition) expire(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
-	id, _ := rows.BodyID(t.body)
-	c.erase(b, t.seq, id, rows.BodyAddedAt(t.body), t.loc, len(t.body)+len(t.lastError), rows.EndingExpired)
+	c.erase(b, t.ref(), rows.BodyAddedAt(t.body), t.loc, len(t.body)+len(t.lastError), rows.EndingExpired)
 	c.stats.count(c.now, StatExpired, 1)
 }
 
@@ -176,9 +175,11 @@ func (c *Partition) countBytes(n int) { c.m.Bytes = max(c.m.Bytes+int64(n), 0) }
 
 // erase deletes the body of a task that has ended. Its id stays for the rest of the deduplication window, so that a
 // repeated add does not bring the task back.
-func (c *Partition) erase(b *Batch, seq uint64, id routing.TaskID, addedAt int64, loc rows.Location, size int, how rows.Ending) {
+func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location, size int, how rows.Ending) {
+	seq, id := t.seq, t.id
 	b.DeleteBody(loc, c.m.UID, seq)
 	c.countBytes(-size)
+	c.onEnded(b, t, how)
 	if c.early()-addedAt >= rows.DedupWindow {
 		b.DeleteID(c.m.UID, id)
 		return

@@ -35,6 +35,8 @@ type Partition struct {
 	limit       *queueLimit
 	limitStored rows.Allowances
 
+	keys map[string]rows.KeyRow
+
 	win    window
 	passes passBook
 	// lowAfter is how many more fresh tasks may leave the backlog before the low marks are computed anew.
@@ -121,6 +123,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.pauses.init(rows.OwnTime, c.limits.ScheduleWindow, from.ScheduleEmpty)
 	c.ids.init(c.limits.RecentIDs, from.LastID)
 	c.leases.init()
+	c.loadKeys(from.Keys)
 	c.expiry.at = from.FirstExpiry
 	c.stats.init(now)
 	c.history.init(c.limits.Pollers)

@@ -89,34 +89,9 @@ func (c *Partition) remove(r *Remove) {
 
 // endStored ends a task that has not changed since a lookup found it.
 func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) {
-	c.touch(t.Seq) // for other lookups
 	b := c.open()
-	// The task is exactly as it was found, so the rows and the counts to change follow from its state. It may be in
-	// memory as well, and a read under way may still return it.
-	switch t.State {
-	case rows.StoredFresh:
-		c.ready.removeFresh(t.Loc.Position(t.Seq), t.Key)
-		c.hideFresh(t.Seq, b)
-		c.m.Count(t.Loc.Priority, -1)
-		c.lowAfter--
-	case rows.StoredScheduled:
-		c.unschedule(t.At, t.Seq)
-		c.hideScheduled(t.At, t.Seq, b)
-		b.DeleteSchedule(c.m.UID, t.At, t.Seq)
-		c.m.Counts.Scheduled--
-	case rows.StoredLeased:
-		// All leases are in memory. If this one is not, memory and store disagree, and only loading the partition
-		// again can help.
-		l := c.leases.bySeq[t.Seq]
-		if l == nil {
-			panic("matching: stored lease is unknown to the owner of " + c.id.String())
-		}
-		c.endLease(b, l)
-	case rows.StoredDead:
-		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
-		c.m.Counts.Dead--
-	}
-	c.erase(b, t.Seq, t.ID, t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)
+	c.leaveState(b, t)
+	c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)
 }
 
 // unschedule removes a scheduled task from memory, if it is there.
@@ -147,18 +122,13 @@ func (c *Partition) redrive(r *Redrive) {
 		if t.Changed = c.changedSince(r.Look, t.Seq); t.Changed || t.State != rows.StoredDead {
 			continue
 		}
-		c.touch(t.Seq)
 		b := c.open()
-		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
-		c.m.Counts.Dead--
+		c.leaveState(b, t)
 		c.countBytes(-t.ErrorSize)
 		// The task is due immediately. It goes through the schedule because its body is not in memory, and reading the
 		// bodies of due tasks is what the schedule does.
-		u := &upcomingTask{at: c.time() + rows.OwnTime, seq: t.Seq, batch: b.number, Scheduled: rows.Scheduled{Loc: t.Loc}}
-		b.PutSchedule(c.m.UID, u.at, u.seq, &u.Scheduled)
-		c.m.Counts.Scheduled++
-		c.pauses.add(u)
-		back = append(back, u)
+		back = append(back, c.schedule(b, t.Seq, c.time()+rows.OwnTime, rows.Scheduled{}))
+		c.onRedriven(b, refOf(t))
 		r.Redriven++
 	}
 	c.endLookup()

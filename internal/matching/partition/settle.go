@@ -109,6 +109,7 @@ func (c *Partition) endLease(b *Batch, l *heldLease) {
 	if !l.Loc.Deferred && (len(c.ready.gaps) > 0 || !l.Loc.Position(l.seq).Before(c.win.readTo)) {
 		c.hideFresh(l.seq, b)
 	}
+	c.onLeaseEnded(b, l)
 }
 
 // moveBody moves the body of a task that outlives its first lease out of the backlog; see rows.Location.
@@ -122,7 +123,7 @@ func (c *Partition) moveBody(b *Batch, l *heldLease) {
 func (c *Partition) complete(l *heldLease) {
 	b := c.open()
 	c.endLease(b, l)
-	c.erase(b, l.seq, l.ID, l.AddedAt, l.Loc, int(l.Size)+len(l.LastError), rows.EndingNone)
+	c.erase(b, l.ref(), l.AddedAt, l.Loc, int(l.Size)+len(l.LastError), rows.EndingNone)
 }
 
 // failAttempt ends a lease with a failure. It returns nil if the task is dead.
@@ -153,7 +154,7 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
-	c.putDead(b, l.seq, &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text})
+	c.putDead(b, l.ref(), &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text})
 }
 
 // reschedule lets a task whose lease has just ended wait until at, on the partition's clock. attempts is how many
@@ -163,12 +164,7 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	c.countBytes(len(text) - len(l.LastError))
 	// This goes through the schedule even if the time has come already. So there is one way back to the ready tasks,
 	// and it starts from what is stored.
-	at += rows.OwnTime
-	u := &upcomingTask{at: at, seq: l.seq, batch: b.number, Scheduled: rows.Scheduled{Attempt: attempts, Loc: l.Loc, LastError: text}}
-	b.PutSchedule(c.m.UID, at, l.seq, &u.Scheduled)
-	c.m.Counts.Scheduled++
-	c.pauses.add(u)
-	return u
+	return c.schedule(b, l.seq, at+rows.OwnTime, rows.Scheduled{Attempt: attempts, LastError: text})
 }
 
 // release puts a task back into its old place. The attempt does not count, because the worker has not tried.

@@ -34,11 +34,12 @@ func (c *Partition) markSpentDead() {
 func (c *Partition) markUnleasedDead(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
-	c.putDead(b, t.seq, &rows.DeadRow{Attempt: t.attempt, Loc: t.loc, DeadAt: c.wall, LastError: t.lastError})
+	c.putDead(b, t.ref(), &rows.DeadRow{Attempt: t.attempt, Loc: t.loc, DeadAt: c.wall, LastError: t.lastError})
 }
 
-func (c *Partition) putDead(b *Batch, seq uint64, row *rows.DeadRow) {
-	b.PutRow(rows.SpaceDead, c.m.UID, seq, row)
+func (c *Partition) putDead(b *Batch, t taskRef, row *rows.DeadRow) {
+	b.PutRow(rows.SpaceDead, c.m.UID, t.seq, row)
 	c.m.Counts.Dead++
 	c.stats.count(c.now, StatDead, 1)
+	c.onDied(b, t, row)
 }

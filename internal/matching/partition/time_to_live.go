@@ -30,9 +30,9 @@ type expiry struct {
 type readExpired struct{ now int64 }
 
 // expires notes the end of a task's time to live, which the open batch adds.
-func (c *Partition) expires(b *Batch, at int64, it *AddItem, seq uint64) {
+func (c *Partition) expires(b *Batch, at int64, id [16]byte, seq uint64) {
 	at = max(at, c.expiry.swept+1)
-	b.PutExpiry(c.m.UID, at, seq, it.ID)
+	b.PutExpiry(c.m.UID, at, seq, id)
 	c.expiry.at = min(c.expiry.at, at)
 }
 
@@ -66,10 +66,12 @@ func (c *Partition) gotExpired(r rows.Expired) {
 	}
 	e := &c.expiry
 	for i := range r.Tasks {
-		// A task that has changed since was started or removed.
 		if t := &r.Tasks[i]; !c.changedSince(e.look, t.Seq) {
 			c.endStored(t, rows.EndingExpired)
 			c.stats.count(c.now, StatExpired, 1)
+		} else {
+			// It may only have moved from one kind of waiting to another, so the next sweep looks at it again.
+			c.expires(c.open(), e.swept, t.ID, t.Seq)
 		}
 	}
 	if r.End != nil {

@@ -130,6 +130,7 @@ func addCounts(sum *v1.QueueCounts, d *v1.DescribePartitionResponse) {
 	c := d.GetPartition().GetCounts()
 	sum.Ready += c.GetReady()
 	sum.Delayed += c.GetDelayed()
+	sum.Held += c.GetHeld()
 	sum.Leased += c.GetLeased()
 	sum.Dead += c.GetDead()
 }

@@ -22,6 +22,7 @@ type Body struct {
 	Weight      float32
 	FairKey     string       // at most MaxFairKey bytes
 	Retry       *RetryPolicy // nil: the queue's
+	Ties        *Ties        // nil: a plain task
 	Kind        string
 	Headers     []Header
 	Payload     []byte
@@ -76,6 +77,9 @@ func (t *Body) Append(b []byte) []byte {
 	if t.Priority != 0 || t.FairKey != "" || t.Weight != 0 {
 		version = formatV2
 	}
+	if t.Ties != nil {
+		version = formatV3
+	}
 	// The fields that the partition reads for every task come first, at fixed offsets or close to them, so that
 	// BodyID, BodyAddedAt, BodyExpiresAt and BodyShare do not have to decode the rest. Moving a field here needs a new
 	// version.
@@ -88,12 +92,15 @@ func (t *Body) Append(b []byte) []byte {
 	if t.RunAt != 0 {
 		b = binary.BigEndian.AppendUint64(b, uint64(t.RunAt))
 	}
-	if version == formatV2 {
+	if version >= formatV2 {
 		b = append(b, t.Priority)
 		b = binary.BigEndian.AppendUint32(b, math.Float32bits(t.Weight))
 		// The length fits into a byte, because package matching cuts keys to MaxFairKey.
 		b = append(b, byte(len(t.FairKey)))
 		b = append(b, t.FairKey...)
+	}
+	if t.Ties != nil {
+		b = t.Ties.Append(b)
 	}
 	if t.MaxAttempts != 0 {
 		b = binary.AppendUvarint(b, uint64(t.MaxAttempts))
@@ -122,8 +129,8 @@ func (t *Body) Append(b []byte) []byte {
 // BodyID reads the id of a stored body. It also checks the version and the minimum length, so the other functions that
 // read single fields may be called only if it has succeeded.
 func BodyID(b []byte) (id routing.TaskID, err error) {
-	// Both versions start with the same 26 bytes, which end with the id and the time of the add.
-	if len(b) < 26 || b[0] != FormatV1 && b[0] != formatV2 {
+	// All versions start with the same 26 bytes, which end with the id and the time of the add.
+	if len(b) < 26 || b[0] < FormatV1 || b[0] > formatV3 {
 		return id, Corrupt("task body")
 	}
 	copy(id[:], b[2:18])
@@ -133,17 +140,10 @@ func BodyID(b []byte) (id routing.TaskID, err error) {
 // BodyShare reads what decides the position of a task: priority, fairness key and weight, with the defaults filled in.
 // key aliases b.
 func BodyShare(b []byte) (priority uint8, key []byte, weight float32) {
-	if b[0] != formatV2 {
+	if b[0] < formatV2 {
 		return DefaultPriority, nil, 1
 	}
-	// The fields before these have a fixed size, so skipping them needs only the flags.
-	at := 26
-	if b[1]&bodyExpires != 0 {
-		at += 8
-	}
-	if b[1]&bodyRunAt != 0 {
-		at += 8
-	}
+	at := shareAt(b)
 	// There is no error to return, because this runs in the middle of matching. A damaged body is treated like a plain
 	// one here; Decode reports it when the task is handed out.
 	if len(b) < at+6 || len(b) < at+6+int(b[at+5]) {
@@ -158,6 +158,19 @@ func BodyShare(b []byte) (priority uint8, key []byte, weight float32) {
 		weight = 1
 	}
 	return priority, b[at+6 : at+6+int(b[at+5])], weight
+}
+
+// shareAt returns the offset of the fields that BodyShare reads.
+func shareAt(b []byte) int {
+	// The fields before these have a fixed size, so skipping them needs only the flags.
+	at := 26
+	if b[1]&bodyExpires != 0 {
+		at += 8
+	}
+	if b[1]&bodyRunAt != 0 {
+		at += 8
+	}
+	return at
 }
 
 // BodyAddedAt reads when the task of a stored body was added, in unix nanoseconds.
@@ -179,7 +192,7 @@ func BodyExpiresAt(b []byte) int64 {
 // Decode replaces t by the stored body b. The payload aliases b.
 func (t *Body) Decode(b []byte) error {
 	*t = Body{}
-	if len(b) < 2 || b[0] != FormatV1 && b[0] != formatV2 {
+	if len(b) < 2 || b[0] < FormatV1 || b[0] > formatV3 {
 		return Corrupt("task body")
 	}
 	flags := b[1]
@@ -192,10 +205,13 @@ func (t *Body) Decode(b []byte) error {
 	if flags&bodyRunAt != 0 {
 		t.RunAt = int64(r.U64())
 	}
-	if b[0] == formatV2 {
+	if b[0] >= formatV2 {
 		t.Priority = r.Byte()
 		t.Weight = math.Float32frombits(r.U32())
 		t.FairKey = string(r.Bytes(int(r.Byte())))
+	}
+	if b[0] == formatV3 {
+		t.Ties = readTies(&r)
 	}
 	if flags&BodyMaxAttempts != 0 {
 		t.MaxAttempts = int32(r.uvarint())

@@ -88,6 +88,7 @@ var steps = []struct {
 	{"leases", SpaceLeases, (*checker).state},
 	{"when", SpaceWhen, (*checker).state},
 	{"dead", SpaceDead, (*checker).state},
+	{"held", SpaceHeld, (*checker).state},
 	{"ids", SpaceIDs, (*checker).id},
 	{"ended", SpaceEnded, (*checker).bookkeeping},
 	{"passes", SpacePasses, (*checker).bookkeeping},

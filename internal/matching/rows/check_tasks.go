@@ -112,7 +112,7 @@ func (c *checker) locate(key []byte) (loc Location, seq uint64) {
 	return loc, seq
 }
 
-var stateSpaces = [...]keyspace.Space{SpaceLeases, SpaceDead, SpaceWhen}
+var stateSpaces = [...]keyspace.Space{SpaceLeases, SpaceDead, SpaceWhen, SpaceHeld}
 
 // countTask counts a task by its state, and reports whether it has a valid one. Of several, the lease wins, because a
 // worker may be running the task.
@@ -150,6 +150,10 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 	var d DeadRow
 	if d.decode(c.get(SpaceDead, c.seqKey(seq))) == nil && d.Loc == loc {
 		return keep(SpaceDead, "dead", &counts.Dead, d.LastError)
+	}
+	var h Held
+	if h.decode(c.get(SpaceHeld, c.seqKey(seq))) == nil && loc.Deferred {
+		return keep(SpaceHeld, "held", &counts.Held, h.LastError)
 	}
 	var s Scheduled
 	if _, row := c.scheduled(seq); s.Decode(row) == nil && s.Loc == loc {

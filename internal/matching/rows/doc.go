@@ -11,6 +11,8 @@
 //	schedule  uid time seq                a task that waits for a time: attempt, last error
 //	when      uid seq                     the time under which the task is in schedule
 //	dead      uid seq                     a dead task: attempts, error, time of death
+//	held      uid seq                     a task that waits for other tasks: reasons, attempt, last error
+//	keys      uid key                     how many tasks a key has
 //	ids       uid task-id                 sequence number by task id; how the task ended
 //	ended     uid time nonce              ids of the tasks that one write ended
 //	passes    uid priority fairness-key   how far a fairness key has advanced
@@ -21,7 +23,7 @@
 // partitions have new uids and never see a row of the old ones.
 //
 // A body is written once. The state of its task is recorded in at most one small row beside it: none while the task is
-// fresh in the backlog, then one in leases, schedule (with when) or dead. So a change of state never
+// fresh in the backlog, then one in leases, schedule (with when), held or dead. So a change of state never
 // sends the payload through the log again.
 //
 // Check finds rows that break these rules, and says how to fix them. A new space needs a step there.

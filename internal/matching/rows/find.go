@@ -29,7 +29,9 @@ type StoredTask struct {
 	Key   string
 	State storedState
 	// At is the time of a scheduled task, as in its key; see OwnTime.
-	At int64
+	At   int64
+	Ties *Ties
+	Held Held // the row of a held task
 	// Changed is a result. The partition sets it if the task has changed since it was found, and leaves the task
 	// alone. The caller then looks it up again.
 	Changed bool
@@ -43,6 +45,7 @@ const (
 	StoredScheduled
 	StoredLeased
 	StoredDead
+	StoredHeld
 )
 
 // Found is everything that the store knows about a task. Which fields are set depends on State.
@@ -93,7 +96,7 @@ func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err erro
 	if err := f.Body.Decode(bytes.Clone(value)); err != nil {
 		return f, false, err
 	}
-	f.Key, f.Size = f.Body.FairKey, len(value)
+	f.Key, f.Size, f.Ties = f.Body.FairKey, len(value), f.Body.Ties
 	err = f.findState(v, uid)
 	f.ErrorSize = len(f.LastError)
 	return f, true, err
@@ -158,6 +161,13 @@ func (f *Found) findState(v View, uid uint64) error {
 		f.State, f.Attempt, f.LastError, f.DeadAt = StoredDead, d.Attempt, d.LastError, d.DeadAt
 		return nil
 	}
+	if value, ok, err := v.Get(SpaceHeld, key); err != nil {
+		return err
+	} else if ok {
+		err := f.Held.decode(value)
+		f.State, f.Attempt, f.LastError = StoredHeld, f.Held.Attempt, f.Held.LastError
+		return err
+	}
 	// Having no row for the most frequent state keeps an add down to two rows, the body and the id.
 	f.State = StoredFresh
 	return nil
@@ -174,6 +184,6 @@ func (f *Found) fillBody(v View, uid uint64) (bool, error) {
 	if err := f.Body.Decode(bytes.Clone(value)); err != nil {
 		return false, err
 	}
-	f.ID, f.AddedAt, f.Size = f.Body.ID, f.Body.AddedAt, len(value)
+	f.ID, f.AddedAt, f.Size, f.Ties = f.Body.ID, f.Body.AddedAt, len(value), f.Body.Ties
 	return true, nil
 }

@@ -14,6 +14,7 @@ type Loaded struct {
 	// LastID is the highest task id that is stored. Any higher id must be new.
 	LastID routing.TaskID
 	Passes []StoredPass
+	Keys   []StoredKey
 	Time   TimeNote
 	Limit  Allowances
 	// FirstExpiry is when the next time to live ends, in unix nanoseconds; see ExpiredTasks.
@@ -58,6 +59,9 @@ func Load(v View, m Meta) (Loaded, error) {
 	}
 	// Some of these rows are obsolete. The partition sorts them out, since that depends on the virtual time.
 	if l.Passes, err = readPasses(v, uid); err != nil {
+		return l, err
+	}
+	if l.Keys, err = readKeys(v, uid); err != nil {
 		return l, err
 	}
 	if l.Time, err = readTime(v, uid); err != nil {

@@ -47,18 +47,21 @@ type Counts struct {
 	Scheduled int64 // in the schedule, whether their time has come or not
 	Leased    int64
 	Dead      int64
+	Held      int64
 }
 
 // Tasks returns the number of all tasks, dead ones included.
-func (c Counts) Tasks() int64 { return c.Fresh + c.Scheduled + c.Leased + c.Dead }
+func (c Counts) Tasks() int64 { return c.Fresh + c.Scheduled + c.Leased + c.Dead + c.Held }
 
 func (c Counts) String() string {
-	return fmt.Sprintf("%d fresh, %d scheduled, %d leased and %d dead tasks", c.Fresh, c.Scheduled, c.Leased, c.Dead)
+	return fmt.Sprintf("%d fresh, %d scheduled, %d held, %d leased and %d dead tasks", c.Fresh, c.Scheduled, c.Held, c.Leased, c.Dead)
 }
 
 const (
 	// MetaVersion is the first byte of a meta row.
-	MetaVersion = 4
+	MetaVersion = 5
+	// metaWithoutHeld is the version of a row that counts no held tasks.
+	metaWithoutHeld = 4
 	// metaWithoutBytes is the version of a row whose Bytes are 0, such as the one that matching.take creates.
 	metaWithoutBytes = 3
 	// metaFixed is the length of the fields that fence: version, uid, range id and batch.
@@ -67,8 +70,10 @@ const (
 
 // Append appends the stored form of m.
 func (m *Meta) Append(b []byte) []byte {
-	version := byte(MetaVersion)
-	if m.Bytes == 0 {
+	version := byte(metaWithoutHeld)
+	if m.Counts.Held != 0 {
+		version = MetaVersion
+	} else if m.Bytes == 0 {
 		version = metaWithoutBytes
 	}
 	// The fields that fence have fixed positions, because MetaIdentity reads them for every write without decoding
@@ -84,6 +89,9 @@ func (m *Meta) Append(b []byte) []byte {
 	b = binary.AppendVarint(b, m.Counts.Leased)
 	b = binary.AppendVarint(b, m.Counts.Dead)
 	if version == MetaVersion {
+		b = binary.AppendVarint(b, m.Counts.Held)
+	}
+	if version >= metaWithoutHeld {
 		b = binary.AppendVarint(b, m.Bytes)
 	}
 	b = append(b, m.Used)
@@ -101,7 +109,7 @@ func (m *Meta) Append(b []byte) []byte {
 // treat it as fatal for the member, since other members may know the version and apply the command.
 func KnownMeta(b []byte) error {
 	// An empty row is damaged, not newer. Decode reports it, which fails the call but does not stop the member.
-	if len(b) > 0 && b[0] != MetaVersion && b[0] != metaWithoutBytes {
+	if len(b) > 0 && (b[0] > MetaVersion || b[0] < metaWithoutBytes) {
 		return fmt.Errorf("matching: partition meta has version %d, this program reads version %d: use the one that wrote it", b[0], MetaVersion)
 	}
 	return nil
@@ -121,6 +129,9 @@ func (m *Meta) Decode(b []byte) error {
 	m.NextSeq, m.LastAdded = r.uvarint(), r.varint()
 	m.Counts.Scheduled, m.Counts.Leased, m.Counts.Dead = r.varint(), r.varint(), r.varint()
 	if b[0] == MetaVersion {
+		m.Counts.Held = r.varint()
+	}
+	if b[0] >= metaWithoutHeld {
 		m.Bytes = r.varint()
 	}
 	// A bit for a priority that does not exist would index Priorities out of range below.

@@ -22,13 +22,15 @@ const (
 	SpacePasses   keyspace.Space = 0x1a
 	SpaceClock    keyspace.Space = 0x1b
 	SpaceExpiry   keyspace.Space = 0x1c
+	SpaceHeld     keyspace.Space = 0x1d
+	SpaceKeys     keyspace.Space = 0x1e
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
 // in each of them, so a new space must be added here or its rows outlive their partition.
 var PartitionSpaces = []keyspace.Space{
 	SpaceBacklog, SpaceDeferred, SpaceSchedule, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
-	SpaceExpiry,
+	SpaceExpiry, SpaceHeld, SpaceKeys,
 }
 
 // Every value that is more than a number starts with the version of its format. A row is written in the lowest
@@ -39,8 +41,10 @@ const (
 	// formatV2 extends version 1 of three rows: leases and ids add the pass of a location in the backlog, bodies
 	// add priority, fairness key and weight.
 	formatV2 = 2
-	// formatV3 adds the size of the body to version 2 of a lease.
+	// formatV3 adds the size of the body to version 2 of a lease, and ties to version 2 of a body.
 	formatV3 = 3
+	// formatV4 adds ties to a lease.
+	formatV4 = 4
 )
 
 // Priorities run from 1, which goes first, to MaxPriority. Arrays that are indexed by priority leave element 0

@@ -59,7 +59,7 @@ func TestRows_come_back_as_they_were_written(t *testing.T) {
 	require.NoError(t, i2.Decode(i.Append(nil)))
 	require.Equal(t, i, i2)
 
-	m := Meta{UID: 1, RangeID: 2, Batch: 3, NextSeq: 4, LastAdded: -5, Bytes: 9, Counts: Counts{11, 6, 7, 8}}
+	m := Meta{UID: 1, RangeID: 2, Batch: 3, NextSeq: 4, LastAdded: -5, Bytes: 9, Counts: Counts{11, 6, 7, 8, 7}}
 	m.Used = 1<<1 | 1<<5
 	m.Priorities[1] = priorityMeta{10, 11, 12, 13}
 	m.Priorities[5] = priorityMeta{1, 0, 0, 0}

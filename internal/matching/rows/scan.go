@@ -156,19 +156,23 @@ func DeadBySeq(v View, uid uint64, tasks []DeadSince) ([]StoredTask, error) {
 	return out, nil
 }
 
-// WaitingTasks returns up to limit tasks that wait for a worker or for their time, with sequence numbers below before:
-// first fresh ones, then scheduled ones. m is the partition's meta row in the same view.
+// WaitingTasks returns up to limit tasks that wait for a worker, their time or other tasks, with sequence numbers below before:
+// first held ones, then fresh ones, then scheduled ones. m is the partition's meta row in the same view.
 func WaitingTasks(v View, m *Meta, before uint64, limit int) ([]StoredTask, error) {
 	// A caller removes what it gets and calls again until there is nothing left, so it does not matter that the
 	// schedule is not reached before the backlog is empty.
-	tasks, err := waitingFresh(v, m, before, limit)
+	// Held tasks come first, because removing the others would release them.
+	tasks, err := waitingHeld(v, m.UID, before, limit, nil)
+	if err == nil && len(tasks) < limit {
+		tasks, err = waitingFresh(v, m, before, limit, tasks)
+	}
 	if err != nil || len(tasks) >= limit {
 		return tasks, err
 	}
 	return waitingScheduled(v, m.UID, before, limit, tasks)
 }
 
-func waitingFresh(v View, m *Meta, before uint64, limit int) (tasks []StoredTask, err error) {
+func waitingFresh(v View, m *Meta, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
 	// A purge calls this again for each chunk that it has deleted. Without the low marks, each call would skip the
 	// tombstones of all previous ones.
 	var lows [MaxPriority + 1]uint64
@@ -176,7 +180,7 @@ func waitingFresh(v View, m *Meta, before uint64, limit int) (tasks []StoredTask
 		lows[i] = m.Priorities[i].Low
 	}
 	var bad error
-	err = ScanBacklog(v, m.UID, Position{}, &lows, func(p Position, body []byte) bool {
+	err := ScanBacklog(v, m.UID, Position{}, &lows, func(p Position, body []byte) bool {
 		// A purge that also took the tasks added since it began would never end in a busy queue. The backlog is not
 		// ordered by sequence number, so a newer task does not end the scan.
 		if p.Seq >= before {
@@ -190,7 +194,7 @@ func waitingFresh(v View, m *Meta, before uint64, limit int) (tasks []StoredTask
 		t := StoredTask{Seq: p.Seq, Loc: Location{Priority: p.Priority, Pass: p.Pass}, State: StoredFresh, AddedAt: BodyAddedAt(body), Size: len(body)}
 		t.ID, bad = BodyID(body)
 		_, key, _ := BodyShare(body)
-		t.Key = string(key)
+		t.Key, t.Ties = string(key), BodyTies(body)
 		tasks = append(tasks, t)
 		return bad == nil && len(tasks) < limit
 	})
@@ -212,18 +216,9 @@ func waitingScheduled(v View, uid, before uint64, limit int, tasks []StoredTask)
 		// Removing a task also changes the row of its id, but the schedule knows tasks only by sequence number. The id
 		// is in the body.
 		t.Loc, t.ErrorSize = s.Loc, len(s.LastError)
-		body, ok, err := v.Get(t.Loc.Space(), t.Loc.AppendBodyKey(nil, uid, t.Seq))
-		if err == nil && !ok {
-			err = Corrupt("scheduled task without a body")
-		}
-		if err == nil {
-			t.ID, err = BodyID(body)
-		}
-		if bad = err; bad != nil {
+		if _, bad = t.readBody(v, uid); bad != nil {
 			return false
 		}
-		// The fairness key is not needed: memory finds a scheduled task by its time and sequence number.
-		t.AddedAt, t.Size = BodyAddedAt(body), len(body)
 		tasks = append(tasks, t)
 		return len(tasks) < limit
 	})

@@ -29,6 +29,7 @@ type Lease struct {
 	Identity  string // of the worker
 	LastError string // of the previous attempt, for a release to restore
 	Policy    AttemptPolicy
+	Ties      *Ties
 }
 
 // AttemptPolicy is the part of a task's body that decides what happens after a failed attempt.
@@ -64,7 +65,12 @@ func (p *AttemptPolicy) read(r *Reader) {
 
 // Append appends the stored form of l.
 func (l *Lease) Append(b []byte) []byte {
-	b = append(b, formatV3, l.Loc.byte())
+	if l.Ties == nil {
+		b = append(b, formatV3)
+	} else {
+		b = l.Ties.Append(append(b, formatV4))
+	}
+	b = append(b, l.Loc.byte())
 	b = binary.AppendUvarint(b, l.Loc.Pass)
 	b = binary.AppendUvarint(b, uint64(l.Size))
 	b = append(b, l.ID[:]...)
@@ -84,8 +90,11 @@ func (l *Lease) decode(b []byte) error {
 	*l = Lease{}
 	r := Reader{Rest: b}
 	version := r.Byte()
-	if version < FormatV1 || version > formatV3 {
+	if version < FormatV1 || version > formatV4 {
 		return Corrupt("lease")
+	}
+	if version == formatV4 {
+		l.Ties = readTies(&r)
 	}
 	// The pass must be set after the location, which is replaced as a whole.
 	l.Loc = locationOf(r.Byte())

@@ -9,7 +9,7 @@ import (
 type Tally struct {
 	// Ready includes scheduled tasks whose time has come. Tasks that have outlived their time to live are in none of the
 	// numbers.
-	Ready, Delayed, Leased, Dead int64
+	Ready, Delayed, Leased, Dead, Held int64
 	// Oldest is when the task that has been ready for longest became ready, in unix nanoseconds, or 0 if none is ready.
 	Oldest int64
 	// NeedsOwner says that the partition has leases and seems to have no owner. They do not expire until it has one.
@@ -41,7 +41,7 @@ const (
 // nanoseconds.
 func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 	c := m.Counts
-	t := tally{Tally: Tally{Ready: c.Fresh, Delayed: c.Scheduled, Leased: c.Leased, Dead: c.Dead}, v: v, m: m, wall: wall}
+	t := tally{Tally: Tally{Ready: c.Fresh, Delayed: c.Scheduled, Leased: c.Leased, Dead: c.Dead, Held: c.Held}, v: v, m: m, wall: wall}
 	var err error
 	if c.Leased+c.Scheduled > 0 {
 		var note TimeNote
@@ -53,7 +53,7 @@ func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 		t.NeedsOwner = c.Leased > 0 && note.Passed(wall, wall) > ClockError
 		t.Cost += seekCost
 	}
-	if err == nil && c.Fresh+c.Scheduled > 0 {
+	if err == nil && c.Fresh+c.Scheduled+c.Held > 0 {
 		var at int64
 		at, err = firstExpiry(v, m.UID)
 		t.Overdue = at <= wall

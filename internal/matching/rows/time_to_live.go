@@ -35,6 +35,9 @@ func (b *Batch) DeleteExpiries(uid uint64, end []byte) {
 // Started reports whether a worker has had the task, after which its time to live no longer applies.
 func (t *StoredTask) Started() bool {
 	// Only such a task is scheduled on the partition's own clock; see OwnTime.
+	if t.State == StoredHeld {
+		return t.Held.At < 0
+	}
 	return t.State != StoredFresh && (t.State != StoredScheduled || t.At < 0)
 }
 

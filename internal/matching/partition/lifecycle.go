@@ -1,0 +1,129 @@
+package partition
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Every path that a task can take goes through the hooks in this file, so a feature that connects tasks need not know
+// those paths. A hook runs for plain tasks too, and must cost them no more than a branch. It writes into the batch of
+// its cause and never calls open, which could split one change over two batches.
+//
+// Before it is ready, a task passes these gates in order: the tasks that it waits for, its time, and its key.
+
+// taskRef identifies a task to the hooks.
+type taskRef struct {
+	seq  uint64
+	id   routing.TaskID
+	ties *rows.Ties // nil for a plain task
+}
+
+func refOf(t *rows.StoredTask) taskRef { return taskRef{t.Seq, t.ID, t.Ties} }
+
+func (l *heldLease) ref() taskRef { return taskRef{l.seq, l.ID, l.Ties} }
+
+func (t *task) ref() taskRef {
+	id, _ := rows.BodyID(t.body) // checked when the body was read or written
+	return taskRef{t.seq, id, rows.BodyTies(t.body)}
+}
+
+// onAdded runs when a task has got its body and its id, just before it gets its first state.
+func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
+	c.countKey(b, t, 1)
+}
+
+// onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
+func (c *Partition) onLeased(b *Batch, l *heldLease) {
+}
+
+// onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.
+func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
+}
+
+// onDied runs when a task has become dead.
+func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
+}
+
+// onRedriven runs when a dead task has been scheduled again.
+func (c *Partition) onRedriven(b *Batch, t taskRef) {
+}
+
+// onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
+func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
+	c.countKey(b, t, -1)
+}
+
+// leaveState takes a task out of the state in which a lookup found it. It must not have changed since. The caller gives
+// it another state or erases it, in the same batch.
+func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
+	c.touch(t.Seq) // for other lookups
+	// The task is exactly as it was found, so the rows and the counts to change follow from its state. It may be in
+	// memory as well, and a read under way may still return it.
+	switch t.State {
+	case rows.StoredFresh:
+		c.ready.removeFresh(t.Loc.Position(t.Seq), t.Key)
+		c.hideFresh(t.Seq, b)
+		c.m.Count(t.Loc.Priority, -1)
+		c.lowAfter--
+	case rows.StoredScheduled:
+		c.unschedule(t.At, t.Seq)
+		c.hideScheduled(t.At, t.Seq, b)
+		b.DeleteSchedule(c.m.UID, t.At, t.Seq)
+		c.m.Counts.Scheduled--
+	case rows.StoredLeased:
+		// All leases are in memory. If this one is not, memory and store disagree, and only loading the partition
+		// again can help.
+		l := c.leases.bySeq[t.Seq]
+		if l == nil {
+			panic("matching: stored lease is unknown to the owner of " + c.id.String())
+		}
+		c.endLease(b, l)
+	case rows.StoredHeld:
+		b.DeleteRow(rows.SpaceHeld, c.m.UID, t.Seq)
+		c.m.Counts.Held--
+	case rows.StoredDead:
+		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
+		c.m.Counts.Dead--
+	}
+}
+
+// deferBody moves the body of a task out of the backlog, as the states scheduled, held and dead require.
+func (c *Partition) deferBody(b *Batch, t *rows.StoredTask) {
+	if !t.Loc.Deferred {
+		b.ParkBody(t.Loc, c.m.UID, t.Seq)
+		t.Loc = rows.Location{Deferred: true}
+	}
+}
+
+// schedule lets a task without a state wait until at; see rows.OwnTime. Its body must be deferred.
+func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled) *upcomingTask {
+	row.Loc = rows.Location{Deferred: true}
+	u := &upcomingTask{at: at, seq: seq, batch: b.number, Scheduled: row}
+	b.PutSchedule(c.m.UID, at, seq, &u.Scheduled)
+	c.m.Counts.Scheduled++
+	c.scheduleOf(at).add(u)
+	return u
+}
+
+// hold lets a task without a state wait for other tasks. Its body must be deferred.
+func (c *Partition) hold(b *Batch, seq uint64, row *rows.Held) {
+	b.PutRow(rows.SpaceHeld, c.m.UID, seq, row)
+	c.m.Counts.Held++
+}
+
+// unhold removes one reason for which a task is held, if it has that reason. After the last one, the task goes on to
+// the next gate. It must not have changed since a lookup found it.
+func (c *Partition) unhold(b *Batch, t *rows.StoredTask, reason rows.HoldReasons) {
+	h := t.Held
+	if t.State != rows.StoredHeld || h.Reasons&reason == 0 {
+		return
+	}
+	c.leaveState(b, t)
+	if h.Reasons &^= reason; h.Reasons != 0 {
+		c.hold(b, t.Seq, &h)
+		return
+	}
+	// The time for which it was held does not count towards the age of the backlog.
+	at := max(h.At, c.scheduleNow(c.scheduleOf(h.At)))
+	c.schedule(b, t.Seq, at, rows.Scheduled{Attempt: h.Attempt, LastError: h.LastError})
+}

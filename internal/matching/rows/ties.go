@@ -1,0 +1,94 @@
+package rows
+
+import "encoding/binary"
+
+// MaxKey is the maximum length of a task's key in bytes. Rows store the length in one byte.
+const MaxKey = 255
+
+// Ties are what connects a task with other tasks. The lease repeats them, so that ending a task reads no body. A plain
+// task has none: its *Ties is nil.
+type Ties struct {
+	Key    string // at most MaxKey bytes
+	Unique string
+	Flags  TieFlags
+	// Sequence grows with each task of the key. The partition sets it when it adds the task.
+	Sequence uint64
+}
+
+// TieFlags are options of a task's ties. Their bits are on disk.
+type TieFlags uint32
+
+// GetKey returns the key, or "" for a plain task.
+func (t *Ties) GetKey() string {
+	if t == nil {
+		return ""
+	}
+	return t.Key
+}
+
+// GetUnique returns the unique value, or "" for a plain task.
+func (t *Ties) GetUnique() string {
+	if t == nil {
+		return ""
+	}
+	return t.Unique
+}
+
+// GetSequence returns the task's number within its key, or 0 if it has no key.
+func (t *Ties) GetSequence() uint64 {
+	if t == nil {
+		return 0
+	}
+	return t.Sequence
+}
+
+// Has reports whether any of the flags is set.
+func (t *Ties) Has(f TieFlags) bool { return t != nil && t.Flags&f != 0 }
+
+// Append appends the stored form of t.
+func (t *Ties) Append(b []byte) []byte {
+	// These two have fixed places, for SetBodySequence and BodyKey.
+	b = binary.BigEndian.AppendUint64(b, t.Sequence)
+	b = append(append(b, byte(len(t.Key))), t.Key...)
+	b = appendString(b, t.Unique)
+	b = binary.AppendUvarint(b, uint64(t.Flags))
+	return b
+}
+
+func readTies(r *Reader) *Ties {
+	t := &Ties{Sequence: r.U64()}
+	t.Key = string(r.Bytes(int(r.Byte())))
+	t.Unique = r.str()
+	t.Flags = TieFlags(r.uvarint())
+	return t
+}
+
+// atTies returns a reader at the ties of a body that has some.
+func atTies(body []byte) Reader {
+	r := Reader{Rest: body}
+	r.Bytes(shareAt(body) + 5)
+	r.Bytes(int(r.Byte()))
+	return r
+}
+
+// BodyTies reads the ties of a stored body. It returns nil for a plain task.
+func BodyTies(body []byte) *Ties {
+	if body[0] != formatV3 {
+		return nil
+	}
+	r := atTies(body)
+	return readTies(&r)
+}
+
+// BodyKey reads the key of a stored body, if it has one. The result aliases body.
+func BodyKey(body []byte) []byte {
+	if body[0] != formatV3 {
+		return nil
+	}
+	r := atTies(body)
+	r.U64()
+	return r.Bytes(int(r.Byte()))
+}
+
+// SetBodySequence changes Ties.Sequence in place, in a body that has ties.
+func SetBodySequence(body []byte, n uint64) { binary.BigEndian.PutUint64(atTies(body).Rest, n) }
