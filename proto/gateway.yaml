@@ -26,6 +26,13 @@ http:
     - {selector: switchyard.v1.QueueService.ListDeadTasks, get: "/v1/namespaces/{namespace}/queues/{queue}/dead"}
     - {selector: switchyard.v1.QueueService.RedriveDeadTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/dead:redrive", body: "*"}
     - {selector: switchyard.v1.QueueService.EndWorkerPolls, post: "/v1/namespaces/{namespace}/queues/{queue}/pollers:end", body: "*"}
+    - {selector: switchyard.v1.ScheduleService.PutSchedule, post: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}:put", body: "*"}
+    - {selector: switchyard.v1.ScheduleService.GetSchedule, get: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}"}
+    - {selector: switchyard.v1.ScheduleService.ListSchedules, get: "/v1/namespaces/{namespace}/schedules"}
+    - {selector: switchyard.v1.ScheduleService.PauseSchedule, post: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}:pause", body: "*"}
+    - {selector: switchyard.v1.ScheduleService.ResumeSchedule, post: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}:resume", body: "*"}
+    - {selector: switchyard.v1.ScheduleService.RunSchedule, post: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}:run", body: "*"}
+    - {selector: switchyard.v1.ScheduleService.DeleteSchedule, delete: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}"}
     - {selector: switchyard.v1.NamespaceService.CreateNamespace, post: "/v1/namespaces", body: "*"}
     - {selector: switchyard.v1.NamespaceService.UpdateNamespace, patch: "/v1/namespaces/{namespace}", body: "*"}
     - {selector: switchyard.v1.NamespaceService.DescribeNamespace, get: "/v1/namespaces/{namespace}"}

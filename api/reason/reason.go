@@ -97,6 +97,15 @@ const (
 	InvalidRateLimit = "INVALID_RATE_LIMIT"
 	// InvalidLimit: negative.
 	InvalidLimit = "INVALID_LIMIT"
+	// InvalidSchedule: the name or the spec of a schedule is not valid.
+	InvalidSchedule = "INVALID_SCHEDULE"
+	// ScheduleNotFound: the queue has no schedule with this name.
+	ScheduleNotFound = "SCHEDULE_NOT_FOUND"
+	// ScheduleOverlap: a schedule that skips overlaps cannot run before its
+	// previous task has ended.
+	ScheduleOverlap = "SCHEDULE_OVERLAP"
+	// TooManySchedules: the schedules of the queue would be too large together.
+	TooManySchedules = "TOO_MANY_SCHEDULES"
 	// InvalidScaling: the settings of managed scaling are out of range or
 	// contradict each other.
 	InvalidScaling = "INVALID_SCALING"
@@ -259,6 +268,10 @@ var table = []struct {
 	{CallTimedOut, codes.DeadlineExceeded},
 	{CallGone, codes.NotFound},
 	{InvalidPartition, codes.InvalidArgument},
+	{InvalidSchedule, codes.InvalidArgument},
+	{ScheduleNotFound, codes.NotFound},
+	{ScheduleOverlap, codes.FailedPrecondition},
+	{TooManySchedules, codes.FailedPrecondition},
 	{InvalidScaling, codes.InvalidArgument},
 	{InvalidForward, codes.InvalidArgument},
 	{StorageFailed, codes.Unavailable},

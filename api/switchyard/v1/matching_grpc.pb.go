@@ -33,6 +33,7 @@ const (
 	MatchingService_ShareSlots_FullMethodName             = "/switchyard.v1.MatchingService/ShareSlots"
 	MatchingService_CollectSlots_FullMethodName           = "/switchyard.v1.MatchingService/CollectSlots"
 	MatchingService_GrantSlots_FullMethodName             = "/switchyard.v1.MatchingService/GrantSlots"
+	MatchingService_ChangeSchedule_FullMethodName         = "/switchyard.v1.MatchingService/ChangeSchedule"
 	MatchingService_DeliverMessages_FullMethodName        = "/switchyard.v1.MatchingService/DeliverMessages"
 	MatchingService_CancelPoll_FullMethodName             = "/switchyard.v1.MatchingService/CancelPoll"
 	MatchingService_CancelWorkerPolls_FullMethodName      = "/switchyard.v1.MatchingService/CancelWorkerPolls"
@@ -86,6 +87,8 @@ type MatchingServiceClient interface {
 	ShareSlots(ctx context.Context, in *ShareSlotsRequest, opts ...grpc.CallOption) (*ShareSlotsResponse, error)
 	CollectSlots(ctx context.Context, in *CollectSlotsRequest, opts ...grpc.CallOption) (*CollectSlotsResponse, error)
 	GrantSlots(ctx context.Context, in *GrantSlotsRequest, opts ...grpc.CallOption) (*GrantSlotsResponse, error)
+	// ChangeSchedule changes a schedule in the root of its queue.
+	ChangeSchedule(ctx context.Context, in *ChangeScheduleRequest, opts ...grpc.CallOption) (*ChangeScheduleResponse, error)
 	// DeliverMessages brings messages from the outbox of another partition.
 	DeliverMessages(ctx context.Context, in *DeliverMessagesRequest, opts ...grpc.CallOption) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
@@ -266,6 +269,16 @@ func (c *matchingServiceClient) GrantSlots(ctx context.Context, in *GrantSlotsRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GrantSlotsResponse)
 	err := c.cc.Invoke(ctx, MatchingService_GrantSlots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) ChangeSchedule(ctx context.Context, in *ChangeScheduleRequest, opts ...grpc.CallOption) (*ChangeScheduleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeScheduleResponse)
+	err := c.cc.Invoke(ctx, MatchingService_ChangeSchedule_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -485,6 +498,8 @@ type MatchingServiceServer interface {
 	ShareSlots(context.Context, *ShareSlotsRequest) (*ShareSlotsResponse, error)
 	CollectSlots(context.Context, *CollectSlotsRequest) (*CollectSlotsResponse, error)
 	GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error)
+	// ChangeSchedule changes a schedule in the root of its queue.
+	ChangeSchedule(context.Context, *ChangeScheduleRequest) (*ChangeScheduleResponse, error)
 	// DeliverMessages brings messages from the outbox of another partition.
 	DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
@@ -572,6 +587,9 @@ func (UnimplementedMatchingServiceServer) CollectSlots(context.Context, *Collect
 }
 func (UnimplementedMatchingServiceServer) GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GrantSlots not implemented")
+}
+func (UnimplementedMatchingServiceServer) ChangeSchedule(context.Context, *ChangeScheduleRequest) (*ChangeScheduleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeSchedule not implemented")
 }
 func (UnimplementedMatchingServiceServer) DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeliverMessages not implemented")
@@ -896,6 +914,24 @@ func _MatchingService_GrantSlots_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).GrantSlots(ctx, req.(*GrantSlotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_ChangeSchedule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeScheduleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).ChangeSchedule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_ChangeSchedule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).ChangeSchedule(ctx, req.(*ChangeScheduleRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1286,6 +1322,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GrantSlots",
 			Handler:    _MatchingService_GrantSlots_Handler,
+		},
+		{
+			MethodName: "ChangeSchedule",
+			Handler:    _MatchingService_ChangeSchedule_Handler,
 		},
 		{
 			MethodName: "DeliverMessages",

@@ -45,8 +45,10 @@ type Resources struct {
 	// Partitions and sticky queues of any one queue. The usage is that of the queue with the most.
 	PartitionsPerQueue   *int64 `protobuf:"varint,9,opt,name=partitions_per_queue,json=partitionsPerQueue,proto3,oneof" json:"partitions_per_queue,omitempty"`
 	StickyQueuesPerQueue *int64 `protobuf:"varint,10,opt,name=sticky_queues_per_queue,json=stickyQueuesPerQueue,proto3,oneof" json:"sticky_queues_per_queue,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// Schedules of any one queue.
+	SchedulesPerQueue *int64 `protobuf:"varint,11,opt,name=schedules_per_queue,json=schedulesPerQueue,proto3,oneof" json:"schedules_per_queue,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Resources) Reset() {
@@ -145,6 +147,13 @@ func (x *Resources) GetPartitionsPerQueue() int64 {
 func (x *Resources) GetStickyQueuesPerQueue() int64 {
 	if x != nil && x.StickyQueuesPerQueue != nil {
 		return *x.StickyQueuesPerQueue
+	}
+	return 0
+}
+
+func (x *Resources) GetSchedulesPerQueue() int64 {
+	if x != nil && x.SchedulesPerQueue != nil {
+		return *x.SchedulesPerQueue
 	}
 	return 0
 }
@@ -672,7 +681,7 @@ var File_switchyard_v1_namespace_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_namespace_proto_rawDesc = "" +
 	"\n" +
-	"\x1dswitchyard/v1/namespace.proto\x12\rswitchyard.v1\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\x04\n" +
+	"\x1dswitchyard/v1/namespace.proto\x12\rswitchyard.v1\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x05\n" +
 	"\tResources\x12\x1b\n" +
 	"\x06queues\x18\x01 \x01(\x03H\x00R\x06queues\x88\x01\x01\x12\x19\n" +
 	"\x05tasks\x18\x02 \x01(\x03H\x01R\x05tasks\x88\x01\x01\x12\x19\n" +
@@ -684,7 +693,9 @@ const file_switchyard_v1_namespace_proto_rawDesc = "" +
 	"\x0fin_flight_polls\x18\b \x01(\x03H\aR\rinFlightPolls\x88\x01\x01\x125\n" +
 	"\x14partitions_per_queue\x18\t \x01(\x03H\bR\x12partitionsPerQueue\x88\x01\x01\x12:\n" +
 	"\x17sticky_queues_per_queue\x18\n" +
-	" \x01(\x03H\tR\x14stickyQueuesPerQueue\x88\x01\x01B\t\n" +
+	" \x01(\x03H\tR\x14stickyQueuesPerQueue\x88\x01\x01\x123\n" +
+	"\x13schedules_per_queue\x18\v \x01(\x03H\n" +
+	"R\x11schedulesPerQueue\x88\x01\x01B\t\n" +
 	"\a_queuesB\b\n" +
 	"\x06_tasksB\b\n" +
 	"\x06_bytesB\x12\n" +
@@ -694,7 +705,8 @@ const file_switchyard_v1_namespace_proto_rawDesc = "" +
 	"\x0f_in_flight_addsB\x12\n" +
 	"\x10_in_flight_pollsB\x17\n" +
 	"\x15_partitions_per_queueB\x1a\n" +
-	"\x18_sticky_queues_per_queue\"\x8c\x01\n" +
+	"\x18_sticky_queues_per_queueB\x16\n" +
+	"\x14_schedules_per_queue\"\x8c\x01\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\x06quotas\x18\x02 \x01(\v2\x18.switchyard.v1.ResourcesR\x06quotas\x129\n" +

@@ -174,6 +174,11 @@ func (c *Client) ConfirmPlacement(ctx context.Context, req *v1.ConfirmPlacementR
 	return call(ctx, CallTimeout, c.client.ConfirmPlacement, req)
 }
 
+// ChangeSchedule implements v1.MatchingServiceServer.
+func (c *Client) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleRequest) (*v1.ChangeScheduleResponse, error) {
+	return call(ctx, CallTimeout, c.client.ChangeSchedule, req)
+}
+
 // DeliverMessages implements v1.MatchingServiceServer.
 func (c *Client) DeliverMessages(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
 	return call(ctx, CallTimeout, c.client.DeliverMessages, req)
