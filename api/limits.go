@@ -9,6 +9,23 @@ import (
 // settings.
 const MaxFairnessKeys = 1000
 
+// MaxKeyBytes is the maximum length of a task's key and of its unique value.
+const MaxKeyBytes = 255
+
+// MaxKeyOverrides is the number of keys that can have a concurrency limit of
+// their own in a queue.
+const MaxKeyOverrides = 1000
+
+// MaxDependencies is the number of tasks that a task can name in after.
+const MaxDependencies = 1000
+
+// UnlimitedAttempts is the max_attempts of a task that is retried until it
+// succeeds.
+const UnlimitedAttempts = -1
+
+// OpenBatch is the batch_size of a batch whose size is set later.
+const OpenBatch = -1
+
 // PageBytes is the size at which a page of a list ends, even if it has fewer
 // entries than were requested.
 const PageBytes = 1 << 20

@@ -239,6 +239,9 @@ func maskByNames(update *v1.UpdateQueueRequest, data []byte, inURL []string) err
 		if len(update.GetConfig().GetFairnessKeys()) > 0 {
 			update.MergeFairnessKeys = true
 		}
+		if len(update.GetConfig().GetKeyOverrides()) > 0 {
+			update.MergeKeyOverrides = true
+		}
 		return nil
 	}
 	for _, name := range named {

@@ -93,6 +93,17 @@ const (
 	// InvalidFairness: a fairness key is too long or listed twice, there are
 	// too many keys, or a weight is negative or not a number.
 	InvalidFairness = "INVALID_FAIRNESS"
+	// InvalidKey: a key is too long, or an override has none.
+	InvalidKey = "INVALID_KEY"
+	// InvalidUnique: the unique value is empty or too long, or its options do
+	// not fit its mode.
+	InvalidUnique = "INVALID_UNIQUE"
+	// InvalidDependency: a task names too many others, one twice, or itself, or
+	// its batch could never end.
+	InvalidDependency = "INVALID_DEPENDENCY"
+	// InvalidConcurrency: a queue's concurrency limits or its settings for
+	// ordering are not valid.
+	InvalidConcurrency = "INVALID_CONCURRENCY"
 	// InvalidRateLimit: negative or not a number.
 	InvalidRateLimit = "INVALID_RATE_LIMIT"
 	// InvalidLimit: negative.
@@ -237,6 +248,10 @@ var table = []struct {
 	{InvalidUpdateMask, codes.InvalidArgument},
 	{InvalidPriority, codes.InvalidArgument},
 	{InvalidFairness, codes.InvalidArgument},
+	{InvalidKey, codes.InvalidArgument},
+	{InvalidUnique, codes.InvalidArgument},
+	{InvalidDependency, codes.InvalidArgument},
+	{InvalidConcurrency, codes.InvalidArgument},
 	{InvalidRateLimit, codes.InvalidArgument},
 	{InvalidLimit, codes.InvalidArgument},
 	{PayloadTooLarge, codes.InvalidArgument},

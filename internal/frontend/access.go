@@ -58,7 +58,7 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 	need := needs[m]
 	if need.Scope == access.ToCluster && id.Has(need.Right) ||
 		need.Scope == access.ToNamespace && id.MaySome(need.Right, namespace) || need.Scope == access.ToQueue && id.May(need.Right, namespace, queue) {
-		return id, nil
+		return id, mayMove(id, namespace, queue, req)
 	}
 	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": need.Right.String()},
 		"the %s %q does not have the right %q here", id.Credential, id.Name, need.Right)

@@ -46,7 +46,7 @@ func TestAddTasks_badTaskFailsAlone(t *testing.T) {
 		"zero ttl":            {&v1.TaskSpec{Kind: "k", TimeToLive: ns(0)}, reason.InvalidDuration},
 		"ttl of ages":         {&v1.TaskSpec{Kind: "k", TimeToLive: &durationpb.Duration{Seconds: math.MaxInt64}}, reason.InvalidDuration},
 		"ttl malformed":       {&v1.TaskSpec{Kind: "k", TimeToLive: &durationpb.Duration{Seconds: 1, Nanos: -1}}, reason.InvalidDuration},
-		"negative attempts":   {&v1.TaskSpec{Kind: "k", MaxAttempts: -1}, reason.InvalidMaxAttempts},
+		"negative attempts":   {&v1.TaskSpec{Kind: "k", MaxAttempts: -2}, reason.InvalidMaxAttempts},
 		"too many attempts":   {&v1.TaskSpec{Kind: "k", MaxAttempts: 1001}, reason.InvalidMaxAttempts},
 		"lease too short":     {&v1.TaskSpec{Kind: "k", LeaseTime: ns(99 * time.Millisecond)}, reason.InvalidDuration},
 		"lease too long":      {&v1.TaskSpec{Kind: "k", LeaseTime: ns(12*time.Hour + 1)}, reason.InvalidDuration},

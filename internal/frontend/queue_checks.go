@@ -1,8 +1,11 @@
 package frontend
 
 import (
+	"cmp"
 	"strings"
+	"time"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
@@ -13,7 +16,7 @@ func (l *limits) checkConfig(c *v1.QueueConfig) error {
 	if c == nil {
 		return nil
 	}
-	if err := checkFairness(c); err != nil {
+	if err := cmp.Or(checkFairness(c), checkConcurrency(c), l.checkRetention(c)); err != nil {
 		return err
 	}
 	return l.checkOptions(c.LeaseTime, c.MaxAttempts, c.Retry, c.TimeToLive)
@@ -62,6 +65,52 @@ func checkFairness(c *v1.QueueConfig) error {
 		if err := checkRate("fairness_keys.rate_limit", k.RateLimit); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkConcurrency checks the limits on leased tasks.
+func checkConcurrency(c *v1.QueueConfig) error {
+	const r = reason.InvalidConcurrency
+	check := func(field string, n int32) error {
+		if n < 0 {
+			return invalid(r, field, "%s is %d; it must not be negative; leave it out for no limit", field, n)
+		}
+		return nil
+	}
+	if n := len(c.KeyOverrides); n > api.MaxKeyOverrides {
+		return tooLarge(r, "key_overrides", api.MaxKeyOverrides, "the queue has overrides for %d keys, but at most %d are allowed", n, api.MaxKeyOverrides)
+	}
+	seen := make(map[string]bool, len(c.KeyOverrides))
+	for _, o := range c.KeyOverrides {
+		switch {
+		case o.GetKey() == "":
+			return invalid(reason.InvalidKey, "key_overrides.key", "an override has no key; only the queue's concurrency limits tasks without one")
+		case seen[o.Key]:
+			return invalid(r, "key_overrides", "the key %q is listed twice", o.Key)
+		}
+		seen[o.Key] = true
+		if err := cmp.Or(checkKey("key_overrides.key", o.Key), check("key_overrides.concurrency", o.GetConcurrency())); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(check("concurrency", c.GetConcurrency()), check("key_concurrency", c.GetKeyConcurrency()))
+}
+
+// checkRetention checks how many tasks a queue keeps, and what becomes of the dead ones.
+func (l *limits) checkRetention(c *v1.QueueConfig) error {
+	if c.DeadMaxAge != nil {
+		if err := checkDuration(reason.InvalidDuration, "dead_max_age", c.DeadMaxAge, time.Millisecond, l.TimeToLive); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(checkLimit("dead_max_count", c.DeadMaxCount), checkLimit("max_length", c.MaxLength),
+		l.checkOtherQueue("dead_letter_queue", c.DeadLetterQueue))
+}
+
+func checkLimit(field string, n int64) error {
+	if n < 0 {
+		return invalid(reason.InvalidLimit, field, "%s is %d; it must not be negative, and 0 means no limit", field, n)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -29,6 +30,9 @@ func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) 
 		}
 		if req.MergeFairnessKeys && !slices.Contains(req.UpdateMask.GetPaths(), "fairness_keys") {
 			return invalid(reason.InvalidUpdateMask, "update_mask", "merge_fairness_keys is set, but update_mask does not have fairness_keys; add it there")
+		}
+		if req.MergeKeyOverrides && !slices.Contains(req.UpdateMask.GetPaths(), "key_overrides") {
+			return invalid(reason.InvalidUpdateMask, "update_mask", "merge_key_overrides is set, but update_mask does not have key_overrides; add it there")
 		}
 		return checkMask(req.UpdateMask.GetPaths())
 	})
@@ -108,10 +112,7 @@ func (f *Frontend) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTask
 				return err
 			}
 		}
-		if req.Limit < 0 {
-			return invalid(reason.InvalidLimit, "limit", "limit is %d; it must not be negative, and 0 means no limit", req.Limit)
-		}
-		return nil
+		return cmp.Or(checkLimit("limit", req.Limit), f.limits.Load().checkOtherQueue("to_queue", req.ToQueue))
 	})
 }
 

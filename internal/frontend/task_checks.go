@@ -66,6 +66,11 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 			return err
 		}
 	}
+	if tied(t) {
+		if err := l.checkTies(t); err != nil {
+			return err
+		}
+	}
 	return l.checkOptions(t.LeaseTime, t.MaxAttempts, t.Retry, t.TimeToLive)
 }
 
@@ -181,9 +186,9 @@ func (l *limits) checkOptions(lease *durationpb.Duration, attempts int32, retry 
 			return err
 		}
 	}
-	if attempts < 0 || int(attempts) > l.MaxAttempts {
+	if attempts < api.UnlimitedAttempts || int(attempts) > l.MaxAttempts {
 		return tooLarge(reason.InvalidMaxAttempts, "max_attempts", l.MaxAttempts,
-			"max_attempts is %d; it must be between 1 and %d, or 0 for the default", attempts, l.MaxAttempts)
+			"max_attempts is %d; it must be between 1 and %d, -1 for no limit, or 0 for the default", attempts, l.MaxAttempts)
 	}
 	if ttl != nil {
 		if err := checkDuration(reason.InvalidDuration, "time_to_live", ttl, time.Millisecond, l.TimeToLive); err != nil {
@@ -198,6 +203,9 @@ func (l *limits) checkOptions(lease *durationpb.Duration, attempts int32, retry 
 
 // checkRetry checks a retry policy.
 func (l *limits) checkRetry(p *v1.RetryPolicy) error {
+	if p.NoBackoff && (p.InitialBackoff != nil || p.MaxBackoff != nil || p.Multiplier != 0 || p.Jitter != nil) {
+		return invalid(reason.InvalidRetryPolicy, "retry.no_backoff", "retry has no_backoff and also describes a backoff; set one of the two")
+	}
 	if p.InitialBackoff != nil {
 		if err := checkDuration(reason.InvalidRetryPolicy, "retry.initial_backoff", p.InitialBackoff, minBackoff, l.Delay); err != nil {
 			return err
@@ -224,6 +232,9 @@ func (l *limits) checkRetry(p *v1.RetryPolicy) error {
 // taskBytes is about what a task takes in a request.
 func taskBytes(t *v1.TaskSpec) int64 {
 	n := int64(itemOverhead + len(t.Payload) + len(t.Kind) + len(t.FairnessKey))
+	if tied(t) {
+		n += int64(tiesBytes(t))
+	}
 	for name, value := range t.Headers {
 		n += int64(len(name) + len(value))
 	}

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -28,7 +29,7 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 	var bad faults
 	var size int64
 	for i, t := range req.Tasks {
-		if err := f.limits.Load().checkTask(t, c.start); err != nil {
+		if err := c.checkAdd(req, t); err != nil {
 			bad.add(i, len(req.Tasks), err)
 			continue
 		}
@@ -58,6 +59,23 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 		return nil, err
 	}
 	return &v1.AddTasksResponse{Results: results}, nil
+}
+
+// checkAdd checks a task of a request. A missing right fails only this task, since clients put the tasks of
+// unrelated callers into one request.
+func (c *call) checkAdd(req *v1.AddTasksRequest, t *v1.TaskSpec) error {
+	l := c.f.limits.Load()
+	if t == nil || !tied(t) {
+		return l.checkTask(t, c.start)
+	}
+	if req.StickyWorker != "" {
+		return errTiedSticky
+	}
+	shortenRefs(t, req.Queue)
+	if err := l.checkTask(t, c.start); err != nil {
+		return err
+	}
+	return mayRefer(c.identity, req.Namespace, t)
 }
 
 // echoedIDBytes limits how much of an invalid ID is repeated in its result.
@@ -122,6 +140,10 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 	case req.MaxTasks < 0 || int(req.MaxTasks) > l.PollTasks:
 		return tooLarge(reason.InvalidMaxTasks, "max_tasks", l.PollTasks,
 			"max_tasks is %d; it must be between 1 and %d", req.MaxTasks, l.PollTasks)
+	}
+	if req.MaxTasksPerKey < 0 || int(req.MaxTasksPerKey) > l.PollTasks {
+		return tooLarge(reason.InvalidMaxTasks, "max_tasks_per_key", l.PollTasks,
+			"max_tasks_per_key is %d; it must be between 1 and %d", req.MaxTasksPerKey, l.PollTasks)
 	}
 	if err := l.checkLease("lease_time", req.LeaseTime); err != nil {
 		return err
@@ -215,6 +237,7 @@ func (f *Frontend) ReleaseTasks(ctx context.Context, req *v1.ReleaseTasksRequest
 	if err := f.batch(&c, &req.Namespace, req.Queue, "lease_tokens", len(req.LeaseTokens)); err != nil {
 		return nil, err
 	}
+	req.Delay = f.limits.Load().nearestDelay(req.Delay)
 	results, err := fulfil(ctx, f, &c, req, &req.LeaseTokens, checkTokens(req.LeaseTokens), f.backend.ReleaseTasks, failedItem)
 	if err != nil {
 		return nil, err
@@ -282,7 +305,7 @@ func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.Get
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
-		return checkID("id", &req.Id)
+		return cmp.Or(checkID("id", &req.Id), checkKey("key", req.Key))
 	})
 }
 
@@ -292,7 +315,7 @@ func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
-		return checkID("id", &req.Id)
+		return cmp.Or(checkID("id", &req.Id), checkKey("key", req.Key))
 	})
 }
 
@@ -336,12 +359,17 @@ func (l *limits) checkFailure(f *v1.FailTasksRequest_Failure) error {
 	if err := checkToken(f.LeaseToken); err != nil {
 		return err
 	}
-	// Refusing the delay would lose the result: the attempt is over, and its worker cannot try again with another value.
-	// So the nearest possible delay counts.
-	if d := f.RetryDelay; d != nil {
-		f.RetryDelay = durationpb.New(min(max(d.AsDuration(), 0), l.Delay))
-	}
+	f.RetryDelay = l.nearestDelay(f.RetryDelay)
 	return nil
+}
+
+// nearestDelay returns the possible delay that is nearest to d, or nil for nil. Refusing d would lose a result: the
+// attempt is over, and its worker cannot try again with another value.
+func (l *limits) nearestDelay(d *durationpb.Duration) *durationpb.Duration {
+	if d == nil {
+		return nil
+	}
+	return durationpb.New(min(max(d.AsDuration(), 0), l.Delay))
 }
 
 // checkExtension checks one extension.

@@ -11,7 +11,7 @@ const JSONCopies = 8
 
 // JSON weighs a request of the HTTP API.
 func JSON(data []byte, l *api.Limits) Weight {
-	w := Weight{limits: l, copies: JSONCopies * len(data)}
+	w := Weight{limits: l, size: len(data), copies: JSONCopies * len(data)}
 	var (
 		text, key []byte // the last string, and the last one before a colon
 		depth     int

@@ -39,7 +39,7 @@ func ShapeOf(m protoreflect.MessageDescriptor) *Shape {
 
 // Proto weighs a request in protobuf.
 func (s *Shape) Proto(data []byte, l *api.Limits) Weight {
-	w := Weight{limits: l, copies: protoCopies * len(data)}
+	w := Weight{limits: l, size: len(data), copies: protoCopies * len(data)}
 	s.add(&w, data, true)
 	return w
 }

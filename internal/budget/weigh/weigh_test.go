@@ -25,7 +25,7 @@ func TestJSON_refusesBombsButNotLargePayloads(t *testing.T) {
 		{`{"json":[`, `1,`, `1]}`, ""},
 		{`{"text":"`, `\",[`, `"}`, ""},
 	} {
-		w := JSON([]byte(c.before+strings.Repeat(c.repeated, 20_000)+c.after), &limits)
+		w := JSON([]byte(c.before+strings.Repeat(c.repeated, 30_000)+c.after), &limits)
 		require.Equal(t, c.want, reason.Of(w.Check()), c.before)
 	}
 }
@@ -58,4 +58,12 @@ func TestProto_groupsAreRefusedBeforeDecoding(t *testing.T) {
 		w := shape.Proto([]byte(data), &limits)
 		require.ErrorContains(t, w.Check(), "group")
 	}
+}
+
+func TestWeight_everyTaskCanHaveAllItsDependencies(t *testing.T) {
+	limits := api.DefaultLimits()
+	ref := `{"id":"01968d5c-1f2a-7b3c-8d4e-5f6a7b8c9d0e","queue":"","key":""}`
+	task := `{"after":[` + strings.Repeat(ref+",", api.MaxDependencies-1) + ref + `]}`
+	w := JSON([]byte(`{"tasks":[`+strings.Repeat(task+",", 20)+task+`]}`), &limits)
+	require.NoError(t, w.Check())
 }

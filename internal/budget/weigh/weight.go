@@ -16,12 +16,15 @@ const (
 	// partsPerItem is more than an item has besides its headers, and spareParts more than the settings of a queue have.
 	partsPerItem = 32
 	spareParts   = 16 * api.MaxFairnessKeys
+	// A dependency has at most dependencyParts parts, and its id makes each of them take at least dependencyPartBytes of the request.
+	dependencyParts, dependencyPartBytes = 4, 16
 )
 
 // Weight describes a request.
 type Weight struct {
 	limits *api.Limits
 	batch  []byte // the name of the list that has the items
+	size   int    // bytes of the request
 	items  int    // elements of the request's own lists
 	parts  int    // everything else that is allocated separately, such as headers
 	copies int    // bytes of the copies that are made of the content
@@ -32,7 +35,10 @@ type Weight struct {
 // Bytes returns the memory that the request needs until it is answered.
 func (w *Weight) Bytes() int { return w.copies + w.items*itemBytes + w.parts*partBytes }
 
-func (w *Weight) maxParts() int { return spareParts + (w.items+1)*(w.limits.HeaderCount+partsPerItem) }
+func (w *Weight) maxParts() int {
+	dependencies := min(w.items*api.MaxDependencies*dependencyParts, w.size/dependencyPartBytes)
+	return spareParts + (w.items+1)*(w.limits.HeaderCount+partsPerItem) + dependencies
+}
 
 // tooHeavy returns whether Check fails. Weighing stops there, so that a bomb costs little time too.
 func (w *Weight) tooHeavy() bool {

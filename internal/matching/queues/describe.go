@@ -111,6 +111,9 @@ func inForce(c *v1.QueueConfig) *v1.QueueConfig {
 	if r.Jitter == nil {
 		r.Jitter = &d.Retry.Jitter
 	}
+	if r.NoBackoff {
+		out.Retry = &v1.RetryPolicy{NoBackoff: true}
+	}
 	if s := out.Scaling; s != nil {
 		all := ScalingSettings(&v1.StoredQueue{Config: c}, 1).WithDefaults()
 		s.MinPartitions, s.MaxPartitions, s.BacklogReset = all.Min, all.Max, all.BacklogReset
@@ -146,6 +149,7 @@ func mergeStats(all []*v1.DescribePartitionResponse) *v1.QueueStats {
 		sum.CompleteRate += s.GetCompleteRate()
 		sum.FailRate += s.GetFailRate()
 		sum.RateLimited = sum.RateLimited || s.GetRateLimited()
+		sum.ConcurrencyLimited = sum.ConcurrencyLimited || s.GetConcurrencyLimited()
 		sum.SyncMatchShare += s.GetSyncMatchShare() * s.GetDispatchRate()
 		if s.GetBacklogAge().AsDuration() > sum.GetBacklogAge().AsDuration() || sum.BacklogAge == nil {
 			sum.BacklogAge = s.GetBacklogAge()

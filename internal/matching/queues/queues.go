@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -135,7 +131,7 @@ func (q *Queues) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*
 	if err := checkPartitions(req.GetConfig().GetPartitions()); err != nil {
 		return nil, err
 	}
-	if err := checkScaling(req.GetConfig()); err != nil {
+	if err := checkSettings(req.GetConfig()); err != nil {
 		return nil, err
 	}
 	row, err := q.CreateRow(ctx, req.GetNamespace(), req.GetQueue(), req.GetConfig())
@@ -149,78 +145,21 @@ func (q *Queues) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*
 func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*v1.UpdateQueueResponse, error) {
 	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
 		before := q.mostPartitions(row)
-		c := req.GetConfig()
-		if c == nil {
-			c = &v1.QueueConfig{}
-		}
-		if err := checkPartitions(c.GetPartitions()); err != nil {
+		if err := checkPartitions(req.GetConfig().GetPartitions()); err != nil {
 			return err
 		}
-		if len(req.GetUpdateMask().GetPaths()) == 0 {
-			row.Config = proto.CloneOf(c)
+		config, err := updated(row.Config, req)
+		if err != nil {
+			return err
 		}
-		if row.Config == nil {
-			row.Config = &v1.QueueConfig{}
-		}
-		for _, path := range req.GetUpdateMask().GetPaths() {
-			var err error
-			if path == "fairness_keys" && req.GetMergeFairnessKeys() {
-				err = mergeFairnessKeys(row.Config, c.GetFairnessKeys())
-			} else {
-				err = updatePath(row.Config.ProtoReflect(), c.ProtoReflect(), path)
-			}
-			if err != nil {
-				return err
-			}
-		}
+		row.Config = config
 		q.setPartitions(row)
-		// The settings that change must fit those that stay.
-		if err := checkScaling(row.Config); err != nil {
-			return err
-		}
 		return q.admitPartitions(row, before)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &v1.UpdateQueueResponse{Queue: public(row)}, nil
-}
-
-// mergeFairnessKeys sets what the changes set, and removes the keys for which they set nothing.
-func mergeFairnessKeys(c *v1.QueueConfig, changes []*v1.FairnessKey) error {
-	for _, change := range changes {
-		same := func(k *v1.FairnessKey) bool { return k.GetKey() == change.GetKey() }
-		switch i := slices.IndexFunc(c.FairnessKeys, same); {
-		case change.GetWeight() == 0 && change.RateLimit == nil:
-			c.FairnessKeys = slices.DeleteFunc(c.FairnessKeys, same)
-		case i < 0:
-			c.FairnessKeys = append(c.FairnessKeys, proto.CloneOf(change))
-		default:
-			proto.Merge(c.FairnessKeys[i], change)
-		}
-	}
-	if n := len(c.FairnessKeys); n > api.MaxFairnessKeys {
-		return reason.New(codes.InvalidArgument, reason.InvalidFairness, map[string]string{"field": "fairness_keys"},
-			"the queue would have settings for %d fairness keys, but at most %d are allowed", n, api.MaxFairnessKeys)
-	}
-	return nil
-}
-
-// updatePath copies the field that a path of an update mask names, such as "retry.max_backoff".
-func updatePath(to, from protoreflect.Message, path string) error {
-	name, rest, nested := strings.Cut(path, ".")
-	field := to.Descriptor().Fields().ByName(protoreflect.Name(name))
-	switch {
-	case field == nil, nested && (field.Message() == nil || field.IsList() || field.Message().ParentFile().Package() != to.Descriptor().ParentFile().Package()):
-		return reason.New(codes.InvalidArgument, reason.InvalidUpdateMask, map[string]string{"path": path}, "update_mask has the unknown path %q", path)
-	case nested:
-		return updatePath(to.Mutable(field).Message(), from.Get(field).Message(), rest)
-	case from.Has(field):
-		to.Set(field, from.Get(field))
-	default:
-		to.Clear(field)
-	}
-	return nil
 }
 
 // PauseQueue stops handing out tasks; see QueueService.

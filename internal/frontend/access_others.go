@@ -1,0 +1,54 @@
+package frontend
+
+import (
+	"cmp"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+)
+
+// mayMove returns an error if a request sends dead tasks to another queue, and its caller may not do that.
+func mayMove(id *access.Identity, namespace, queue string, req any) error {
+	var field, to string
+	switch r := req.(type) {
+	case *v1.CreateQueueRequest:
+		field, to = "dead_letter_queue", r.GetConfig().GetDeadLetterQueue()
+	case *v1.UpdateQueueRequest:
+		field, to = "dead_letter_queue", r.GetConfig().GetDeadLetterQueue()
+	case *v1.RedriveDeadTasksRequest:
+		field, to = "to_queue", r.GetToQueue()
+	}
+	if to == "" || to == queue {
+		return nil
+	}
+	// Without the second right, a manager could read payloads by moving tasks to a queue that it may poll.
+	return cmp.Or(needOn(id, access.Add, namespace, to, field), needOn(id, access.Payloads, namespace, queue, field))
+}
+
+// mayRefer returns an error if a task names a task of another queue, and its producer may not do that.
+func mayRefer(id *access.Identity, namespace string, t *v1.TaskSpec) error {
+	for _, ref := range t.After {
+		// Waiting for a task tells only whether it exists and how it ends, which readers know anyway.
+		if ref.Queue != "" && !id.May(access.Read, namespace, ref.Queue) {
+			if err := needOn(id, access.Add, namespace, ref.Queue, "after"); err != nil {
+				return err
+			}
+		}
+	}
+	// A member can start the final task, or make it fail.
+	if queue := t.Batch.GetQueue(); queue != "" {
+		return needOn(id, access.Add, namespace, queue, "batch")
+	}
+	return nil
+}
+
+func needOn(id *access.Identity, right access.Right, namespace, queue, field string) error {
+	if id.May(right, namespace, queue) {
+		return nil
+	}
+	return reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right.String(), "field": field},
+		"%s needs the right %q on queue %q, which the %s %q does not have", field, right, shorten(queue), id.Credential, id.Name)
+}

@@ -1,0 +1,149 @@
+package frontend
+
+import (
+	"cmp"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// tied reports whether a task has a field that relates it to other tasks.
+func tied(t *v1.TaskSpec) bool {
+	return t.Key != "" || t.Unique != nil || len(t.After) > 0 || t.Batch != nil || t.BatchSize != 0 || t.IgnoreFailedDependencies
+}
+
+// errTiedSticky exists because a sticky queue is a partition of its own, which knows nothing about the queue's other tasks.
+var errTiedSticky = invalid(reason.InvalidRequest, "sticky_worker",
+	"a task for a sticky queue cannot have a key, a unique value, dependencies or a batch; add it without sticky_worker")
+
+// checkTies checks the key, the unique value and the dependencies of a task.
+func (l *limits) checkTies(t *v1.TaskSpec) error {
+	return cmp.Or(checkKey("key", t.Key), l.checkUnique(t.Unique), l.checkDependencies(t))
+}
+
+// checkKey checks a key, which may be empty.
+func checkKey(field, key string) error {
+	if len(key) > api.MaxKeyBytes {
+		return tooLarge(reason.InvalidKey, field, api.MaxKeyBytes, "%s has %d bytes, but at most %d are allowed; use a hash of it", field, len(key), api.MaxKeyBytes)
+	}
+	return nil
+}
+
+// checkUnique refuses options that the mode would ignore, since whoever sets one relies on it. u may be nil.
+func (l *limits) checkUnique(u *v1.Unique) error {
+	if u == nil {
+		return nil
+	}
+	const r = reason.InvalidUnique
+	keepsFirst := u.Mode == v1.Unique_MODE_UNSPECIFIED || u.Mode == v1.Unique_MODE_KEEP_FIRST
+	debounces := u.Mode == v1.Unique_MODE_DEBOUNCE
+	switch {
+	case u.Value == "":
+		return invalid(r, "unique.value", "unique.value is empty; set it to what identifies the work, such as the number of an order")
+	case len(u.Value) > api.MaxKeyBytes:
+		return tooLarge(r, "unique.value", api.MaxKeyBytes, "unique.value has %d bytes, but at most %d are allowed; use a hash of it", len(u.Value), api.MaxKeyBytes)
+	case v1.Unique_Mode_name[int32(u.Mode)] == "":
+		return invalid(r, "unique.mode", "unique.mode is %d, which does not exist", u.Mode)
+	case !keepsFirst && (u.UntilStarted || u.Window != nil):
+		return invalid(r, "unique.mode", "unique.until_started and unique.window need MODE_KEEP_FIRST, but the mode is %v", u.Mode)
+	case u.UntilStarted && u.Window != nil:
+		return invalid(r, "unique.window", "unique has both until_started and a window; set one of the two")
+	case !debounces && (u.Debounce != nil || u.MaxDelay != nil):
+		return invalid(r, "unique.mode", "unique.debounce and unique.max_delay need MODE_DEBOUNCE, but the mode is %v", u.Mode)
+	case debounces && u.Debounce == nil:
+		return invalid(r, "unique.debounce", "unique.debounce is missing; set it to how long after the last add the task should start")
+	}
+	check := func(field string, d *durationpb.Duration, low time.Duration) error {
+		if d == nil {
+			return nil
+		}
+		return checkDuration(r, field, d, low, l.Delay)
+	}
+	return cmp.Or(
+		check("unique.window", u.Window, time.Millisecond),
+		check("unique.debounce", u.Debounce, time.Millisecond),
+		check("unique.max_delay", u.MaxDelay, u.Debounce.AsDuration()))
+}
+
+// checkDependencies checks what can be told without looking the other tasks up.
+func (l *limits) checkDependencies(t *v1.TaskSpec) error {
+	const r = reason.InvalidDependency
+	switch {
+	case len(t.After) > api.MaxDependencies:
+		return tooLarge(r, "after", api.MaxDependencies, "the task waits for %d others, but at most %d are allowed; use a batch", len(t.After), api.MaxDependencies)
+	case t.BatchSize < api.OpenBatch:
+		return invalid(r, "batch_size", "batch_size is %d; it must be the number of members, or -1 to set it later", t.BatchSize)
+	case t.Batch != nil && t.Unique != nil:
+		return invalid(r, "batch", "a member of a batch cannot have a unique value: if it were merged, the batch would never end")
+	}
+	if t.Batch == nil && len(t.After) == 0 {
+		return nil
+	}
+	// Naming the final task of its own batch in after would make the two wait for each other, so both fields share the set.
+	seen := make(map[[2]string]bool, len(t.After))
+	check := func(field string, ref *v1.TaskRef) error {
+		if err := l.checkRef(field, ref); err != nil {
+			return err
+		}
+		name := [2]string{ref.Queue, ref.Id}
+		switch {
+		case name == [2]string{"", t.Id}:
+			return invalid(r, field, "%s names the task itself, which would wait forever", field)
+		case seen[name]:
+			return invalid(r, field, "task %s is named twice in after and batch", ref.Id)
+		}
+		seen[name] = true
+		return nil
+	}
+	for _, ref := range t.After {
+		if err := check("after", ref); err != nil {
+			return err
+		}
+	}
+	if t.Batch != nil {
+		return check("batch", t.Batch)
+	}
+	return nil
+}
+
+// checkRef checks a reference to a task, and puts its id into lower case.
+func (l *limits) checkRef(field string, ref *v1.TaskRef) error {
+	if ref == nil {
+		return invalid(reason.InvalidDependency, field, "%s has an empty entry", field)
+	}
+	return cmp.Or(checkID(field+".id", &ref.Id), checkKey(field+".key", ref.Key), l.checkOtherQueue(field+".queue", ref.Queue))
+}
+
+// checkOtherQueue checks the name of a second queue in a request, which may be empty.
+func (l *limits) checkOtherQueue(field, name string) error {
+	if name == "" {
+		return nil
+	}
+	return l.checkName(reason.InvalidQueueName, field, name)
+}
+
+// shortenRefs removes the name of the task's own queue from its references, so that each task has one spelling.
+func shortenRefs(t *v1.TaskSpec, queue string) {
+	for _, ref := range t.After {
+		if ref.GetQueue() == queue {
+			ref.Queue = ""
+		}
+	}
+	if t.Batch.GetQueue() == queue {
+		t.Batch.Queue = ""
+	}
+}
+
+// tiesBytes is about what the fields that checkTies has checked take in a request.
+func tiesBytes(t *v1.TaskSpec) int {
+	size := func(ref *v1.TaskRef) int { return len(ref.GetId()) + len(ref.GetQueue()) + len(ref.GetKey()) }
+	n := len(t.Key) + len(t.Unique.GetValue()) + size(t.Batch)
+	for _, ref := range t.After {
+		n += size(ref)
+	}
+	return n
+}
