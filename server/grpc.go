@@ -95,7 +95,7 @@ func receiveBytes(l api.Limits) int { return 2*l.RequestBytes + 1<<20 }
 // registerAPI registers the services of the API with s, guarded, and returns what
 // guards further ones.
 func registerAPI(s grpc.ServiceRegistrar, f *frontend.Frontend, gate gate, logger *slog.Logger) registrar {
-	r := registrar{ServiceRegistrar: s, gate: gate, logger: logger, limits: f.Limits()}
+	r := registrar{ServiceRegistrar: s, frontend: f, gate: gate, logger: logger, limits: f.Limits()}
 	v1.RegisterTaskServiceServer(r, f)
 	v1.RegisterQueueServiceServer(r, f)
 	v1.RegisterCallServiceServer(r, f)
@@ -106,9 +106,10 @@ func registerAPI(s grpc.ServiceRegistrar, f *frontend.Frontend, gate gate, logge
 // registrar registers services with their unary methods guarded.
 type registrar struct {
 	grpc.ServiceRegistrar
-	gate   gate
-	logger *slog.Logger
-	limits api.Limits
+	frontend *frontend.Frontend
+	gate     gate
+	logger   *slog.Logger
+	limits   api.Limits
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
@@ -154,7 +155,11 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 				return nil, err
 			}
 		}
-		return handler(srv, ctx, func(m any) error { return in.read(m, dec) }, interceptor)
+		resp, err = handler(srv, ctx, func(m any) error { return in.read(m, dec) }, interceptor)
+		if n := answerBytes(resp); err == nil && n > budget.Small {
+			return admitAnswer(r.frontend, in.account, in.message, resp, protoResponseCopies*n)
+		}
+		return resp, err
 	}
 }
 
@@ -204,8 +209,12 @@ func newCodec() codec { return codec{encoding.GetCodecV2(protocodec.Name)} }
 
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	if r, ok := v.(*response); ok {
+	switch r := v.(type) {
+	case *response:
 		return r.data[:], nil
+	case *answer:
+		defer r.release()
+		v = r.message
 	}
 	return c.CodecV2.Marshal(v)
 }

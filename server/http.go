@@ -50,6 +50,7 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 	gateway := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, jsonMarshaler{}),
 		runtime.WithForwardResponseOption(statusOfOneTask),
+		runtime.WithForwardResponseRewriter(encodeAnswer),
 		runtime.SetQueryParameterParser(strictQuery{}),
 		runtime.WithMiddlewares(func(next runtime.HandlerFunc) runtime.HandlerFunc { return useAll(next, o.logger) }),
 		// Otherwise a POST to a path that has only a GET is taken for that.
@@ -65,10 +66,10 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 		}),
 	)
 	ctx := context.Background()
-	if err := v1.RegisterTaskServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
+	if err := v1.RegisterTaskServiceHandlerServer(ctx, gateway, httpFrontend{o.frontend}); err != nil {
 		return nil, err
 	}
-	if err := v1.RegisterCallServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
+	if err := v1.RegisterCallServiceHandlerServer(ctx, gateway, httpFrontend{o.frontend}); err != nil {
 		return nil, err
 	}
 	if err := v1.RegisterQueueServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
@@ -133,6 +134,10 @@ func guardHTTP(next http.Handler, o httpOptions) http.Handler {
 		}
 		defer work.Release()
 		keepHeaders(r)
+		if from != unknownOrigin {
+			from.writer.ResponseWriter, w = w, &from.writer
+			defer from.writer.finish()
+		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		defer func() {
 			if p := recover(); p != nil {
@@ -160,14 +165,20 @@ var (
 func (jsonMarshaler) ContentType(any) string { return "application/json" }
 
 func (jsonMarshaler) Marshal(v any) ([]byte, error) {
+	if data, ok := v.(encodedJSON); ok {
+		return data, nil
+	}
 	m, ok := v.(proto.Message)
 	if !ok {
 		return json.Marshal(v)
 	}
 	if isLargeRead(m) {
-		largeReads <- struct{}{}
-		defer func() { <-largeReads }()
+		return marshalLarge(context.Background(), m)
 	}
+	return marshalJSON(m)
+}
+
+func marshalJSON(m proto.Message) ([]byte, error) {
 	data, err := jsonOut.Marshal(m)
 	if err != nil {
 		return nil, err

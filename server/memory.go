@@ -110,7 +110,7 @@ const (
 )
 
 // responseBytes returns the room that a call needs in advance because it gathers much more than its request has.
-// Polls need none: most of them wait, and their tasks are in memory already.
+// Calls that wait get theirs later, from admitAnswer.
 func responseBytes(method string, l *api.Limits) int {
 	switch method {
 	case v1.TaskService_GetTask_FullMethodName:

@@ -189,11 +189,19 @@ func (r *response) release() {
 
 // send queues a response, which counts against the account until it has been written.
 func send(stream grpc.ServerStream, resp any) (err error) {
+	a, large := resp.(*answer)
+	if large {
+		resp = a.message
+	}
 	m := resp.(proto.Message)
 	n := max(proto.Size(m), minBuffer)
 	r := &response{BufferPool: poolFor(n)}
 	data := r.Get(n)
-	if *data, err = (proto.MarshalOptions{UseCachedSize: true}).MarshalAppend((*data)[:0], m); err != nil {
+	*data, err = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend((*data)[:0], m)
+	if large {
+		a.release()
+	}
+	if err != nil {
 		return reason.New(codes.Internal, reason.Internal, nil, "cannot encode the response: %v", err)
 	}
 	originOf(stream.Context()).account.Charge(&r.hold, cap(*data)+queuedBytes)

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"path"
-	"runtime"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -106,10 +105,6 @@ func readerAt(r *http.Request) string {
 	}
 	return ""
 }
-
-// largeReads has an element for each large read that is being encoded as JSON. That takes long and costs the client only a tiny
-// request, so half of the processors are kept for other calls. The memory budget limits how many reads can wait.
-var largeReads = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 
 func isLargeRead(response proto.Message) bool {
 	switch response.(type) {

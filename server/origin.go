@@ -28,6 +28,7 @@ type origin struct {
 	account   *budget.Account
 	streaming atomic.Int32 // streaming calls in progress
 	bodyBytes atomic.Int64 // of the HTTP request in progress
+	writer    answerWriter // of that request, and only for its goroutine
 }
 
 // AuthType implements credentials.AuthInfo.

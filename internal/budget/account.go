@@ -63,6 +63,19 @@ func (a *Account) Receive(n int) (h Hold, err error) {
 	return h, nil
 }
 
+// Respond holds n bytes for a large response that can still be withdrawn, or returns OVERLOADED. It makes room like Receive, but a
+// refusal counts as a single one, because the client did not choose the size.
+func (a *Account) Respond(n int) (h Hold, err error) {
+	if a == nil {
+		return h, nil
+	}
+	a.pool.displaceFor(a, int64(n))
+	if h, err = a.take(transfer, int64(n)); err != nil {
+		a.Waste(0)
+	}
+	return h, err
+}
+
 func (a *Account) take(k kind, n int64) (Hold, error) {
 	if a == nil || n == 0 {
 		return Hold{}, nil

@@ -13,9 +13,6 @@ import (
 // defaultCallTimeout is how long a call waits that does not say.
 const defaultCallTimeout = 10 * time.Second
 
-// declineTime bounds handing calls on whose poller is gone.
-const declineTime = 5 * time.Second
-
 // Call implements v1.CallServiceServer. It counts as a poll: it waits for somebody
 // else.
 func (f *Frontend) Call(ctx context.Context, req *v1.CallRequest) (resp *v1.CallResponse, err error) {
@@ -117,7 +114,7 @@ func (f *Frontend) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (res
 		return nil, c.whyEnded(ctx, req, err)
 	}
 	if err := c.abandoned(ctx, req); err != nil {
-		f.decline(req, resp.Calls)
+		f.UndoPoll(req, resp)()
 		return nil, err
 	}
 	c.items(len(resp.Calls))
@@ -139,23 +136,6 @@ func (f *Frontend) checkPollCalls(ctx context.Context, req *v1.PollCallsRequest)
 		return tooLarge(reason.InvalidMaxTasks, "max_calls", l.PollTasks, "max_calls is %d; it must be between 1 and %d", req.MaxCalls, l.PollTasks)
 	}
 	return l.waiting(ctx, "wait", &req.Wait, l.DefaultPollWait, 0)
-}
-
-// decline hands calls on whose poller is gone.
-func (f *Frontend) decline(req *v1.PollCallsRequest, calls []*v1.WaitingCall) {
-	if len(calls) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), declineTime)
-	defer cancel()
-	back := &v1.AnswerCallsRequest{Namespace: req.Namespace, Queue: req.Queue, Identity: req.Identity}
-	for _, call := range calls {
-		back.Answers = append(back.Answers, &v1.AnswerCallsRequest_Answer{CallToken: call.CallToken, Declined: true})
-	}
-	if _, err := f.backend.AnswerCalls(ctx, back); err != nil {
-		f.logger.Warn("a poller has disconnected; its calls wait until their callers time out",
-			"namespace", req.Namespace, "queue", req.Queue, "calls", len(calls), "err", err)
-	}
 }
 
 // AnswerCalls implements v1.CallServiceServer.

@@ -84,9 +84,6 @@ const echoedIDBytes = 100
 // pollMargin is how long before the caller's deadline a poll ends, at most.
 const pollMargin = 500 * time.Millisecond
 
-// handBackTime bounds the release of tasks whose poller is gone.
-const handBackTime = 5 * time.Second
-
 // PollTasks implements v1.TaskServiceServer. A poll whose caller has a deadline
 // before the end of the wait ends a little before it, so that the caller gets an
 // answer. Tasks that were leased for a caller who is gone are released.
@@ -111,7 +108,7 @@ func (f *Frontend) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (res
 		return nil, c.whyEnded(ctx, req, err)
 	}
 	if err := c.abandoned(ctx, req); err != nil {
-		f.handBack(req, resp.Tasks)
+		f.UndoPoll(req, resp)()
 		return nil, err
 	}
 	c.items(len(resp.Tasks))
@@ -189,25 +186,6 @@ func (l *limits) checkSticky(worker string) error {
 		}
 	}
 	return nil
-}
-
-// handBack releases tasks whose poller is gone, so that they need not wait for
-// their leases to run out.
-func (f *Frontend) handBack(req *v1.PollTasksRequest, tasks []*v1.LeasedTask) {
-	if len(tasks) == 0 {
-		return
-	}
-	tokens := make([][]byte, len(tasks))
-	for i, t := range tasks {
-		tokens[i] = t.LeaseToken
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), handBackTime)
-	defer cancel()
-	_, err := f.backend.ReleaseTasks(ctx, &v1.ReleaseTasksRequest{Namespace: req.Namespace, Queue: req.Queue, LeaseTokens: tokens})
-	if err != nil {
-		f.logger.Warn("a poller has disconnected; its tasks stay leased until their leases expire",
-			"namespace", req.Namespace, "queue", req.Queue, "tasks", len(tasks), "err", err)
-	}
 }
 
 // CompleteTasks implements v1.TaskServiceServer.

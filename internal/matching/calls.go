@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -74,7 +75,7 @@ func (e *Engine) PartitionCall(ctx context.Context, preq *v1.PartitionCallReques
 }
 
 func (e *Engine) callOnce(ctx context.Context, id routing.Partition, req *v1.CallRequest, deadline time.Time) (*v1.PartitionCallResponse, error) {
-	c := &waitingCall{queue: id.Queue, request: req, deadline: deadline, done: make(chan struct{})}
+	c := &waitingCall{queue: id.Queue, request: req, size: proto.Size(req), deadline: deadline, done: make(chan struct{})}
 	if _, err := rand.Read(c.id[:]); err != nil {
 		return nil, reason.New(codes.Internal, reason.Internal, nil, "cannot generate a call ID: %v", err)
 	}

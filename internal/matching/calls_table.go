@@ -19,6 +19,7 @@ type waitingCall struct {
 	id       routing.CallID
 	queue    string
 	request  *v1.CallRequest
+	size     int // of the encoded request
 	deadline time.Time
 	taken    bool // a worker has it
 	settled  bool
@@ -47,6 +48,8 @@ type callLine struct {
 
 // callTable holds the calls of all partitions of an engine.
 type callTable struct {
+	pollBytes int // see partition.Limits.PollBytes
+
 	mu       sync.Mutex
 	lines    map[routing.Partition]*callLine
 	taken    map[routing.CallID]takenCall
@@ -80,7 +83,7 @@ func (t *callTable) tidy(id routing.Partition, l *callLine) {
 func (t *callTable) match(id routing.Partition, l *callLine) {
 	for len(l.calls) > 0 && len(l.polls) > 0 {
 		p := l.polls[0]
-		n := min(p.max, len(l.calls))
+		n := t.fitting(l.calls[:min(p.max, len(l.calls))])
 		for _, c := range l.calls[:n] {
 			c.taken = true
 			t.taken[c.id] = takenCall{c, id}
@@ -89,6 +92,17 @@ func (t *callTable) match(id routing.Partition, l *callLine) {
 		l.calls = append(l.calls[:0:0], l.calls[n:]...)
 		t.endPoll(l, p)
 	}
+}
+
+// fitting returns how many of the calls fit into one response. The first always does, or it would block the others.
+func (t *callTable) fitting(calls []*waitingCall) int {
+	bytes := 0
+	for i, c := range calls {
+		if bytes += c.size; i > 0 && bytes > t.pollBytes {
+			return i
+		}
+	}
+	return len(calls)
 }
 
 func (t *callTable) endPoll(l *callLine, p *callPoll) {

@@ -203,3 +203,25 @@ func TestAnswerCalls_refuses_a_token_that_nobody_gave_out(t *testing.T) {
 	require.Equal(t, reason.InvalidLeaseToken, results[0].GetError().GetReason())
 	require.Equal(t, reason.CallGone, results[1].GetError().GetReason())
 }
+
+func TestPollCalls_responsesAreLimitedInBytes(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Limits.PollBytes = 2500 })
+	f.makeQueue("q", 1)
+	ctx, stop := context.WithCancel(f.ctx)
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	defer stop()
+	for i, size := range []int{3000, 1000, 1000, 1000} {
+		callers.Go(func() { _, _ = f.Call(ctx, callRequest("q", string(make([]byte, size)), time.Hour)) })
+		await.True(t, "the call waits", func() bool {
+			f.calls.mu.Lock()
+			defer f.calls.mu.Unlock()
+			return len(f.calls.line(routing.Partition{Namespace: "default", Queue: "q"}).calls) > i
+		})
+	}
+	for _, want := range []int{1, 2, 1} {
+		resp, err := f.pollCalls(ctx, "q", 10, 0)
+		require.NoError(t, err)
+		require.Len(t, resp.GetCalls(), want)
+	}
+}

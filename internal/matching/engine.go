@@ -145,6 +145,7 @@ func New(o Options) (*Engine, error) {
 		seed:        rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		janitorStop: make(chan struct{}), janitorDone: make(chan struct{}),
 	}
+	e.calls.pollBytes = o.Limits.PollBytes
 	e.router, e.log = o.Router, o.Logger
 	e.now = func() int64 { return time.Now().UnixNano() }
 	// A clock that no change of the wall clock can move, but whose numbers look like times of day.

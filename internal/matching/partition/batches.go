@@ -16,6 +16,8 @@ type Batch struct {
 	Requests []*Request
 	ended    []byte // ids and sequence numbers of tasks that it ends; see sweep.go
 	number   uint64
+	granted  int              // bytes of the bodies that it leases
+	moved    int              // bytes of the bodies that the store copies for it
 	used     allowance.Report // of the queue's limit, when the batch was closed
 	// Told belongs to the runner, which sets it when the outcome is known. The partition only resets it.
 	Told atomic.Bool
@@ -28,7 +30,7 @@ func (c *Partition) open() *Batch {
 	if n := len(c.pending); n > 0 {
 		// A batch without operations is never written, so it must not be closed: closing gives it a number, and the
 		// store would wait for that number. It can be over the limit from the start if the limit is tiny.
-		if b := c.pending[n-1]; b.Ops == 0 || len(b.Args) < c.limits.BatchBytes {
+		if b := c.pending[n-1]; b.Ops == 0 || len(b.Args)+b.moved < c.limits.BatchBytes {
 			return b
 		}
 	}
@@ -47,7 +49,7 @@ func (c *Partition) newBatch() *Batch {
 	} else {
 		b = &Batch{}
 	}
-	b.Ops = 0
+	b.Ops, b.granted, b.moved = 0, 0, 0
 	b.Told.Store(false)
 	b.ended, b.used = b.ended[:0], allowance.Report{}
 	// This number orders batches in memory. It is not the one that the store checks, which only batches with operations
@@ -194,6 +196,7 @@ func (c *Partition) trimHidden() {
 // written takes the end of a batch that is durable. The runner has answered its requests already.
 func (c *Partition) written(b *Batch) {
 	c.inFlight--
+	c.grantedBytes -= b.granted
 	// Batches become durable in order, but the runner may hear of them in another one.
 	c.durable = max(c.durable, b.number)
 	c.limit.durable(b)

@@ -8,7 +8,8 @@ type Limits struct {
 	// 10,000.
 	WaitingPolls int
 	// WindowTasks and WindowBytes bound the fresh tasks in memory; the rest of the backlog stays in the store. Tasks
-	// that came due may take half as much again. Defaults 8192 and 16 MiB.
+	// that came due may take half as much again, and those whose leases are being written another WindowBytes.
+	// Defaults 8192 and 16 MiB.
 	WindowTasks int
 	WindowBytes int
 	// ScheduleWindow bounds the scheduled tasks whose times are in memory. There may be twice as many for a while, and

@@ -15,7 +15,7 @@ func (c *Partition) match() {
 	// A poll should get the task that goes first, here or at a child: the one with the highest priority, and of these the
 	// oldest. See Offer.before. The remaining polls go to the children below.
 	c.serveOffers(true)
-	for p := c.pollers.first; p != nil && !c.queue.Paused && !c.closing; p = c.pollers.first {
+	for p := c.pollers.first; p != nil && !c.queue.Paused && !c.closing && !c.congested(); p = c.pollers.first {
 		// If the first poll gets nothing, no other one would: what is ready does not depend on the poll.
 		c.serve(p)
 		if len(p.Granted) == 0 {
@@ -52,6 +52,12 @@ func (c *Partition) match() {
 		clear(c.noWaits)
 		c.noWaits = c.noWaits[:0]
 	}
+}
+
+// congested reports whether polls have to wait for writes. A body stays in memory until its lease is durable, so
+// otherwise many polls could pull a whole backlog into memory while the store is slow.
+func (c *Partition) congested() bool {
+	return c.grantedBytes >= max(c.limits.WindowBytes, c.limits.PollBytes)
 }
 
 // begun reports whether the ready tasks are known well enough to choose among them. Right after loading, some may be in
@@ -140,6 +146,8 @@ func (c *Partition) lease(t *task, p *Poll) {
 	c.m.Counts.Leased++
 	c.leases.add(l)
 	c.onLeased(b, l)
+	b.granted += len(t.body)
+	c.grantedBytes += len(t.body)
 	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + l.Duration,
 		LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
 }

@@ -52,6 +52,9 @@ type Partition struct {
 	delays, pauses scheduleIndex
 	fetching       map[uint64]*upcomingTask
 	fetches        int // reads of bodies under way
+	fetchBytes     int // what they will bring, as far as that is known
+
+	grantedBytes int // of the bodies whose leases are not durable yet
 
 	ids        recentIDs
 	knowsTasks bool // see begun

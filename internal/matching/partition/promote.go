@@ -29,6 +29,7 @@ func (c *Partition) promote() {
 		}
 		// Until the body is here, the task must be found by Remove, and counted as ready.
 		c.fetching[u.seq] = u
+		c.fetchBytes += int(u.size)
 		f.tasks = append(f.tasks, u)
 		if len(f.tasks) == fetchTasks {
 			c.fetch(f)
@@ -59,7 +60,7 @@ func (c *Partition) popDue() *upcomingTask {
 // roomForDue reports whether more due tasks may be read into memory. They have room of their own, half as much as fresh
 // ones: if they shared it, a backlog could keep retries out, or a storm of retries new tasks.
 func (c *Partition) roomForDue() bool {
-	return c.ready.dueCount()+len(c.fetching) < (c.limits.WindowTasks+1)/2 && c.ready.dueBytes < c.limits.WindowBytes/2
+	return c.ready.dueCount()+len(c.fetching) < (c.limits.WindowTasks+1)/2 && c.ready.dueBytes+c.fetchBytes < c.limits.WindowBytes/2
 }
 
 func (c *Partition) fetch(f FetchBodies) {
@@ -73,6 +74,7 @@ func (c *Partition) gotBodies(r fetchedBodies) {
 	}
 	c.fetches--
 	for i, u := range r.tasks {
+		c.fetchBytes -= int(u.size)
 		// The task was removed while its body was read.
 		if c.fetching[u.seq] != u {
 			continue

@@ -14,6 +14,7 @@ type upcomingTask struct {
 	batch uint64 // the batch that writes the row; 0 if it was read
 	gone  bool   // removed; heaps and lists drop it when they come across it
 	ready bool   // the task is ready, or dead instead
+	size  int32  // of the body, if a lease has told it; the row does not
 	rows.Scheduled
 }
 

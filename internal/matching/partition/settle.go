@@ -116,6 +116,7 @@ func (c *Partition) endLease(b *Batch, l *heldLease) {
 func (c *Partition) moveBody(b *Batch, l *heldLease) {
 	if !l.Loc.Deferred {
 		b.ParkBody(l.Loc, c.m.UID, l.seq)
+		b.moved += int(l.Size)
 		l.Loc = rows.Location{Deferred: true}
 	}
 }
@@ -164,7 +165,9 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	c.countBytes(len(text) - len(l.LastError))
 	// This goes through the schedule even if the time has come already. So there is one way back to the ready tasks,
 	// and it starts from what is stored.
-	return c.schedule(b, l.seq, at+rows.OwnTime, rows.Scheduled{Attempt: attempts, LastError: text})
+	u := c.schedule(b, l.seq, at+rows.OwnTime, rows.Scheduled{Attempt: attempts, LastError: text})
+	u.size = l.Size
+	return u
 }
 
 // release puts a task back into its old place. The attempt does not count, because the worker has not tried.

@@ -194,10 +194,10 @@ func (c *Partition) plan() {
 	}
 }
 
-// loading reports whether the store may have ready tasks that are about to be read into memory. As long as it does, it
-// is not certain that there is no task for a poll.
+// loading reports whether the store may have ready tasks that are about to be read into memory, or tasks are held
+// back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
-	return c.freshComing() || c.fetches > 0 || c.awaitsAllowance() ||
+	return c.freshComing() || c.fetches > 0 || c.awaitsAllowance() || c.congested() ||
 		(c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.scheduleNow(&c.pauses))) && c.roomForDue()
 }
 

@@ -57,7 +57,11 @@ func newVictim(t *testing.T, env ...string) victim {
 }
 
 func (v victim) add(queue, id string, size int) {
-	resp, err := v.tasks.AddTasks(v.t.Context(), &v1.AddTasksRequest{Queue: queue, Tasks: []*v1.TaskSpec{{Id: id, Kind: "k", Payload: make([]byte, size)}}})
+	v.addTask(queue, &v1.TaskSpec{Id: id, Kind: "k", Payload: make([]byte, size)})
+}
+
+func (v victim) addTask(queue string, task *v1.TaskSpec) {
+	resp, err := v.tasks.AddTasks(v.t.Context(), &v1.AddTasksRequest{Queue: queue, Tasks: []*v1.TaskSpec{task}})
 	require.NoError(v.t, err)
 	require.Nil(v.t, resp.GetResults()[0].GetError())
 }
@@ -155,6 +159,18 @@ func (v victim) attack(connections int, m manner, data []byte) {
 	}
 }
 
+// withstand measures an attack, and fails if memory grows beyond the budget.
+func (v victim) withstand(connections int, m manner, data []byte) {
+	calm, _ := v.latency(calmTime)
+	before := v.mib("VmRSS")
+	v.attack(connections, m, data)
+	attacked, slowest := v.latency(attackTime)
+	operator, grown := v.operate(), v.mib("VmHWM")-before
+	v.t.Logf("resident: %d MiB + %d MiB; p99 of others: %v, attacked %v (%.1fx, slowest %v); operator: %v",
+		before, grown, calm, attacked, float64(attacked)/float64(calm), slowest, operator)
+	require.Less(v.t, grown, budgetMiB*12/10)
+}
+
 // unfinishedHeaders returns the beginning of a request with n different fields, whose values have size bytes.
 func unfinishedHeaders(n, size int) []byte {
 	data := []byte("GET /healthz HTTP/1.1\r\nHost: localhost\r\n")
@@ -230,15 +246,32 @@ func TestAttacks_memoryStaysWithinTheBudget(t *testing.T) {
 			for range 9 {
 				v.addDead("q", "")
 			}
-			data := a.data()
-			calm, _ := v.latency(calmTime)
-			before := v.mib("VmRSS")
-			v.attack(a.connections, a.manner, data)
-			attacked, slowest := v.latency(attackTime)
-			operator, grown := v.operate(), v.mib("VmHWM")-before
-			t.Logf("resident: %d MiB + %d MiB; p99 of others: %v, attacked %v (%.1fx, slowest %v); operator: %v",
-				before, grown, calm, attacked, float64(attacked)/float64(calm), slowest, operator)
-			require.Less(t, grown, budgetMiB*12/10)
+			v.withstand(a.connections, a.manner, a.data())
+		})
+	}
+}
+
+func TestAttacks_unreadPollsStayWithinTheBudget(t *testing.T) {
+	const method = v1.TaskService_PollTasks_FullMethodName
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16))
+	poll, _ := proto.Marshal(&v1.PollTasksRequest{Queue: "q", MaxTasks: 1000})
+	overHTTP := hostile.HTTP("POST /v1/namespaces/default/queues/q/tasks:poll", []byte(`{"maxTasks":1000}`), 0)
+	for name, a := range map[string]struct {
+		letter byte
+		data   []byte
+	}{
+		"grpc":              {'a', hostile.GRPC(1, method, poll, 0)},
+		"link":              {'a', hostile.Link(1, method, poll, 0)},
+		"http":              {'a', overHTTP},
+		"http with escapes": {1, overHTTP},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newVictim(t)
+			task := &v1.TaskSpec{Kind: "k", Payload: bytes.Repeat([]byte{a.letter}, 1<<20), PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_TEXT.Enum()}
+			for range 200 {
+				v.addTask("q", task)
+			}
+			v.withstand(1500, hold, a.data)
 		})
 	}
 }
