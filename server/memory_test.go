@@ -108,15 +108,20 @@ func TestMemory_aFullNodeRefusesLargeRequestsAndServesSmallOnes(t *testing.T) {
 	awaitNoMemory(t, s)
 }
 
-// talkativeCore answers every poll with 1 MiB.
+// talkativeCore answers every poll and call with 1 MiB.
 type talkativeCore struct{ *tinyCore }
 
 func (talkativeCore) PollTasks(context.Context, *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
 	return &v1.PollTasksResponse{Tasks: []*v1.LeasedTask{{Payload: make([]byte, 1<<20)}}}, nil
 }
 
+func (talkativeCore) Call(context.Context, *v1.CallRequest) (*v1.CallResponse, error) {
+	return &v1.CallResponse{Payload: make([]byte, 1<<20)}, nil
+}
+
 func TestMemory_slowClientsLoseTheirConnections(t *testing.T) {
 	poll, ofQ := v1.TaskService_PollTasks_FullMethodName, hostile.EmptyTasks(0)
+	call, _ := proto.Marshal(&v1.CallRequest{Queue: "q", Kind: "k"}) // Polls would be refused before they exceed a budget.
 	for cause, c := range map[string]struct {
 		change  func(*Config)
 		clients [][]byte
@@ -131,8 +136,8 @@ func TestMemory_slowClientsLoseTheirConnections(t *testing.T) {
 			hostile.Link(1, addMethod, make([]byte, 300), 1<<20),
 		}},
 		"memory": {func(c *Config) { c.Connections.MemoryBytesEach = 8 << 20 }, [][]byte{
-			hostile.GRPC(4, poll, ofQ, 0),
-			hostile.Link(16, poll, ofQ, 0),
+			hostile.GRPC(4, v1.CallService_Call_FullMethodName, call, 0),
+			hostile.Link(16, v1.CallService_Call_FullMethodName, call, 0),
 			hostile.Streams(300, healthpb.Health_Check_FullMethodName, nil, false),
 		}},
 	} {
