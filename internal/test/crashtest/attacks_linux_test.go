@@ -266,7 +266,8 @@ func TestAttacks_unreadPollsStayWithinTheBudget(t *testing.T) {
 		"http with escapes": {1, overHTTP},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := newVictim(t)
+			// This backlog would fill the store's default memtables and cache, which are not part of the budget.
+			v := newVictim(t, "SWITCHYARD_STORAGE_MEMTABLE_BYTES=8388608", "SWITCHYARD_STORAGE_BLOCK_CACHE_BYTES=8388608")
 			task := &v1.TaskSpec{Kind: "k", Payload: bytes.Repeat([]byte{a.letter}, 1<<20), PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_TEXT.Enum()}
 			for range 200 {
 				v.addTask("q", task)
