@@ -16,7 +16,7 @@ PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/...
 
 # So do these, which have much to compute and take one step at a time: simulators, pure rules and models.
 SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./internal/measure/simulate/... \
-	./internal/matching/partition/... ./internal/matching/scaling ./internal/shard
+	./internal/matching/partition/... ./internal/matching/scaling ./internal/matching/keyhome ./internal/matching/slots ./internal/shard
 
 # So do the tests that match SEQUENTIAL_TESTS in MIXED_PACKAGES. All their other tests keep the race detector.
 MIXED_PACKAGES   := ./balance ./internal/shard/engine/raftengine
@@ -116,7 +116,7 @@ process: ## Process tests: kill -9, torn log, full disk, vanished workers
 
 .PHONY: deep
 deep: ## The long forms of explorations, simulations and crash tests
-	@scripts/test.sh -count=1 -timeout 0 ./internal/shard ./internal/shard/engine/raftengine ./internal/shard/engine/wal \
+	@scripts/test.sh -count=1 -timeout 0 ./internal/matching/keyhome ./internal/shard ./internal/shard/engine/raftengine ./internal/shard/engine/wal \
 		./internal/shard/storage ./internal/shard/storage/transferrpc ./internal/measure/simulate/balance ./internal/test/crashtest ./examples -deep
 
 # Faults, in long: make chaos SEED=7 RUNS=10 SCENARIO="kill stale". SCENARIO=store is the store in one

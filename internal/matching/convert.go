@@ -28,6 +28,9 @@ func settingsOf(q *v1.StoredQueue) partition.Settings {
 	}
 	s.TimeToLive = c.GetTimeToLive().AsDuration()
 	s.Fairness = fairnessOf(c)
+	if c != nil {
+		s.Concurrency = c.Concurrency
+	}
 	if r := c.GetRetry(); r != nil {
 		p := retryOf(r)
 		s.Retry = p.Over(s.Retry)
@@ -239,7 +242,7 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 		}
 		p.Priorities = append(p.Priorities, ps)
 	}
-	s.RateLimited = d.Limited
+	s.RateLimited, s.ConcurrencyLimited = d.Limited, d.OutOfSlots
 	slices.SortFunc(d.Pollers, func(a, b partition.PollerInfo) int { return strings.Compare(a.Identity, b.Identity) })
 	pollers := make([]*v1.Poller, len(d.Pollers))
 	for i, p := range d.Pollers {

@@ -44,6 +44,8 @@ func (o *runner) startForward(request any) {
 		go o.helped(func() { o.pollChild(r.P, r.Offer) }, func(err error) any { return partition.PollReturned{P: r.P, Offer: r.Offer, Err: err} })
 	case partition.OfferTasks:
 		go o.helped(func() { o.offer(r) }, func(err error) any { return partition.OfferReturned{Err: err} })
+	case partition.ShareSlots:
+		go o.helped(func() { o.callForSlots(r) }, func(error) any { return r })
 	case partition.AskAllowance:
 		go o.helped(func() { o.askAllowance(r.Ask) }, func(err error) any { return partition.AllowanceAnswered{Err: err} })
 	case partition.RecallAllowance:

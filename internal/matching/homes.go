@@ -9,6 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -25,6 +26,9 @@ type homes struct {
 	version int64
 	past    []*v1.PastPartitions
 	former  *sync.Map // of *formerHome by partition number, for this version
+	// keys changes only with the number of partitions, not with their backlogs, so it has a version of its own.
+	keys  keyhome.Placement
+	hosts *hosts
 }
 
 // formerHome is another partition that may have ids whose home is now here.
@@ -35,11 +39,20 @@ type formerHome struct {
 
 // setHomes takes over the placement of a queue's row, unless a newer one was first.
 func (o *runner) setHomes(q *v1.StoredQueue) {
-	h := &homes{queues.PlacementOf(q), queues.PlacementVersion(q), q.GetPastPartitions(), &sync.Map{}}
-	if old := o.homes.Load(); old != nil && old.version > h.version {
-		return
-	} else if old != nil && old.version == h.version {
-		h.former = old.former
+	h := &homes{
+		Placement: queues.PlacementOf(q), version: queues.PlacementVersion(q), past: q.GetPastPartitions(), former: &sync.Map{},
+		keys: queues.KeyPlacementOf(q, o.engine.early()), hosts: &hosts{by: map[int32]host{}},
+	}
+	if old := o.homes.Load(); old != nil {
+		if old.version > h.version {
+			return
+		}
+		if old.version == h.version {
+			h.former = old.former
+		}
+		if old.keys == h.keys {
+			h.hosts = old.hosts
+		}
 	}
 	o.homes.Store(h)
 }
@@ -63,7 +76,7 @@ func (e *Engine) learnPlacement(ctx context.Context, o *runner, version int64) e
 // at their indices, or nil if there are none, even with an error. passed has those of an earlier try.
 func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAddTasksRequest, a *partition.Add,
 	passed []*v1.AddTasksResponse_Result,
-) (_ []*v1.AddTasksResponse_Result, err error) {
+) ([]*v1.AddTasksResponse_Result, error) {
 	pinned := preq.GetHeader().GetCounts() == nil && preq.GetPlacement() == 0
 	for { // each round has a newer placement
 		a.Anew()
@@ -71,19 +84,12 @@ func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAdd
 		if h == nil { // a sticky queue
 			return nil, e.addTo(ctx, o, a)
 		}
-		a.Placement = h.version
-		var away map[int32][]int
-		for i := range a.Items {
-			it := &a.Items[i]
-			if passed != nil && passed[i] != nil {
-				it.Result = partition.Elsewhere
-			} else if home := h.Home(it.ID); home != o.id.Number && !pinned {
-				it.Result, away = partition.Elsewhere, addIndex(away, home, i)
+		for i, r := range passed {
+			if r != nil {
+				a.Items[i].Result = partition.Elsewhere
 			}
 		}
-		if err = e.askFormerHomes(ctx, o, h, a.Items); err == nil {
-			err = e.addTo(ctx, o, a)
-		}
+		away, err := e.addHere(ctx, o, h, a, pinned)
 		if err == nil && away != nil {
 			if passed == nil {
 				passed = make([]*v1.AddTasksResponse_Result, len(a.Items))
@@ -97,6 +103,34 @@ func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAdd
 			return passed, err
 		}
 	}
+}
+
+// addHere adds the undecided items that belong in this partition, or all of them if they are pinned. It returns the
+// indices of the others by the partition to try next.
+func (e *Engine) addHere(ctx context.Context, o *runner, h *homes, a *partition.Add, pinned bool) (away map[int32][]int, err error) {
+	a.Placement = h.version
+	var open map[string][]int
+	for i := range a.Items {
+		it := &a.Items[i]
+		if it.Guest = false; it.Result != partition.NeedsLookup || pinned {
+			continue
+		}
+		if key := homeKey(it); key != "" {
+			// Nearly always there is nobody to ask, and then a key costs no more than its hash.
+			if action, _ := h.keys.Decide(o.id.Number, key, func(int32) keyhome.Holding { return keyhome.Unknown }); action != keyhome.Accept {
+				open = addIndex(open, key, i)
+			}
+		} else if home := h.Home(it.ID); home != o.id.Number {
+			it.Result, away = partition.Elsewhere, addIndex(away, home, i)
+		}
+	}
+	if err := e.askFormerHomes(ctx, o, h, a.Items); err != nil {
+		return nil, err
+	}
+	if open != nil {
+		return e.addKeys(ctx, o, h, a, open, away)
+	}
+	return away, e.addTo(ctx, o, a)
 }
 
 // finishAdd handles a batch that was refused because of stale partition counts. If a part of it has been stored, it
@@ -123,13 +157,13 @@ func (e *Engine) finishAdd(ctx context.Context, req *v1.AddTasksRequest, a *part
 	return &v1.PartitionAddTasksResponse{Response: resp}, nil
 }
 
-// addIndex notes an item for a partition, unless it was the last one noted. Most adds never need the map.
-func addIndex(by map[int32][]int, number int32, i int) map[int32][]int {
+// addIndex notes an item for a partition or key, unless it was the last one noted. Most adds never need the map.
+func addIndex[K comparable](by map[K][]int, k K, i int) map[K][]int {
 	if by == nil {
-		by = map[int32][]int{}
+		by = map[K][]int{}
 	}
-	if items := by[number]; len(items) == 0 || items[len(items)-1] != i {
-		by[number] = append(items, i)
+	if items := by[k]; len(items) == 0 || items[len(items)-1] != i {
+		by[k] = append(items, i)
 	}
 	return by
 }
@@ -143,29 +177,44 @@ func (e *Engine) askFormerHomes(ctx context.Context, o *runner, h *homes, items 
 	if ask == nil {
 		return nil
 	}
-	var mu sync.Mutex
+	if err := eachOf(e, ask, func(n int32, _ []int) error { return e.awaitConfirmation(ctx, o.id.Sibling(n), h) }); err != nil {
+		return err
+	}
+	return e.markAdded(ctx, o, items, ask)
+}
+
+// eachOf calls fn for each partition in a map, several at a time, and returns the first error.
+func eachOf[T any](e *Engine, by map[int32]T, fn func(int32, T) error) error {
 	var g errgroup.Group
 	g.SetLimit(fanOut)
-	for n, indices := range ask {
+	for n, v := range by {
 		g.Go(func() (err error) {
 			defer e.Catch(&err)
-			found, err := e.askFormerHome(ctx, o.id.Sibling(n), h, items, indices)
-			mu.Lock()
-			defer mu.Unlock()
-			for _, i := range found {
-				items[i].Result = partition.AlreadyAdded
-			}
-			return err
+			return fn(n, v)
 		})
 	}
 	return g.Wait()
+}
+
+// markAdded marks the items whose ids other partitions have. ask has their indices by partition.
+func (e *Engine) markAdded(ctx context.Context, o *runner, items []partition.AddItem, ask map[int32][]int) error {
+	var mu sync.Mutex
+	return eachOf(e, ask, func(n int32, indices []int) error {
+		found, err := e.askFormerHome(ctx, o.id.Sibling(n), items, indices)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, i := range found {
+			items[i].Result = partition.AlreadyAdded
+		}
+		return err
+	})
 }
 
 // whomToAsk returns the indices of the undecided items by the partitions, other than self, that may have them.
 func (h *homes) whomToAsk(self int32, items []partition.AddItem, now int64) (ask map[int32][]int) {
 	for i := range items {
 		for _, p := range h.past {
-			if items[i].Result != partition.NeedsLookup || queues.Forgotten(p, now) {
+			if items[i].Result != partition.NeedsLookup || homeKey(&items[i]) != "" || queues.Forgotten(p, now) {
 				continue
 			}
 			for n, last := queues.OutlineOf(p).Homes(items[i].ID); n <= last; n++ {
@@ -211,10 +260,7 @@ func (e *Engine) awaitConfirmation(ctx context.Context, id routing.Partition, h 
 }
 
 // askFormerHome returns those of the indices whose items a partition has.
-func (e *Engine) askFormerHome(ctx context.Context, id routing.Partition, h *homes, items []partition.AddItem, indices []int) ([]int, error) {
-	if err := e.awaitConfirmation(ctx, id, h); err != nil {
-		return nil, err
-	}
+func (e *Engine) askFormerHome(ctx context.Context, id routing.Partition, items []partition.AddItem, indices []int) ([]int, error) {
 	now := e.early()
 	return viewStored(ctx, e, id, func(v *storage.View, uid uint64) (found []int, err error) {
 		for _, i := range indices {
@@ -232,35 +278,49 @@ func (e *Engine) askFormerHome(ctx context.Context, id routing.Partition, h *hom
 // queue's row after they have taken the partition.
 func (e *Engine) ConfirmPlacement(ctx context.Context, req *v1.ConfirmPlacementRequest) (*v1.ConfirmPlacementResponse, error) {
 	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
-	if err := checkNumber(id.Number); err != nil {
-		return nil, err
-	}
-	if _, ok, err := e.StoredMeta(ctx, id); err != nil {
-		return nil, err
-	} else if !ok { // nobody can write to it
-		return &v1.ConfirmPlacementResponse{}, nil
-	}
-	// If the partition is not in memory here, loading it fences whoever still has it.
-	err := e.retryUnloaded(ctx, id, false, func(o *runner) error {
-		if err := e.learnPlacement(ctx, o, req.GetPlacement()); err != nil {
-			return err
-		}
-		b := &partition.Barrier{Placement: req.GetPlacement()}
-		expect(b)
-		if err := o.do(ctx, b); err != nil {
+	err := e.withWriter(ctx, id, func(o *runner) error {
+		if err := e.refuseOlder(ctx, o, req.GetPlacement()); err != nil {
 			return err
 		}
 		return e.confirm(ctx, o)
 	})
-	// A partition that the queue has given up cannot be loaded, and has lost its owner already.
-	if err != nil && !givenUp(err, id) {
-		return nil, err
-	}
-	highest, err := viewStored(ctx, e, id, func(v *storage.View, uid uint64) (routing.TaskID, error) { return rows.HighestID(v, uid) })
 	if err != nil {
 		return nil, err
 	}
-	return &v1.ConfirmPlacementResponse{HighestId: highest[:]}, nil
+	highest, err := e.highestID(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.ConfirmPlacementResponse{HighestId: highest}, nil
+}
+
+// refuseOlder has a partition refuse adds under placements before a version, and waits until its writes are durable.
+func (e *Engine) refuseOlder(ctx context.Context, o *runner, version int64) error {
+	if err := e.learnPlacement(ctx, o, version); err != nil {
+		return err
+	}
+	return o.doUnnoticed(ctx, &partition.Barrier{Placement: version})
+}
+
+func (e *Engine) highestID(ctx context.Context, id routing.Partition) ([]byte, error) {
+	highest, err := viewStored(ctx, e, id, func(v *storage.View, uid uint64) (routing.TaskID, error) { return rows.HighestID(v, uid) })
+	return highest[:], err
+}
+
+// withWriter calls fn with the owner of a partition, unless nobody can write to it. If the partition is not in memory
+// here, loading it fences whoever still has it.
+func (e *Engine) withWriter(ctx context.Context, id routing.Partition, fn func(*runner) error) error {
+	if err := checkNumber(id.Number); err != nil {
+		return err
+	}
+	if _, ok, err := e.StoredMeta(ctx, id); err != nil || !ok {
+		return err
+	}
+	// A partition that the queue has given up cannot be loaded, and has lost its owner already.
+	if err := e.retryUnloaded(ctx, id, false, fn); err != nil && !givenUp(err, id) {
+		return err
+	}
+	return nil
 }
 
 // givenUp reports whether an error says that the queue no longer has a partition.

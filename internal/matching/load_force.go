@@ -2,6 +2,7 @@ package matching
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -192,7 +193,7 @@ func (e *Engine) maintainQueues() {
 		o.maintainedAt = now
 		e.background(func(ctx context.Context) { e.forgetSticky(ctx, o.id) })
 		e.background(func(ctx context.Context) {
-			if err := e.EndPastPlacements(ctx, o.id); err != nil {
+			if err := errors.Join(e.EndPastPlacements(ctx, o.id), e.SettleKeys(ctx, o.id)); err != nil {
 				e.log.Debug("not all partitions have confirmed the placement of their queue", "queue", o.id.String(), "err", err)
 			}
 			e.dropLeft(ctx, o.id, e.early())

@@ -52,7 +52,7 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 		panics: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_partition_panics_total",
 			Help: "Partitions unloaded because of a bug in the server. Check their queue with `switchyard queue repair`."}, queue),
 		forwards: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_forwards_total",
-			Help: "Calls between the partitions of a queue by kind (forward_poll, offer, poll_child) and result (match, none, failed)."}, []string{"kind", "result"}),
+			Help: "Calls between the partitions of a queue by kind (poll_parent, offer, poll_child, find_keys, collect_slots, grant_slots) and result (match, none, failed)."}, []string{"kind", "result"}),
 		forces: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_force_loads_total",
 			Help: "Partitions that a root asked to load, by result: loaded, unnecessary (already in memory), empty (not loaded), failed."}, []string{"result"}),
 		scale: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "switchyard_matching_queue_partitions",

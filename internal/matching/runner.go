@@ -62,6 +62,8 @@ type runner struct {
 	counts atomic.Pointer[v1.PartitionCounts]
 	scaler atomic.Pointer[scaler]
 	homes  atomic.Pointer[homes] // nil for a sticky queue
+	rounds slotRounds            // of a root whose queue has a concurrency limit
+	guests guests
 	// countsAt is when the partition last looked for newer counts; monotonic clock.
 	countsAt     atomic.Int64
 	waiting      atomic.Int64 // polls that wait, here or elsewhere
@@ -334,7 +336,17 @@ const readTimeout = 30 * time.Second
 // do hands a call over and waits for its answer. A caller that leaves early leaves
 // the call to itself: it is carried out all the same.
 func (o *runner) do(ctx context.Context, r partition.AnyRequest) error {
-	if err := o.submit(r, true); err != nil {
+	return o.await(ctx, r, true)
+}
+
+// doUnnoticed is like do for a new request that does not keep the partition from becoming idle.
+func (o *runner) doUnnoticed(ctx context.Context, r partition.AnyRequest) error {
+	expect(r)
+	return o.await(ctx, r, false)
+}
+
+func (o *runner) await(ctx context.Context, r partition.AnyRequest, use bool) error {
+	if err := o.submit(r, use); err != nil {
 		return err
 	}
 	select {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -83,13 +84,17 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		buf = b.Append(buf)
 		it.Body = buf[at:len(buf):len(buf)]
 	}
+	op := opWrite
+	if preq.GetPlacement() != 0 && slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return homeKey(&it) != "" }) {
+		op = opGuest
+	}
 	var passed []*v1.AddTasksResponse_Result // of items whose home is another partition
 	var counts *v1.PartitionCounts
 	var unsure error // of an earlier try, which may have got through
 	call := pace.Call{Retrier: e.masterRetrier}
 	defer func() { call.End(err) }()
 	for {
-		counts, err = e.enter(ctx, preq.GetHeader(), id, opWrite, func(o *runner) error {
+		counts, err = e.enter(ctx, preq.GetHeader(), id, op, func(o *runner) error {
 			var err error
 			passed, err = e.addAtHome(ctx, o, preq, a, passed)
 			return err
@@ -129,7 +134,8 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
 		r.AlreadyAdded = a.Items[i].Result == partition.AlreadyAdded && !a.Items[i].Tried
 		if a.Items[i].Result == partition.Elsewhere {
-			r.Error, r.AlreadyAdded = passed[i].GetError(), passed[i].GetAlreadyAdded() && !a.Items[i].Tried
+			r = passed[i]
+			r.AlreadyAdded = r.GetAlreadyAdded() && !a.Items[i].Tried
 		}
 		resp.Results[i] = r
 	}

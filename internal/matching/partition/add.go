@@ -72,14 +72,16 @@ func (c *Partition) add(a *Add) {
 		c.answerNow(a, ErrOldPlacement)
 		return
 	}
-	n := 0
+	n, behind := 0, false
 	for i := range a.Items {
 		it := &a.Items[i]
 		// When a call is sent again after a lookup, the other items have been added already.
 		if it.Result != NeedsLookup {
 			continue
 		}
-		if known, sure := c.knowsID(it); !sure {
+		// A task must not overtake one of its key that has to wait for a lookup.
+		if known, sure := c.knowsID(it); !sure || behind && it.Ties != nil {
+			behind = behind || it.Ties != nil
 			it.Looked, it.generation = false, c.ids.generation
 			continue
 		} else if known {

@@ -24,6 +24,8 @@ type Describe struct {
 	Rates    [NumStats]float64 // events per second, by stat
 	SyncRate float64           // the share of sync matches among the tasks that were handed out, 0 to 1
 	Limited  bool              // ready tasks wait for a rate limit
+	// OutOfSlots says that ready tasks wait for the concurrency limit of the queue.
+	OutOfSlots bool
 	// Priorities is indexed by priority; element 0 is unused.
 	Priorities [rows.MaxPriority + 1]PriorityInfo
 	Pollers    []PollerInfo // in no order
@@ -85,6 +87,7 @@ func (c *Partition) describe(d *Describe) {
 		}
 	}
 	_, d.Limited = c.ready.limitedUntil()
+	d.OutOfSlots = c.outOfSlots() && c.ready.len() > 0
 	for i := range d.Rates {
 		d.Rates[i] = c.stats.rate(c.now, stat(i))
 	}

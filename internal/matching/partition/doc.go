@@ -35,6 +35,7 @@
 //	CancelWorker              ends the waiting polls of a worker
 //	TakeAllowance             a root grants another partition a part of the queue's limit
 //	ReturnAllowance           a partition returns what it does not use of it
+//	CollectSlots, GrantSlots  the root takes back and hands out parts of the queue's concurrency limit
 //
 // Without an answer:
 //
@@ -54,6 +55,7 @@
 //	ForwardCancelled          of CancelForwarded
 //	AllowanceAnswered         of AskAllowance
 //	AllowanceReturned         of RecallAllowance
+//	ShareSlots                of itself
 //
 // # The states of a task
 //

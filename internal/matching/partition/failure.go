@@ -166,7 +166,7 @@ func (c *Partition) dismiss(ev any) {
 		for _, r := range ev.Batch.Requests {
 			c.answerNow(r, ev.Err)
 		}
-	case ReadFailed, freshTasks, scheduleRows, fetchedBodies, sweptIDs, rows.Expired, OfferReturned, ForwardCancelled, AllowanceAnswered, AllowanceReturned:
+	case ReadFailed, freshTasks, scheduleRows, fetchedBodies, sweptIDs, rows.Expired, OfferReturned, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
 		c.underWay--
 	case PollReturned:
 		c.underWay--

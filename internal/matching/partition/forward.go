@@ -221,7 +221,7 @@ func (c *Partition) delayWrites() {
 
 // servable reports whether a poll would get a task here now.
 func (c *Partition) servable() bool {
-	return !c.queue.Paused && !c.closing && c.leases.len() < c.limits.Leases && c.ready.peek() != nil
+	return !c.queue.Paused && !c.closing && c.mayLease() && c.ready.peek() != nil
 }
 
 // backlogIsOld reports whether the backlog is to be left to the polls that arrive here.

@@ -30,6 +30,7 @@ func (c *Partition) match() {
 	}
 	c.serveOffers(false)
 	c.seekAllowance()
+	c.seekSlots()
 	c.markWaiting()
 	// A poll that does not wait may end empty only if there is nothing for it. So it stays while a ready task may be on
 	// its way from the store into memory, unless it could not get that task either.
@@ -81,7 +82,7 @@ func (c *Partition) markWaiting() {
 // serve leases ready tasks to a poll until it is full or there are no more.
 func (c *Partition) serve(p *Poll) {
 	bytes := 0
-	for len(p.Granted) < p.Max && c.leases.len() < c.limits.Leases {
+	for len(p.Granted) < p.Max && c.mayLease() {
 		t := c.ready.peek()
 		if t == nil {
 			return
@@ -145,6 +146,7 @@ func (c *Partition) lease(t *task, p *Poll) {
 	c.leaveReady(b, t)
 	c.m.Counts.Leased++
 	c.leases.add(l)
+	c.useSlot()
 	c.onLeased(b, l)
 	b.granted += len(t.body)
 	c.grantedBytes += len(t.body)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/slots"
 )
 
 // Partition is the state machine of one partition. It belongs to one goroutine. The package comment has its events, and
@@ -34,6 +35,7 @@ type Partition struct {
 	// limit is nil until the queue has a limit for the first time. limitStored is what the store had then.
 	limit       *queueLimit
 	limitStored rows.Allowances
+	slots       *slots.Holder // nil unless the queue has a concurrency limit
 
 	keys map[string]rows.KeyRow
 
@@ -145,6 +147,7 @@ func (c *Partition) configure(q Settings, share float64) {
 		c.markSpentDead()
 	}
 	c.setQueueLimit(q.Limit)
+	c.setConcurrency(q.Concurrency)
 	c.ready.setRates(q.Fairness, share)
 }
 

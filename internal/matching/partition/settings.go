@@ -14,6 +14,8 @@ type Settings struct {
 	// TimeToLive is how long a task may wait for its first lease; 0 means indefinitely. The runner applies it when it
 	// encodes a task.
 	TimeToLive time.Duration
+	// Concurrency limits the leases of all partitions together; nil means no limit.
+	Concurrency *int32
 	// Paused stops handing out tasks. Everything else continues.
 	Paused bool
 	Fairness

@@ -57,6 +57,10 @@ func (c *Partition) Step(ev any) {
 	case ForwardCancelled:
 		c.ended()
 		return
+	case ShareSlots:
+		c.ended()
+		ev.holder.Answered()
+		return
 	case AllowanceAnswered:
 		c.allowanceAnswered(ev)
 		return
@@ -98,6 +102,13 @@ func (c *Partition) handle(ev any) {
 		if c.limit != nil && c.limit.holder != nil {
 			c.limit.holder.Retry()
 		}
+		if c.slots != nil {
+			c.slots.Retry()
+		}
+	case *CollectSlots:
+		c.collectSlots(ev)
+	case *GrantSlots:
+		c.grantSlots(ev)
 	case *TakeAllowance:
 		c.takeAllowance(ev)
 	case *ReturnAllowance:
@@ -197,7 +208,7 @@ func (c *Partition) plan() {
 // loading reports whether the store may have ready tasks that are about to be read into memory, or tasks are held
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
-	return c.freshComing() || c.fetches > 0 || c.awaitsAllowance() || c.congested() ||
+	return c.freshComing() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() ||
 		(c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.scheduleNow(&c.pauses))) && c.roomForDue()
 }
 
@@ -238,7 +249,7 @@ func (c *Partition) wake() time.Duration {
 			w = min(w, max(at-c.now, minSleep))
 		}
 	}
-	if at := c.allowanceWake(); at != math.MaxInt64 {
+	if at := min(c.allowanceWake(), c.slotsWake()); at != math.MaxInt64 {
 		w = min(w, max(at-c.now, minSleep))
 	}
 	return time.Duration(w)

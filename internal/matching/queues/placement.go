@@ -69,6 +69,10 @@ func SetPlacement(q *v1.StoredQueue, write int32, backlog []byte, limit, now int
 		past, old.Reach = nil, old.Partitions
 	}
 	q.PastPartitions = append(past, &v1.PastPartitions{WritePartitions: old.Partitions, Reach: old.Reach})
+	if write != q.GetWritePartitions() {
+		keys := KeyPlacementOf(q, now).Resize(next.Version, write)
+		q.KeyPlacement = &v1.StoredKeyPlacement{Version: keys.Version, Fewest: keys.Fewest, Most: keys.Most}
+	}
 	q.WritePartitions, q.Placement = write, next
 	return true
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/retry"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -78,7 +79,9 @@ func (q *Queues) addSplit(ctx context.Context, e *queueEntry, k *known, req *v1.
 	at := make([]int32, len(tasks))
 	same := true
 	for i, t := range tasks {
-		if n > 1 {
+		if key := keyhome.Of(t.GetKey(), t.GetUnique().GetValue()); key != "" {
+			at[i] = keyhome.Home(key, n)
+		} else if n > 1 {
 			id, err := ParseUUID(t.GetId())
 			if err != nil {
 				return err
@@ -305,10 +308,10 @@ func (q *Queues) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest) 
 	return &v1.ExtendLeasesResponse{Results: results}, nil
 }
 
-// find runs fn against the partition where a task's id leads to, and against the
+// find runs fn against the partition where a task's key, or else its id, leads to, and against the
 // others when it is not there: the number of partitions may have changed since it was
 // added.
-func (q *Queues) find(ctx context.Context, namespace, queue, task string, fn func(v1.MatchingServiceServer, *v1.PartitionHeader) error) error {
+func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, fn func(v1.MatchingServiceServer, *v1.PartitionHeader) error) error {
 	id, err := ParseUUID(task)
 	if err != nil {
 		return err
@@ -325,6 +328,9 @@ func (q *Queues) find(ctx context.Context, namespace, queue, task string, fn fun
 		return err
 	}
 	first := WritePartition(id, counts.GetWrite())
+	if key != "" {
+		first = keyhome.Home(key, counts.GetWrite())
+	}
 	for i := range counts.GetRead() {
 		n := (first + i) % counts.GetRead()
 		err = q.callOwner(ctx, routing.Partition{Namespace: namespace, Queue: queue, Number: n}, func(peer v1.MatchingServiceServer) error {
@@ -343,7 +349,7 @@ func (q *Queues) find(ctx context.Context, namespace, queue, task string, fn fun
 
 // GetTask looks a task up; see TaskService.
 func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.GetTaskResponse, err error) {
-	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
+	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
 		r, err := peer.PartitionGetTask(ctx, &v1.PartitionGetTaskRequest{Header: h, Request: req})
 		resp = r.GetResponse()
 		return err
@@ -363,7 +369,7 @@ func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.
 // CancelTask removes a task; see TaskService.
 func (q *Queues) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (resp *v1.CancelTaskResponse, err error) {
 	unsure := false // an earlier try may have got through
-	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
+	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
 		r, err := peer.PartitionCancelTask(ctx, &v1.PartitionCancelTaskRequest{Header: h, Request: req})
 		if resp = r.GetResponse(); unsure && reason.Of(err) == reason.TaskCancelled {
 			resp, err = &v1.CancelTaskResponse{State: v1.TaskState_TASK_STATE_CANCELLED}, nil

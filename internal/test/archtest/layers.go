@@ -49,6 +49,8 @@ var Switchyard = Rules{
 		"internal/matching/queues":    4,
 		"internal/matching/partition": 4,
 		"internal/matching/allowance": 4,
+		"internal/matching/keyhome":   4,
+		"internal/matching/slots":     4,
 		"internal/matching/rows":      4,
 		"internal/matching/routing":   4,
 		"internal/matching/scaling":   4,
@@ -142,14 +144,15 @@ var Switchyard = Rules{
 		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
 		"internal/membership":       {"internal/membership", "internal/port"},
 		"internal/matching": {
+			"internal/matching/keyhome", "internal/matching/slots",
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
 			"internal/matching/depth", "internal/matching/repair",
 		},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
-		"internal/matching/queues":    {"internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
-		"internal/matching/partition": {"internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
+		"internal/matching/queues":    {"internal/matching/keyhome", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
+		"internal/matching/partition": {"internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/allowance", "internal/matching/routing"},
 		"internal/matching/partition/partitiontest": {
 			"internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
@@ -166,7 +169,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

@@ -1,0 +1,179 @@
+package matching
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// This file carries out what package keyhome decides for an add. key_guests.go answers its questions.
+
+// hosts is what a partition has heard from the former homes of its keys, under one version of their placement.
+type hosts struct {
+	mu sync.Mutex
+	by map[int32]host
+}
+
+type host struct {
+	guests  keyhome.Guests
+	highest routing.TaskID // It has stored no id above this one for a key that has left it.
+}
+
+func (h *hosts) holding(n int32, key string) keyhome.Holding {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	guests := h.by[n].guests
+	return guests.Holding(key)
+}
+
+// heard returns whether a former home has listed its guests, and its highest id.
+func (h *hosts) heard(n int32) (listed bool, highest routing.TaskID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f := h.by[n]
+	return f.guests.Listed(), f.highest
+}
+
+// homeKey returns what decides the home of an item, or "" if its id does.
+func homeKey(it *partition.AddItem) string { return keyhome.Of(it.Ties.GetKey(), it.Ties.GetUnique()) }
+
+// keyRoute routes the keys of one add. Each key is decided once, so its tasks stay together and in order.
+type keyRoute struct {
+	o     *runner
+	h     *homes
+	items []partition.AddItem
+	open  map[string][]int // indices of the items, by the keys that are still undecided
+
+	mu      sync.Mutex
+	answers map[keyAt]keyhome.Holding
+	away    map[int32][]int // items to pass on
+	lookups map[int32][]int // accepted items, by the other partitions that may have their ids
+}
+
+type keyAt struct {
+	key       string
+	partition int32
+}
+
+// addKeys is addHere for an add with keys that are, or may be, away from home.
+func (e *Engine) addKeys(ctx context.Context, o *runner, h *homes, a *partition.Add, open map[string][]int, away map[int32][]int) (map[int32][]int, error) {
+	r := &keyRoute{o: o, h: h, items: a.Items, open: open, away: away, answers: map[keyAt]keyhome.Holding{}}
+	// The other partitions come first. Two that waited for each other while accepting guests would never get an answer.
+	for ask := r.decide(); len(ask) > 0; ask = r.decide() {
+		if err := eachOf(e, ask, func(n int32, keys []string) error { return r.ask(ctx, n, keys) }); err != nil {
+			return nil, err
+		}
+	}
+	store := func() error {
+		if err := e.markAdded(ctx, o, a.Items, r.lookups); err != nil {
+			return err
+		}
+		return e.addTo(ctx, o, a)
+	}
+	if len(r.open) == 0 {
+		return r.away, store()
+	}
+	err := o.guests.door.pass(ctx, accepting, func() error {
+		keys := slices.Collect(maps.Keys(r.open))
+		held, err := viewOwned(ctx, e, o, func(v *storage.View) ([]string, error) { return heldKeys(v, o.uid, keys) })
+		if err != nil {
+			return e.StoreError(err)
+		}
+		r.answered(o.id.Number, keys, held)
+		r.decide()
+		return store()
+	})
+	return r.away, err
+}
+
+// decide settles the keys that it can, and returns which to ask other partitions about. Possible guests stay open.
+func (r *keyRoute) decide() map[int32][]string {
+	self, ask := r.o.id.Number, map[int32][]string{}
+	for key, items := range r.open {
+		action, n := r.h.keys.Decide(self, key, func(n int32) keyhome.Holding {
+			if holding, ok := r.answers[keyAt{key, n}]; ok {
+				return holding
+			}
+			return r.h.hosts.holding(n, key)
+		})
+		switch action {
+		case keyhome.Ask:
+			if n != self {
+				ask[n] = append(ask[n], key)
+			}
+			continue
+		case keyhome.PassOn:
+			for _, i := range items {
+				r.items[i].Result, r.away = partition.Elsewhere, addIndex(r.away, n, i)
+			}
+		case keyhome.Accept:
+			r.accept(key, items)
+		}
+		delete(r.open, key)
+	}
+	for _, items := range r.away {
+		slices.Sort(items) // back into the order of the request
+	}
+	return ask
+}
+
+// accept notes where the tasks may have been added before their key came here.
+func (r *keyRoute) accept(key string, items []int) {
+	guest := r.h.keys.Home(key) != r.o.id.Number
+	for n := range r.h.keys.Others(r.o.id.Number, key) {
+		// Nobody was asked about a guest, so the highest id says nothing about its tasks.
+		_, highest := r.h.hosts.heard(n)
+		for _, i := range items {
+			it := &r.items[i]
+			if it.Guest = guest; guest || string(it.ID[:]) <= string(highest[:]) {
+				r.lookups = addIndex(r.lookups, n, i)
+			}
+		}
+	}
+}
+
+func (r *keyRoute) answered(n int32, asked, held []string) {
+	for _, key := range asked {
+		r.answers[keyAt{key, n}] = keyhome.NotHeld
+	}
+	for _, key := range held {
+		r.answers[keyAt{key, n}] = keyhome.Held
+	}
+}
+
+// ask finds out which of the keys a former home holds, and remembers what later adds can use.
+func (r *keyRoute) ask(ctx context.Context, n int32, keys []string) error {
+	e, hosts := r.o.engine, r.h.hosts
+	listed, _ := hosts.heard(n)
+	found, err := e.AskForKeys(ctx, r.o.id.Sibling(n), &v1.FindKeysRequest{Placement: r.h.keys.Version, Keys: keys, List: !listed})
+	if e.metrics.forward("find_keys", len(found.GetHeld()) > 0, err); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.answered(n, keys, found.GetHeld())
+
+	hosts.mu.Lock()
+	defer hosts.mu.Unlock()
+	f := hosts.by[n]
+	if string(found.GetHighestId()) > string(f.highest[:]) { // Answers can overtake each other.
+		copy(f.highest[:], found.GetHighestId())
+	}
+	if found.GetListed() {
+		f.guests.List(r.h.keys, r.o.id.Number, found.GetGuests())
+	}
+	for _, key := range keys {
+		if r.answers[keyAt{key, n}] == keyhome.NotHeld {
+			f.guests.Left(key)
+		}
+	}
+	hosts.by[n] = f
+	return nil
+}

@@ -1,0 +1,267 @@
+package matching
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+var homesRoot = routing.Root("default", "q")
+
+// wanderers returns keys whose homes are 3, 9 and 1 with 4, 16 and 2 partitions.
+func wanderers(n int) (keys []string) {
+	for i := 0; len(keys) < n; i++ {
+		if key := fmt.Sprint(i); keyhome.Home(key, 4) == 3 && keyhome.Home(key, 16) == 9 && keyhome.Home(key, 2) == 1 {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func tasksOfKeys(keys ...string) (tasks []*v1.TaskSpec) {
+	for _, key := range keys {
+		t := spec("x")
+		t.Key, tasks = key, append(tasks, t)
+	}
+	return tasks
+}
+
+// holders returns the partitions of queue q that hold a key.
+func (f *fixture) holders(key string) (numbers []int32) {
+	for n := range int32(16) {
+		held, err := viewStored(f.ctx, f.Engine, homesRoot.Sibling(n), func(v *storage.View, uid uint64) (bool, error) { return rows.Holds(v, uid, key) })
+		require.NoError(f, err)
+		if held {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers
+}
+
+func TestKey_staysWhereItIs_untilItsLastTaskHasEnded(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	key := wanderers(1)[0]
+	var all []*v1.TaskSpec
+	addsAt := func(n int32, why string) {
+		t.Helper()
+		all = append(all, tasksOfKeys(key)...)
+		for i, r := range f.add("q", all...) {
+			require.Equal(t, i < len(all)-1, r.GetAlreadyAdded(), why)
+		}
+		require.Equal(t, []int32{n}, f.holders(key), why)
+	}
+	f.makeQueue("q", 4)
+	addsAt(3, "at home")
+	f.setPartitionCount("q", 16)
+	addsAt(3, "as a guest")
+	f.purge("q")
+	addsAt(9, "at its new home")
+	f.setPartitionCount("q", 2)
+	f.Shrink(f.ctx, homesRoot)
+	f.unloadAll("q", 16)
+	addsAt(9, "in a partition that is being emptied")
+	f.purge("q")
+	f.Shrink(f.ctx, homesRoot)
+	require.EqualValues(t, 2, f.describe("q").GetQueue().GetReadPartitions())
+	addsAt(1, "after its former homes are gone")
+}
+
+func TestKey_hasOneHolder_whilePartitionsChangeAndMove(t *testing.T) {
+	ring, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
+	fs[0].makeQueue("q", 4)
+	keys := append(wanderers(2), "a", "b", "c", "d")
+	for round := range 9 {
+		var wg sync.WaitGroup
+		for _, f := range fs {
+			wg.Go(func() {
+				for range 3 {
+					f.add("q", tasksOfKeys(keys...)...)
+				}
+			})
+		}
+		fs[0].setPartitionCount("q", []int32{16, 2, 4}[round%3])
+		ring.setOwner(func(id routing.Partition) int { return (int(id.Number) + round) % 3 })
+		wg.Wait()
+		for _, key := range keys {
+			require.Len(t, fs[0].holders(key), 1)
+		}
+		if round%2 == 0 {
+			fs[0].purge("q")
+		}
+	}
+}
+
+func TestKey_isNotStartedAgain_byANodeThatHasMissedTheChange(t *testing.T) {
+	store, keys := newStore(t, ""), wanderers(2)
+	old, fresh := newFixture(t, store, nil), newFixture(t, store, nil)
+	old.makeQueue("q", 4)
+	old.add("q", tasksOfKeys(keys[0])...)
+	fresh.setPartitionCount("q", 16)
+	fresh.add("q", tasksOfKeys(keys[1])...)
+	old.add("q", tasksOfKeys(keys[1])...)
+	require.Equal(t, []int32{9}, fresh.holders(keys[1]))
+}
+
+func TestKey_isFound_afterTheRowOfItsQueueHasGoneBack(t *testing.T) {
+	f, key := newFixture(t, newStore(t, ""), nil), wanderers(1)[0]
+	f.makeQueue("q", 16)
+	f.add("q", tasksOfKeys(key)...)
+	f.unloadAll("q", 16)
+	_, err := f.ChangeRow(f.ctx, "default", "q", func(q *v1.StoredQueue) error { q.ReadPartitions, q.WritePartitions = 4, 4; return nil })
+	require.NoError(t, err)
+	f.ReclaimPartitions(f.ctx, []routing.Partition{homesRoot.Sibling(9)})
+	f.add("q", tasksOfKeys(key)...)
+	require.Equal(t, []int32{9}, f.holders(key))
+}
+
+func TestKey_ignoresTheBacklogCap(t *testing.T) {
+	f, key := newFixture(t, newStore(t, ""), nil), wanderers(1)[0]
+	f.makeQueue("q", 4)
+	row, err := f.ChangeRow(f.ctx, "default", "q", func(q *v1.StoredQueue) error {
+		require.True(t, queues.SetPlacement(q, 4, []byte{0, 0, 0, 200}, 64, f.now()))
+		return nil
+	})
+	require.NoError(t, err)
+	require.Nil(t, row.GetKeyPlacement())
+	f.add("q", tasksOfKeys(key)...)
+	require.Equal(t, []int32{3}, f.holders(key))
+}
+
+func TestTasksOfAKey_keepTheOrderOfTheirRequest(t *testing.T) {
+	f, key := newFixture(t, newStore(t, ""), nil), wanderers(1)[0]
+	f.makeQueue("q", 4)
+	tasks := tasksOfKeys(slices.Repeat([]string{key}, 6)...)
+	tasks[2].Id = "00" + uuid.NewString()[2:] // It needs a lookup, unlike those behind it.
+	f.add("q", tasks[0])
+	f.setPartitionCount("q", 16)
+	f.unloadAll("q", 16)
+	f.add("q", tasks[1:]...)
+	for _, task := range tasks {
+		require.Equal(t, task.GetId(), f.poll("q", 1, 0, 0)[0].GetId())
+	}
+}
+
+// overheard counts calls between the partitions of an engine.
+type overheard struct {
+	*Engine
+	finds, gets, rounds atomic.Int32
+}
+
+func newOverheard(t *testing.T) (*fixture, *overheard) {
+	calls := &overheard{}
+	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Peers = calls })
+	calls.Engine = f.Engine
+	return f, calls
+}
+
+func (c *overheard) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
+	return c, true, nil
+}
+
+func (c *overheard) FindKeys(ctx context.Context, req *v1.FindKeysRequest) (*v1.FindKeysResponse, error) {
+	c.finds.Add(int32(len(req.GetKeys())))
+	return c.Engine.FindKeys(ctx, req)
+}
+
+func (c *overheard) PartitionGetTask(ctx context.Context, req *v1.PartitionGetTaskRequest) (*v1.PartitionGetTaskResponse, error) {
+	c.gets.Add(1)
+	return c.Engine.PartitionGetTask(ctx, req)
+}
+
+func (c *overheard) ShareSlots(ctx context.Context, req *v1.ShareSlotsRequest) (*v1.ShareSlotsResponse, error) {
+	c.rounds.Add(1)
+	return c.Engine.ShareSlots(ctx, req)
+}
+
+func TestFormerHomes_areAskedOnlyAboutTheirGuests_andForgottenWhenTheseHaveLeft(t *testing.T) {
+	f, calls := newOverheard(t)
+	keys := wanderers(20)
+	remembered := func(after int64) bool {
+		require.NoError(t, f.SettleKeys(f.ctx, homesRoot))
+		row, err := f.GetRow(f.ctx, "default", "q")
+		require.NoError(t, err)
+		return queues.KeyPlacementOf(row, f.now()+after).Fewest == 4
+	}
+	f.makeQueue("q", 4)
+	f.add("q", tasksOfKeys(keys[0])...)
+	f.setPartitionCount("q", 16)
+	f.add("q", tasksOfKeys(keys...)...)
+	calls.finds.Store(0)
+	// These have no former home that is new to partition 9.
+	f.add("q", tasksOfKeys(slices.DeleteFunc(wanderers(60)[1:], func(key string) bool { return keyhome.Home(key, 9) != 3 })...)...)
+	require.Zero(t, calls.finds.Load())
+	require.True(t, remembered(10*rows.DedupWindow), "a key is away from home")
+	f.purge("q")
+	require.True(t, remembered(0), "its ids are")
+	require.False(t, remembered(rows.DedupWindow))
+}
+
+func TestFormerHome_withTooManyGuestsToList_isAskedAboutEachKey(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	var keys []string
+	for i := 0; len(keys) < maxGuestList+3; i++ {
+		if key := fmt.Sprintf("%06d", i); keyhome.Home(key, 2) == 1 {
+			keys = append(keys, key)
+		}
+	}
+	f.add("q", tasksOfKeys(keys[1:]...)...)
+	f.setPartitionCount("q", 2)
+	for n, key := range []string{keys[0], keys[len(keys)-1]} {
+		f.add("q", tasksOfKeys(key)...)
+		require.Equal(t, []int32{int32(1 - n)}, f.holders(key))
+	}
+}
+
+func TestTaskWithAKey_isFoundByIt_orByASearchThatLoadsNoOtherPartition(t *testing.T) {
+	f, calls := newOverheard(t)
+	f.makeQueue("q", 16)
+	task := tasksOfKeys(wanderers(1)...)[0]
+	f.add("q", task)
+	_, err := f.GetTask(f.ctx, &v1.GetTaskRequest{Namespace: "default", Queue: "q", Id: task.GetId(), Key: task.GetKey()})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, calls.gets.Load())
+	f.get("q", task.GetId())
+	f.setPartitionCount("q", 2)
+	_, err = f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: task.GetId(), Key: task.GetKey()})
+	require.NoError(t, err)
+	require.Len(t, f.inMemory(), 1)
+}
+
+func TestTurnstile_letsKindsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var door turnstile[guestWork]
+		var inside [2]atomic.Int32
+		leave := make(chan struct{})
+		impatient, giveUp := context.WithCancel(t.Context())
+		enter := func(ctx context.Context, kind guestWork) {
+			go func() {
+				_ = door.pass(ctx, kind, func() error { inside[kind].Add(1); <-leave; inside[kind].Add(-1); return nil })
+			}()
+			synctest.Wait()
+		}
+		for _, kind := range []guestWork{accepting, accepting, answering, accepting, answering} {
+			enter(t.Context(), kind)
+		}
+		enter(impatient, answering)
+		giveUp()
+		for _, want := range [][2]int32{{2, 0}, {1, 0}, {0, 2}, {0, 1}, {1, 0}} {
+			synctest.Wait()
+			require.Equal(t, want, [2]int32{inside[accepting].Load(), inside[answering].Load()})
+			leave <- struct{}{}
+		}
+	})
+}

@@ -1,0 +1,108 @@
+package partition
+
+import (
+	"errors"
+	"math"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/slots"
+)
+
+// The concurrency limit of the whole queue. Package slots has the protocol. The root's ledger is outside its partition,
+// so here the root is a partition like any other.
+
+// CollectSlots takes back unused slots. It is answered when the ends of all leases that the report omits are durable.
+type CollectSlots struct {
+	Request
+	Report slots.Report // result
+}
+
+// GrantSlots gives the partition slots.
+type GrantSlots struct {
+	Request
+	Grant    slots.Grant
+	Accepted bool // result
+}
+
+// ShareSlots, in Work.Forwards, calls for a round at the root. It comes back as an event when the call has ended, whatever
+// the outcome.
+type ShareSlots struct {
+	Polls  bool          // Polls are waiting for slots.
+	holder *slots.Holder // The limit may change during the call.
+}
+
+// errNoConcurrency answers a root that has not heard yet that the limit was removed.
+var errNoConcurrency = errors.New("matching: the queue has no concurrency limit")
+
+func (c *Partition) setConcurrency(limit *int32) {
+	switch {
+	case limit == nil:
+		c.slots = nil
+	case c.id.Sticky != "":
+		c.slots = slots.Alone(int(*limit))
+	case c.slots == nil || c.slots.Limit() != int(*limit):
+		c.slots = slots.NewHolder(int(*limit), int(c.m.Counts.Leased))
+	}
+}
+
+// mayLease reports whether there is room for another lease.
+func (c *Partition) mayLease() bool { return c.leases.len() < c.limits.Leases && !c.outOfSlots() }
+
+func (c *Partition) outOfSlots() bool { return c.slots != nil && c.slots.Free(c.leases.len()) == 0 }
+
+func (c *Partition) useSlot() {
+	if c.slots != nil {
+		c.slots.Use()
+	}
+}
+
+func (c *Partition) slotLoad() slots.Load {
+	l := slots.Load{Leased: c.leases.len()}
+	// Tasks that wait for something else, such as a rate limit, would keep slots from partitions that can use them.
+	if c.queue.Paused || c.closing || c.ready.peek() == nil {
+		return l
+	}
+	l.Ready = max(min(c.ready.len(), c.limits.Leases-l.Leased, c.slots.Limit()), 0)
+	// A poll that is at the parent is called back as soon as there is a slot.
+	if p := c.fwd.forwarded; p != nil {
+		l.Polled = p.Max
+	}
+	for p := c.pollers.first; p != nil && l.Polled < l.Ready; p = p.next {
+		l.Polled += p.Max
+	}
+	l.Polled = min(l.Polled, l.Ready)
+	return l
+}
+
+// seekSlots calls for a round if one is due.
+func (c *Partition) seekSlots() {
+	if c.slots == nil || c.closing {
+		return
+	}
+	if l := c.slotLoad(); c.slots.Call(c.now, l) {
+		c.fwd.forwards = append(c.fwd.forwards, ShareSlots{l.Polled > 0, c.slots})
+	}
+}
+
+// slotsWake returns when seekSlots has something to do without an event, on the monotonic clock.
+func (c *Partition) slotsWake() int64 {
+	if c.slots == nil || c.closing {
+		return math.MaxInt64
+	}
+	return c.slots.Wake(c.slotLoad())
+}
+
+func (c *Partition) awaitsSlots() bool { return c.slots != nil && c.slots.Expects(c.slotLoad()) }
+
+func (c *Partition) collectSlots(r *CollectSlots) {
+	if c.slots == nil {
+		c.answerNow(r, errNoConcurrency)
+		return
+	}
+	r.Report = c.slots.Collect(c.slotLoad(), max(c.rng.Uint64(), 1))
+	c.answerOnceDurable(r)
+}
+
+func (c *Partition) grantSlots(r *GrantSlots) {
+	r.Accepted = c.slots != nil && c.slots.Take(r.Grant)
+	c.answerNow(r, nil)
+}
