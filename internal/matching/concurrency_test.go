@@ -91,3 +91,14 @@ func TestQueueConcurrency_ofOnePartition_needsNoRoundPerTask(t *testing.T) {
 	}
 	require.Less(t, calls.rounds.Load(), int32(10))
 }
+
+func TestQueueConcurrency_holdsWhileTwoNodesBelieveThatTheyOwnEverything(t *testing.T) {
+	store := newStore(t, "")
+	old, fresh := newFixture(t, store, nil), newFixture(t, store, nil)
+	old.makeQueue("q", 4)
+	old.limitQueue(new(int32(8)))
+	old.add("q", someTasks(40, true)...)
+	// The old owners are left with slots that they have not used.
+	fresh.leaseExactly(8 - len(old.poll("q", 1, 0, time.Hour)))
+	old.leaseExactly(0)
+}

@@ -62,8 +62,8 @@ type Work struct {
 	Batches []*Batch
 	// Reads are arguments for Read. Each ends with its result as an event, or with ReadFailed.
 	Reads []any
-	// Forwards are calls to other partitions: ForwardPoll, CancelForwarded, PollChild, OfferTasks, AskAllowance and
-	// RecallAllowance. forward.go and queue_limit.go say which event ends each.
+	// Forwards are calls to other partitions: ForwardPoll, CancelForwarded, PollChild, OfferTasks, AskAllowance,
+	// RecallAllowance and ShareSlots. forward.go, queue_limit.go and concurrency.go say which event ends each.
 	Forwards []any
 	// Answers are requests that are to be answered now. A caller may reuse the memory of its request as soon as it has
 	// the answer, so the runner must not touch it afterwards.

@@ -78,6 +78,7 @@ type script struct {
 	names  map[string]string             // of tasks, by id and by partition and sequence number
 	leases map[string]partitiontest.Task // by worker and task
 	leave  map[string]func()             // cancels a worker's poll
+	ticket uint64                        // see slots
 
 	ended map[*partitiontest.Runner]bool
 	hold  map[partitiontest.Kind]bool
@@ -235,6 +236,8 @@ func (s *script) step(t *testing.T, line string) {
 			t.Fatal(err)
 		}
 		s.say("%sthe range id is %d, here it is %d", s.by(r), m.RangeID, m.RangeID-1)
+	case first == "slots":
+		s.slots(r, a)
 	case first == "load":
 		r.Load()
 	default:
@@ -537,6 +540,8 @@ func (s *script) message(w *partitiontest.Work) string {
 		return up + m.P.Identity + "'s poll, in case you have a task"
 	case partition.CancelForwarded:
 		return up + "give " + m.P.Identity + "'s poll back"
+	case partition.ShareSlots:
+		return "to the root: share the slots again"
 	case partition.OfferTasks:
 		return fmt.Sprintf("%s%d ready, in case you have a poll", up, m.Tasks)
 	case partition.OfferReturned:

@@ -36,6 +36,9 @@ func (r *Runner) forward(request any) {
 		})
 	case partition.OfferTasks:
 		r.offerTasks(f)
+	case partition.ShareSlots: // The ledger is not part of a partition, so a test has to collect and grant.
+		done := r.ifAlive(func() { r.Do(f) })
+		r.send(request, func(error) { done() })
 	case partition.AskAllowance:
 		t := &partition.TakeAllowance{From: r.ID.Number, Ask: f.Ask}
 		r.ask(r.Queue.At(0), request, t, func(err error) any { return partition.AllowanceAnswered{Answer: t.Answer, Err: err} })
