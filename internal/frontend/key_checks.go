@@ -77,6 +77,8 @@ func (l *limits) checkDependencies(t *v1.TaskSpec) error {
 		return tooLarge(r, "after", api.MaxDependencies, "the task waits for %d others, but at most %d are allowed; use a batch", len(t.After), api.MaxDependencies)
 	case t.BatchSize < api.OpenBatch:
 		return invalid(r, "batch_size", "batch_size is %d; it must be the number of members, or -1 to set it later", t.BatchSize)
+	case t.BatchSize != 0 && t.Unique != nil:
+		return invalid(r, "batch_size", "the final task of a batch cannot have a unique value: if it were merged, its members would join another batch")
 	case t.Batch != nil && t.Unique != nil:
 		return invalid(r, "batch", "a member of a batch cannot have a unique value: if it were merged, the batch would never end")
 	}

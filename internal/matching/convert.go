@@ -115,12 +115,12 @@ func specBody(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *
 
 // tiesOf returns what connects a task with others, or nil for a plain task.
 func tiesOf(s *v1.TaskSpec) *rows.Ties {
-	key := s.GetKey()
+	key, value := s.GetKey(), s.GetUnique().GetValue()
 	if key == "" && s.GetUnique() == nil {
 		return nil
 	}
-	// The frontend refuses a longer key.
-	return &rows.Ties{Key: key[:min(len(key), rows.MaxKey)], Unique: s.GetUnique().GetValue()}
+	// The frontend refuses longer ones.
+	return &rows.Ties{Key: key[:min(len(key), rows.MaxKey)], Unique: value[:min(len(value), rows.MaxKey)]}
 }
 
 // holdReasonProto returns the first gate that a held task has yet to pass.

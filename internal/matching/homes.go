@@ -206,6 +206,9 @@ func (e *Engine) markAdded(ctx context.Context, o *runner, items []partition.Add
 		for _, i := range found {
 			items[i].Result = partition.AlreadyAdded
 		}
+		if err == nil && found != nil {
+			err = e.recallMerged(ctx, o.id.Sibling(n), items)
+		}
 		return err
 	})
 }

@@ -32,13 +32,14 @@ type metrics struct {
 var statNames = [partition.NumStats]string{
 	partition.StatAdded: "added", partition.StatDispatched: "dispatched", partition.StatSyncMatched: "sync_matched", partition.StatCompleted: "completed",
 	partition.StatFailed: "failed", partition.StatDead: "dead", partition.StatExpired: "expired", partition.StatLeaseExpired: "lease_expired",
+	partition.StatMerged: "merged",
 }
 
 func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 	queue := []string{"namespace", "queue"}
 	m := &metrics{
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_tasks_total",
-			Help: "Task events: added, dispatched, sync_matched, completed, failed, dead, expired, lease_expired."}, append(queue, "event")),
+			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired."}, append(queue, "event")),
 		polls: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "switchyard_matching_waiting_polls",
 			Help: "Polls that are waiting for a task."}, queue),
 		batchOps: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_rows",

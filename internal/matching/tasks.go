@@ -79,7 +79,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		if b.ExpiresAt != 0 {
 			b.ExpiresAt += max(e.monotonic()-now, 0) // the wall clock is behind, perhaps for a while
 		}
-		it.RunAt, it.Ties = b.RunAt, b.Ties
+		it.RunAt, it.Ties, it.Rule = b.RunAt, b.Ties, ruleOf(t)
 		at := len(buf)
 		buf = b.Append(buf)
 		it.Body = buf[at:len(buf):len(buf)]
@@ -131,6 +131,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	for i := range a.Items {
 		r := &results[i]
 		r.Id = req.GetTasks()[i].GetId()
+		if into := a.Items[i].Into; into != nil {
+			r.Id, r.Merged, r.Sequence = into.ID.String(), true, into.Sequence
+		}
 		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
 		r.AlreadyAdded = a.Items[i].Result == partition.AlreadyAdded && !a.Items[i].Tried
 		if a.Items[i].Result == partition.Elsewhere {
@@ -172,12 +175,17 @@ func (e *Engine) addRest(ctx context.Context, preq *v1.PartitionAddTasksRequest,
 // when a task has none of its own.
 func neverStarted(tasks []*v1.TaskSpec, now int64, ttl time.Duration) (refused []*v1.AddTasksResponse_Result) {
 	for i, t := range tasks {
-		if t.GetRunAt() == nil && t.GetDelay() == nil {
+		if t.GetRunAt() == nil && t.GetDelay() == nil && t.GetUnique().GetDebounce() == nil {
 			continue
 		}
 		start, field := t.GetRunAt().AsTime(), "run_at"
 		if at := time.Unix(0, now).Add(t.GetDelay().AsDuration()); t.GetDelay() != nil && at.After(start) {
 			start, field = at, "delay"
+		}
+		if rule := ruleOf(t); rule != nil {
+			if at := time.Unix(0, rule.Start(now, now)); at.After(start) {
+				start, field = at, "unique.debounce"
+			}
 		}
 		live := ttl
 		if t.GetTimeToLive() != nil {
@@ -220,6 +228,9 @@ func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
 		}
 		if !undecided {
 			o.addsSeen(here)
+			if err := e.recallMerged(ctx, o.id, a.Items); err != nil {
+				return err
+			}
 			if here > 0 && !wrote {
 				// "Already added" is an acknowledgement, and no write has shown that the store still has these tasks.
 				return e.confirm(ctx, o)

@@ -94,8 +94,12 @@ func (b *backend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.Ad
 	rest := all[len(resp.Results):]
 	// The first try of a repeated request may be what has filled the namespace. It added tasks from the front, so the
 	// search ends at the first new one.
-	for ; len(rest) > 0 && refusal.Resource.Stored() && b.alreadyAdded(ctx, t, req, rest[0].Id); rest = rest[1:] {
-		resp.Results = append(resp.Results, &v1.AddTasksResponse_Result{Id: rest[0].Id, AlreadyAdded: true})
+	for ; len(rest) > 0 && refusal.Resource.Stored(); rest = rest[1:] {
+		result := b.alreadyAdded(ctx, t, req, rest[0].Id)
+		if result == nil {
+			break
+		}
+		resp.Results = append(resp.Results, result)
 	}
 	if len(resp.Results) == 0 {
 		return nil, t.refuse(refusal)
@@ -115,27 +119,39 @@ func (b *backend) add(ctx context.Context, t *tenant, req *v1.AddTasksRequest, t
 	defer func() { t.release(taken, stored) }()
 	resp, err := b.Backend.AddTasks(ctx, req)
 	for i, r := range resp.GetResults() {
-		if r.GetAlreadyAdded() || r.GetError() != nil {
+		if r.GetAlreadyAdded() || r.GetError() != nil || r.GetMerged() && req.Tasks[i].GetUnique().GetMode() <= v1.Unique_MODE_KEEP_FIRST {
 			stored[quota.Tasks]--
 			stored[quota.Bytes] -= sizes[i]
+		} else if r.GetMerged() {
+			// The payload may have replaced a much smaller one, so its bytes stay until the next count.
+			stored[quota.Tasks]--
 		}
 	}
 	return resp, err
 }
 
-// alreadyAdded reports whether adding a task is known to have no effect.
-func (b *backend) alreadyAdded(ctx context.Context, t *tenant, req *v1.AddTasksRequest, id string) bool {
+// alreadyAdded returns the result of an add that is known to have no effect, or nil.
+func (b *backend) alreadyAdded(ctx context.Context, t *tenant, req *v1.AddTasksRequest, id string) *v1.AddTasksResponse_Result {
 	if req.StickyWorker != "" {
-		return false // GetTask does not see sticky queues
+		return nil // GetTask does not see sticky queues
 	}
 	// The lookup counts as an add, or a full namespace could flood the store with lookups.
 	taken, refusal, err := t.take(ctx, nil, quota.Demand{Fixed: oneCall})
 	if err != nil || refusal != nil {
-		return false
+		return nil
 	}
 	defer t.release(taken, quota.Amounts{})
 	found, err := b.GetTask(ctx, &v1.GetTaskRequest{Namespace: req.Namespace, Queue: req.Queue, Id: id})
-	return err == nil && time.Since(found.GetTask().GetAddedAt().AsTime()) < time.Duration(rows.DedupWindow)
+	// The id of a merged add leads to another task, which may be much older.
+	task := found.GetTask()
+	merged := task.GetId() != "" && !strings.EqualFold(task.GetId(), id)
+	if err != nil || !merged && time.Since(task.GetAddedAt().AsTime()) >= time.Duration(rows.DedupWindow) {
+		return nil
+	}
+	if merged {
+		id = task.GetId()
+	}
+	return &v1.AddTasksResponse_Result{Id: id, AlreadyAdded: true, Merged: merged, Sequence: task.GetSequence()}
 }
 
 const (

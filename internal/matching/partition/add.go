@@ -3,6 +3,7 @@ package partition
 import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // Add adds tasks. Items whose Result is NeedsLookup afterwards were not added: the caller looks up their ids in the
@@ -25,6 +26,9 @@ type AddItem struct {
 	RunAt   int64 // unix nanoseconds; 0: at once
 	// Ties are those in Body. If they are nil, the partition reads them from there.
 	Ties *rows.Ties
+	// Rule applies if the task has a unique value. nil stands for the zero Rule.
+	Rule *unique.Rule
+	Into *rows.Original // result: the task that stands for one that was Merged
 	// Hold says what the task has to wait for, apart from its time and its key.
 	Hold rows.HoldReasons
 	// Guest says that the partition is not the home of the task's key, and accepts it because it still holds that key.
@@ -47,6 +51,7 @@ type AddItem struct {
 func (a *Add) Anew() {
 	for i := range a.Items {
 		a.Items[i].Result, a.Items[i].Looked = NeedsLookup, false
+		a.Items[i].Into = nil
 	}
 }
 
@@ -61,6 +66,8 @@ const (
 	AlreadyAdded
 	// Elsewhere is set by the caller for a task that it adds to another partition.
 	Elsewhere
+	// Merged means that another task with the same unique value stands for this one.
+	Merged
 )
 
 func (c *Partition) add(a *Add) {
@@ -88,7 +95,14 @@ func (c *Partition) add(a *Add) {
 			it.Result = AlreadyAdded
 			continue
 		}
-		c.addOne(it)
+		if it.Ties.GetUnique() == "" {
+			c.addOne(it)
+		} else if merged, sure := c.merge(it); merged || !sure {
+			behind, it.generation = !sure, c.ids.generation
+			continue
+		} else {
+			c.addUnique(it)
+		}
 		it.Result, it.Tried = added, true
 		n++
 	}
@@ -136,11 +150,7 @@ func (c *Partition) addOne(it *AddItem) {
 	if !delayed && it.Hold == 0 {
 		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
 	}
-	// Later tasks must not seem older than earlier ones, even if the previous owner's clock was ahead of this one. But
-	// a time in the future is not passed on, or one wrong clock would spoil the times of all tasks to come.
-	it.AddedAt = max(it.AddedAt, min(c.m.LastAdded, c.wall))
-	c.m.LastAdded = it.AddedAt
-
+	c.stamp(it)
 	c.m.Bytes += int64(len(it.Body))
 	stored := b.PutBody(loc, c.m.UID, seq, it.Body)
 	rows.SetBodyAddedAt(stored, it.AddedAt)
@@ -168,4 +178,13 @@ func (c *Partition) addOne(it *AddItem) {
 	// The task is ready before it is durable. A poll that gets it is answered only after its lease, which is in this
 	// batch or a later one.
 	c.keepFresh(&task{seq: seq, loc: loc, readyAt: it.AddedAt, body: it.Body, batch: b.number}, key, weight)
+}
+
+// stamp settles the time at which an item counts as added.
+func (c *Partition) stamp(it *AddItem) int64 {
+	// Later tasks must not seem older than earlier ones, even if the previous owner's clock was ahead of this one. But
+	// a time in the future is not passed on, or one wrong clock would spoil the times of all tasks to come.
+	it.AddedAt = max(it.AddedAt, min(c.m.LastAdded, c.wall))
+	c.m.LastAdded = it.AddedAt
+	return it.AddedAt
 }

@@ -185,6 +185,7 @@ func (c *Partition) hideFresh(seq uint64, b *Batch) {
 // trimHidden forgets rows that no read can return any more: their deletion is durable, and no read that began before
 // that is under way.
 func (c *Partition) trimHidden() {
+	c.trimReplaced()
 	if len(c.removedScheduled) > 0 && !c.delays.reading && !c.pauses.reading {
 		maps.DeleteFunc(c.removedScheduled, func(_ scheduleKey, number uint64) bool { return number <= c.durable })
 	}

@@ -22,7 +22,7 @@
 //
 // Requests embed Request and carry their results back in fields of their own:
 //
-//	Add                       each task: added, added before, or "look the id up and send it again"
+//	Add                       each task: added, merged, added before, or "look the id up and send it again"
 //	Poll                      leased tasks, or none; it may wait here or at another partition
 //	Settle                    per lease: completed, retried, dead, released, extended, or no longer valid
 //	Barrier                   answered when all earlier changes are durable

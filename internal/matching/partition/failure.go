@@ -41,6 +41,7 @@ func (c *Partition) fail(err error) {
 		c.answerNow(r, err)
 	}
 	c.returning, c.expiry.waiting, c.expiry.held = nil, nil, nil
+	c.unique.parked = nil
 	c.closing = true
 	// The cancellation that this may request is dropped with the other calls that were not begun: the runner breaks off
 	// all calls to other partitions anyway.
@@ -48,9 +49,9 @@ func (c *Partition) fail(err error) {
 	c.fwd.forwards = nil
 }
 
-// waitingRequests returns the requests that wait for tasks to become ready or to expire.
+// waitingRequests returns the requests that wait for tasks to become ready or to expire, or for unique values.
 func (c *Partition) waitingRequests() []AnyRequest {
-	all := slices.Concat(c.expiry.waiting, c.expiry.held)
+	all := slices.Concat(c.expiry.waiting, c.expiry.held, c.unique.parked)
 	for _, r := range c.returning {
 		all = append(all, r.request)
 	}
@@ -130,6 +131,7 @@ func (c *Partition) Abandon(err error, out *Work, events []any) {
 		}
 	}
 	c.pending, c.pendingBytes, c.fwd.forwards = nil, 0, nil
+	c.unique.parked = nil
 	current := true
 	for _, ev := range events {
 		switch {
@@ -166,7 +168,7 @@ func (c *Partition) dismiss(ev any) {
 		for _, r := range ev.Batch.Requests {
 			c.answerNow(r, ev.Err)
 		}
-	case ReadFailed, freshTasks, scheduleRows, fetchedBodies, sweptIDs, rows.Expired, OfferReturned, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
+	case ReadFailed, freshTasks, scheduleRows, fetchedBodies, sweptIDs, foundValues, rows.Expired, OfferReturned, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
 		c.underWay--
 	case PollReturned:
 		c.underWay--

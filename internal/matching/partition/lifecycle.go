@@ -30,10 +30,12 @@ func (t *task) ref() taskRef {
 // onAdded runs when a task has got its body and its id, just before it gets its first state.
 func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 	c.countKey(b, t, 1)
+	c.claimValue(b, t, it)
 }
 
 // onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
 func (c *Partition) onLeased(b *Batch, l *heldLease) {
+	c.startClaim(b, l)
 }
 
 // onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.
@@ -42,15 +44,18 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 
 // onDied runs when a task has become dead.
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
+	c.moveClaim(b, t, rows.ClaimDead)
 }
 
 // onRedriven runs when a dead task has been scheduled again.
 func (c *Partition) onRedriven(b *Batch, t taskRef) {
+	c.moveClaim(b, t, rows.ClaimLive)
 }
 
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
 func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
 	c.countKey(b, t, -1)
+	c.releaseValue(b, t, how == rows.EndingNone)
 }
 
 // leaveState takes a task out of the state in which a lookup found it. It must not have changed since. The caller gives

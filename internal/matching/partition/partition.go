@@ -61,6 +61,7 @@ type Partition struct {
 	ids        recentIDs
 	knowsTasks bool // see begun
 	expiry     expiry
+	unique     uniques
 	returning  []returned
 	sweeping   bool
 	nextSweep  int64 // monotonic clock
@@ -130,6 +131,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.leases.init()
 	c.loadKeys(from.Keys)
 	c.expiry.at = from.FirstExpiry
+	c.unique.lapses = from.Lapses
 	c.stats.init(now)
 	c.history.init(c.limits.Pollers)
 	// The partition's clock includes all of the time without an owner. Leases must lose no more than ownerless of it,

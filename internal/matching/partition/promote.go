@@ -81,7 +81,7 @@ func (c *Partition) gotBodies(r fetchedBodies) {
 		}
 		delete(c.fetching, u.seq)
 		u.ready = true
-		t := &task{seq: u.seq, loc: u.Loc, readyAt: rows.WallTime(u.at, c.drift), dueAt: u.at, attempt: u.Attempt, lastError: u.LastError, body: r.bodies[i]}
+		t := &task{seq: u.seq, loc: u.Loc, readyAt: rows.WallTime(u.at, c.drift), dueAt: u.at, attempt: u.Attempt, lastError: u.LastError, body: c.currentBody(u.seq, r.bodies[i])}
 		// Only this partition deletes bodies, so either its memory or the store is wrong. Ignoring that would lose a
 		// task silently.
 		if t.body == nil {

@@ -22,6 +22,8 @@ func Read(v rows.View, uid uint64, request any) (any, error) {
 		return viewSchedule(v, uid, r)
 	case FetchBodies:
 		return viewBodies(v, uid, r)
+	case readValues:
+		return viewValues(v, uid, r)
 	case sweepIDs:
 		return viewSweep(v, uid, r)
 	case readExpired:

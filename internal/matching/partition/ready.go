@@ -364,6 +364,16 @@ func (q *readyQueue) updateRefill(k *keyQueue) {
 
 // removeFresh removes a fresh task. It returns nil if the task is not here.
 func (q *readyQueue) removeFresh(p rows.Position, key string) *task {
+	t := q.findFresh(p, key)
+	if t != nil {
+		t.gone = true
+		q.leftFresh(t)
+		q.refresh(t.queue)
+	}
+	return t
+}
+
+func (q *readyQueue) findFresh(p rows.Position, key string) *task {
 	l := &q.lanes[p.Priority]
 	k := l.plain
 	if key != "" {
@@ -389,9 +399,6 @@ func (q *readyQueue) removeFresh(p rows.Position, key string) *task {
 	if t.seq != p.Seq || t.gone {
 		return nil
 	}
-	t.gone = true
-	q.leftFresh(t)
-	q.refresh(k)
 	return t
 }
 

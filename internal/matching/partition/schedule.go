@@ -217,12 +217,14 @@ func (s *scheduleIndex) popDue(now int64) *upcomingTask {
 
 // remove takes the row of a task out of memory. It returns nil if it is not in the heap.
 func (s *scheduleIndex) remove(at int64, seq uint64) *upcomingTask {
-	// Looking through all rows is good enough: only cancelling or purging scheduled tasks gets here.
+	// Looking through all rows is good enough: they are bounded, and tasks that simply come due do not get here.
 	if !s.beyond(at, seq) {
-		for _, u := range s.heap {
+		for i, u := range s.heap {
 			if u.seq == seq && !u.gone {
 				u.gone = true
 				s.live--
+				// A task that is debounced again and again would fill the heap with rows that are gone.
+				heap.Remove(&s.heap, i)
 				return u
 			}
 		}

@@ -27,6 +27,7 @@ import (
 // "parent: add a". They are in different processes unless they are near. The other command is steps, one step a line:
 //
 //	add TASK... [priority=N] [key=KEY] [weight=W] [in=TIME]
+//	add TASK... unique=VALUE [mode=MODE] [until=started] [window=TIME] [quiet=TIME] [at-most=TIME] [ttl=TIME]
 //	WORKER polls [max=N] [wait=TIME]                        a worker has one poll at a time
 //	WORKER leaves                                           its poll is cancelled
 //	WORKER completes TASK, WORKER releases TASK, WORKER extends TASK
@@ -267,9 +268,10 @@ func (s *script) add(r *partitiontest.Runner, a arguments) {
 		if in := a.duration(a.value["in"]); in > 0 {
 			b.RunAt = r.Wall() + int64(in)
 		}
+		a.setUnique(&b, name, r.Wall())
 		tasks = append(tasks, b)
 	}
-	r.Add(func(call *partition.Add) {
+	r.AddBy(a.rule(), func(call *partition.Add) {
 		if call.Err != nil {
 			s.say("%sthe add fails: %v", s.by(r), call.Err)
 			return
@@ -278,6 +280,8 @@ func (s *script) add(r *partitiontest.Runner, a arguments) {
 		for i := range call.Items {
 			if it := &call.Items[i]; it.Added() {
 				added = append(added, s.names[it.ID.String()])
+			} else if it.Result == partition.Merged {
+				s.say("%s is merged into %s", s.names[it.ID.String()], s.names[it.Into.ID.String()])
 			} else {
 				known = append(known, s.names[it.ID.String()])
 			}
@@ -302,6 +306,9 @@ func (s *script) poll(r *partitiontest.Runner, worker string, a arguments) {
 			name := s.names[t.ID.String()]
 			s.leases[worker+" "+name] = t
 			got = append(got, name)
+			if p := string(t.Body.Payload); p != "" && p != name {
+				got[len(got)-1] += " with the payload of " + p
+			}
 			if t.Attempt > 1 {
 				got[len(got)-1] += fmt.Sprintf(" (attempt %d, last error %q)", t.Attempt, t.LastError)
 			}

@@ -19,6 +19,7 @@ const (
 	StatDead                     // tasks that became dead
 	StatExpired                  // tasks whose time to live ended before their first lease
 	StatLeaseExpired             // leases that ended without an answer of the worker
+	StatMerged                   // adds for which a task with the same unique value stands
 	NumStats                     // the number of stats
 )
 

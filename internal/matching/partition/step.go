@@ -39,6 +39,9 @@ func (c *Partition) Step(ev any) {
 	case fetchedBodies:
 		c.gotBodies(ev)
 		return
+	case foundValues:
+		c.gotValues(ev)
+		return
 	case sweptIDs:
 		c.gotSweep(ev)
 		return
@@ -79,7 +82,7 @@ func (c *Partition) Step(ev any) {
 		}
 		return
 	}
-	if !c.waitsForExpiry(ev) {
+	if !c.waitsForValues(ev) && !c.waitsForExpiry(ev) {
 		c.handle(ev)
 	}
 }
@@ -171,7 +174,7 @@ func (c *Partition) Ready(w *Work) {
 	// Answers are handed out after a failure too: they are how everyone who waits learns of it.
 	w.Answers, c.answers = c.answers, w.Answers
 	w.Wake = c.now + int64(c.wake())
-	w.Full = c.pendingBytes > c.limits.PendingBytes
+	w.Full = c.pendingBytes > c.limits.PendingBytes || len(c.unique.parked) > c.limits.PendingCalls
 	w.Idle = c.idle()
 	w.Failure = c.failure
 }
@@ -196,6 +199,7 @@ func (c *Partition) tick() {
 // plan asks for the reads that keep the ready tasks and the schedule in memory filled.
 func (c *Partition) plan() {
 	c.planFresh()
+	c.planValues()
 	c.planExpiry()
 	for _, s := range [...]*scheduleIndex{&c.delays, &c.pauses} {
 		if s.wantsRead(c.inFlight+len(c.pending) == 0) {
@@ -208,7 +212,7 @@ func (c *Partition) plan() {
 // loading reports whether the store may have ready tasks that are about to be read into memory, or tasks are held
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
-	return c.freshComing() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() ||
+	return c.freshComing() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() || c.successorComing() ||
 		(c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.scheduleNow(&c.pauses))) && c.roomForDue()
 }
 
@@ -224,6 +228,9 @@ func (c *Partition) wake() time.Duration {
 	w := c.nextSweep - c.now
 	if !c.expiry.busy {
 		w = min(w, max(c.expiry.at-c.early(), 0))
+	}
+	if c.unique.round == nil && !c.closing {
+		w = min(w, c.unique.lapses.Next-c.time())
 	}
 	if d, ok := c.leases.first(); ok {
 		w = min(w, d-c.time())

@@ -19,7 +19,7 @@ import (
 
 // repeatedAdd takes back "already added" for the tasks that the partition has accepted since the call began, in unix
 // nanoseconds: an earlier try has added those. Where the store cannot tell, the partition's answer stands.
-func (q *Queues) repeatedAdd(ctx context.Context, id routing.Partition, results []*v1.AddTasksResponse_Result, began int64) {
+func (q *Queues) repeatedAdd(ctx context.Context, id routing.Partition, tasks []*v1.TaskSpec, results []*v1.AddTasksResponse_Result, began int64) {
 	if q.router == nil || !slices.ContainsFunc(results, (*v1.AddTasksResponse_Result).GetAlreadyAdded) {
 		return
 	}
@@ -30,7 +30,7 @@ func (q *Queues) repeatedAdd(ctx context.Context, id routing.Partition, results 
 		}
 		seen := map[routing.TaskID]bool{} // of two tasks with one id, only the first can be new
 		for i, r := range results {
-			task, _ := ParseUUID(r.GetId()) // the partition has parsed it
+			task, _ := ParseUUID(tasks[i].GetId()) // the partition has parsed it
 			if r.GetAlreadyAdded() && !seen[task] {
 				row, ok, err := rows.GetID(v, m.UID, task)
 				if err != nil {

@@ -149,7 +149,7 @@ func (q *Queues) addTo(ctx context.Context, e *queueEntry, k *known, id routing.
 		return nil, err
 	}
 	if tries > 1 {
-		q.repeatedAdd(ctx, id, resp.GetResults(), began)
+		q.repeatedAdd(ctx, id, req.GetTasks(), resp.GetResults(), began)
 	}
 	return resp, nil
 }

@@ -25,6 +25,8 @@ type Batch struct {
 	Args  []byte
 	Ops   int // number of operations
 	opsAt int // where they start in Args
+	// replaced has the bodies that ReplaceBody has written, by sequence number.
+	replaced map[uint64][]byte
 }
 
 // WriteVersion is the first byte of the arguments of all functions of package matching. What a function does with
@@ -59,7 +61,7 @@ func (b *Batch) Begin(hash uint32, uid, rangeID uint64, key string) {
 	a = binary.BigEndian.AppendUint16(a, uint16(len(key)))
 	a = append(a, key...)
 	b.opsAt = len(a)
-	b.Args = a
+	b.Args, b.replaced = a, nil
 }
 
 // Seal ends the batch. m.Batch must be its number. The meta row comes last, since it describes the partition after all
@@ -132,6 +134,12 @@ func (b *Batch) DeleteBody(loc Location, uid, seq uint64) {
 
 // ParkBody moves the body of a task that is no longer fresh out of the backlog.
 func (b *Batch) ParkBody(from Location, uid, seq uint64) {
+	// A move would take the row as it was before the batch.
+	if body, ok := b.replaced[seq]; ok {
+		b.DeleteBody(from, uid, seq)
+		b.PutBody(deferred, uid, seq, body)
+		return
+	}
 	// The store moves the row, because the partition no longer has the body: it was handed to the worker. It would also
 	// be a waste to send it through the log a second time.
 	k := b.Op(opMove, from.Space())

@@ -90,6 +90,8 @@ var steps = []struct {
 	{"dead", SpaceDead, (*checker).state},
 	{"held", SpaceHeld, (*checker).state},
 	{"ids", SpaceIDs, (*checker).id},
+	{"claims", SpaceClaims, (*checker).claim},
+	{"lapses", SpaceLapses, (*checker).lapse},
 	{"ended", SpaceEnded, (*checker).bookkeeping},
 	{"passes", SpacePasses, (*checker).bookkeeping},
 	{"clock", SpaceClock, (*checker).bookkeeping},

@@ -75,6 +75,9 @@ func (c *checker) body(key, value []byte) {
 		c.setAside(c.standIn(id), seq, "the task cannot be read")
 		return
 	}
+	if t.Ties.GetUnique() != "" {
+		defer c.claimed(t.ID) // in the state that the remedies below leave it in
+	}
 	row, ok := c.idRow(t.ID)
 	// The row of an id is not rewritten when the body leaves the backlog, so for a deferred body its location may
 	// be out of date.

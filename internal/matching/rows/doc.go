@@ -13,6 +13,8 @@
 //	dead      uid seq                     a dead task: attempts, error, time of death
 //	held      uid seq                     a task that waits for other tasks: reasons, attempt, last error
 //	keys      uid key                     how many tasks a key has
+//	claims    uid key value kind seq      a task or a window with a unique value
+//	lapses    uid time claim              a window to delete, or an ended task whose successor may run
 //	ids       uid task-id                 sequence number by task id; how the task ended
 //	ended     uid time nonce              ids of the tasks that one write ended
 //	passes    uid priority fairness-key   how far a fairness key has advanced
@@ -22,7 +24,8 @@
 // The uid is a random number that a partition gets when it is first used. If a queue is deleted and created again, its
 // partitions have new uids and never see a row of the old ones.
 //
-// A body is written once. The state of its task is recorded in at most one small row beside it: none while the task is
+// A body is written once, unless an add with its unique value replaces it.
+// The state of its task is recorded in at most one small row beside it: none while the task is
 // fresh in the backlog, then one in leases, schedule (with when), held or dead. So a change of state never
 // sends the payload through the log again.
 //

@@ -71,9 +71,16 @@ func GetID(v View, uid uint64, id routing.TaskID) (row IDRow, ok bool, err error
 }
 
 // FindTask looks up a task by its id. ok is false if the id is not stored: it was never added, or its task ended and
-// the id has been forgotten since.
+// the id has been forgotten since. The id of an add that was merged leads to the task that stands for it.
 func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err error) {
 	row, ok, err := GetID(v, uid, id)
+	if err == nil && row.Ending == EndingMerged {
+		merged := row
+		id = merged.Into.ID
+		row, ok, err = GetID(v, uid, id)
+		// The original may have ended, and a later add may have its id now.
+		ok = ok && row.Seq < merged.Seq
+	}
 	if err != nil || !ok {
 		return f, false, err
 	}

@@ -24,6 +24,9 @@ const (
 	EndingExpired
 )
 
+// EndingMerged marks the id of an add that never became a task, because another one had its unique value.
+const EndingMerged Ending = 16
+
 // IDRow is a row of the space ids.
 type IDRow struct {
 	Seq     uint64
@@ -31,6 +34,7 @@ type IDRow struct {
 	// Loc is where the body was put when the task was added. It may have been moved since; see GetBody.
 	Loc    Location
 	Ending Ending
+	Into   Original // for EndingMerged
 }
 
 const idRowSize = 1 + 8 + 8 + 1 + 1
@@ -49,11 +53,18 @@ func (i *IDRow) Append(b []byte) []byte {
 	if version == formatV2 {
 		b = binary.BigEndian.AppendUint64(b, i.Loc.Pass)
 	}
+	if i.Ending == EndingMerged {
+		b = i.Into.append(b)
+	}
 	return b
 }
 
 // Decode replaces i by the row b.
 func (i *IDRow) Decode(b []byte) error {
+	if i.Into = (Original{}); len(b) == idRowSize+originalSize && Ending(b[18]) == EndingMerged {
+		i.Into.read(&Reader{Rest: b[idRowSize:]})
+		b = b[:idRowSize]
+	}
 	switch {
 	case len(b) == idRowSize && b[0] == FormatV1:
 		i.Loc.Pass = 0

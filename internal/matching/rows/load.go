@@ -15,6 +15,7 @@ type Loaded struct {
 	LastID routing.TaskID
 	Passes []StoredPass
 	Keys   []StoredKey
+	Lapses Lapses
 	Time   TimeNote
 	Limit  Allowances
 	// FirstExpiry is when the next time to live ends, in unix nanoseconds; see ExpiredTasks.
@@ -62,6 +63,9 @@ func Load(v View, m Meta) (Loaded, error) {
 		return l, err
 	}
 	if l.Keys, err = readKeys(v, uid); err != nil {
+		return l, err
+	}
+	if l.Lapses, err = readLapses(v, uid); err != nil {
 		return l, err
 	}
 	if l.Time, err = readTime(v, uid); err != nil {

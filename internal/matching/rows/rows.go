@@ -24,13 +24,15 @@ const (
 	SpaceExpiry   keyspace.Space = 0x1c
 	SpaceHeld     keyspace.Space = 0x1d
 	SpaceKeys     keyspace.Space = 0x1e
+	SpaceClaims   keyspace.Space = 0x36
+	SpaceLapses   keyspace.Space = 0x37
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
 // in each of them, so a new space must be added here or its rows outlive their partition.
 var PartitionSpaces = []keyspace.Space{
 	SpaceBacklog, SpaceDeferred, SpaceSchedule, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
-	SpaceExpiry, SpaceHeld, SpaceKeys,
+	SpaceExpiry, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses,
 }
 
 // Every value that is more than a number starts with the version of its format. A row is written in the lowest

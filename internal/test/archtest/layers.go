@@ -52,6 +52,7 @@ var Switchyard = Rules{
 		"internal/matching/keyhome":   4,
 		"internal/matching/slots":     4,
 		"internal/matching/rows":      4,
+		"internal/matching/unique":    4,
 		"internal/matching/routing":   4,
 		"internal/matching/scaling":   4,
 		"internal/matching/depth":     4,
@@ -146,16 +147,17 @@ var Switchyard = Rules{
 		"internal/matching": {
 			"internal/matching/keyhome", "internal/matching/slots",
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
-			"internal/matching/depth", "internal/matching/repair",
+			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique",
 		},
+		"internal/matching/unique":    {"internal/matching/rows"},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
 		"internal/matching/queues":    {"internal/matching/keyhome", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
-		"internal/matching/partition": {"internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
+		"internal/matching/partition": {"internal/matching/unique", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/allowance", "internal/matching/routing"},
 		"internal/matching/partition/partitiontest": {
-			"internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
+			"internal/matching/unique", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
 		},
 		"internal/namespaces":      {"internal/frontend"},
 		"internal/test/grpctest":   {"internal/certs"},
@@ -169,7 +171,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/unique", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

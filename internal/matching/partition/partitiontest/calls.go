@@ -6,6 +6,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // What callers do, in the way in which a node does it for them.
@@ -59,6 +60,11 @@ func (r *Runner) CallPoll(p *partition.Poll, then func([]Task)) {
 // it is known what became of each. Ids that the partition cannot judge are looked up in the store, and the add is sent
 // again.
 func (r *Runner) Add(then func(*partition.Add), tasks ...rows.Body) *partition.Add {
+	return r.AddBy(nil, then, tasks...)
+}
+
+// AddBy is Add with a rule for the tasks that have unique values.
+func (r *Runner) AddBy(rule *unique.Rule, then func(*partition.Add), tasks ...rows.Body) *partition.Add {
 	a := &partition.Add{}
 	for _, t := range tasks {
 		if t.ID == (routing.TaskID{}) {
@@ -70,7 +76,7 @@ func (r *Runner) Add(then func(*partition.Add), tasks ...rows.Body) *partition.A
 		if t.Kind == "" {
 			t.Kind = "kind"
 		}
-		a.Items = append(a.Items, partition.AddItem{ID: t.ID, AddedAt: t.AddedAt, RunAt: t.RunAt, Body: t.Append(nil)})
+		a.Items = append(a.Items, partition.AddItem{ID: t.ID, AddedAt: t.AddedAt, RunAt: t.RunAt, Rule: rule, Body: t.Append(nil)})
 	}
 	var answered func()
 	answered = func() {

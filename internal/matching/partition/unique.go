@@ -1,0 +1,169 @@
+package partition
+
+import (
+	"encoding/binary"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/unique"
+)
+
+// What adds with a unique value do, and how the index follows their tasks. unique_reads.go provides what they need to
+// know from the store, and replace.go changes a task that waits.
+
+func (it *AddItem) rule() unique.Rule {
+	if it.Rule == nil {
+		return unique.Rule{}
+	}
+	return *it.Rule
+}
+
+// merge merges an item into the task that stands for its value, if there is one. Unless sure is set, that is left to
+// another round.
+func (c *Partition) merge(it *AddItem) (merged, sure bool) {
+	v, rule := c.unique.round.values[it.Ties.UniqueName()], it.rule()
+	claim := rule.Original(v.claims, unique.Now{Wall: c.wall, Early: c.early(), Own: c.time()})
+	if claim == nil {
+		return false, !v.outdated()
+	}
+	into, b := claim.Task, c.open()
+	if rule.Mode != unique.KeepFirst {
+		t := c.waitingTask(claim)
+		if t == nil {
+			return false, false
+		}
+		c.replace(b, t, it)
+	}
+	it.Result, it.Into, it.Tried = Merged, &into, true
+	c.rememberMerged(b, it)
+	c.stats.count(c.now, StatMerged, 1)
+	return true, true
+}
+
+// rememberMerged keeps the id of a merged add like that of a task that has ended. Otherwise a repetition could put back
+// an older payload, or become a task of its own once the original is gone.
+func (c *Partition) rememberMerged(b *Batch, it *AddItem) {
+	row := rows.IDRow{Seq: c.m.NextSeq, AddedAt: c.stamp(it), Ending: rows.EndingMerged, Into: *it.Into}
+	c.m.NextSeq++
+	b.PutID(c.m.UID, it.ID, &row)
+	c.ids.add(it.ID, row.AddedAt)
+	b.ended = binary.BigEndian.AppendUint64(append(b.ended, it.ID[:]...), row.Seq)
+}
+
+// addUnique adds an item that was not merged.
+func (c *Partition) addUnique(it *AddItem) {
+	u, rule, b := &c.unique, it.rule(), c.open()
+	// The item is decided anew if this write fails, so what the rule changes must not stay in it.
+	defer func(at int64) { it.RunAt, it.Hold = at, it.Hold&^rows.HeldByRunAgain }(it.RunAt)
+	if rule.Mode == unique.Debounce {
+		it.RunAt = max(it.RunAt, rule.Start(it.AddedAt, it.AddedAt))
+	}
+	again := rule.Mode == unique.RunAgain && u.round.values[it.Ties.UniqueName()].claims.StartedBefore(c.m.NextSeq)
+	if again {
+		it.Hold |= rows.HeldByRunAgain
+	}
+	from := len(b.Args)
+	c.addOne(it)
+	// The next item may have the same value, and then needs to know which state the task has got.
+	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:]}
+	if again && !u.lapses.RunAgain {
+		u.lapses.RunAgain = true
+		c.putLapse(b, rows.RunAgainMark)
+	}
+}
+
+func claimOf(t taskRef, kind rows.ClaimKind) rows.Claim {
+	return rows.Claim{
+		ClaimRef: rows.ClaimRef{Name: t.ties.UniqueName(), Kind: kind, Seq: t.seq},
+		Task:     rows.Original{ID: t.id, Sequence: t.ties.Sequence},
+	}
+}
+
+func (c *Partition) putClaim(b *Batch, claim rows.Claim) {
+	b.PutClaim(c.m.UID, &claim)
+	c.unique.round.note(claimChange{claim, false})
+}
+
+func (c *Partition) deleteClaim(b *Batch, claim rows.Claim) {
+	b.DeleteClaim(c.m.UID, claim.ClaimRef)
+	c.unique.round.note(claimChange{claim, true})
+}
+
+func (c *Partition) putLapse(b *Batch, l rows.Lapse) {
+	b.PutLapse(c.m.UID, l)
+	c.unique.lapses.Next = min(c.unique.lapses.Next, l.At)
+}
+
+// claimValue enters a new task into the index.
+func (c *Partition) claimValue(b *Batch, t taskRef, it *AddItem) {
+	if t.ties.GetUnique() == "" {
+		return
+	}
+	claim := claimOf(t, rows.ClaimLive)
+	claim.AddedAt, claim.Until = it.AddedAt, rows.BodyExpiresAt(it.Body)
+	c.putClaim(b, claim)
+	if window := it.rule().Window; window > 0 {
+		claim.Kind, claim.Until = rows.ClaimWindow, c.time()+int64(window)
+		c.putClaim(b, claim)
+		c.putLapse(b, claim.WindowLapse())
+	}
+}
+
+// startClaim records that a worker has had a task. From then on its payload stays, through all retries.
+func (c *Partition) startClaim(b *Batch, l *heldLease) {
+	if l.Ties.GetUnique() != "" && l.Attempt == 1 {
+		claim := claimOf(l.ref(), rows.ClaimLive)
+		claim.Started, claim.AddedAt = true, l.AddedAt
+		c.putClaim(b, claim)
+	}
+}
+
+// moveClaim makes the claim of a task dead, or live again. A task that has taken the value in between keeps its own.
+func (c *Partition) moveClaim(b *Batch, t taskRef, to rows.ClaimKind) {
+	if t.ties.GetUnique() != "" {
+		c.releaseValue(b, t, false)
+		claim := claimOf(t, to)
+		claim.Started = true
+		c.putClaim(b, claim)
+	}
+}
+
+// releaseValue takes a task out of the index. Only a task that was completed leaves its window open.
+func (c *Partition) releaseValue(b *Batch, t taskRef, completed bool) {
+	if t.ties.GetUnique() == "" {
+		return
+	}
+	live := claimOf(t, rows.ClaimLive)
+	c.deleteClaim(b, live)
+	c.deleteClaim(b, claimOf(t, rows.ClaimDead))
+	if !completed {
+		c.deleteClaim(b, claimOf(t, rows.ClaimWindow))
+	}
+	// Finding a successor takes a read. The lapse makes sure that it happens, even after a crash.
+	if c.mayRunAgain() {
+		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: live.ClaimRef})
+	}
+}
+
+// mayRunAgain reports whether some task may be waiting to run again.
+func (c *Partition) mayRunAgain() bool { return c.unique.lapses.RunAgain && c.m.Counts.Held > 0 }
+
+// finishLapse deletes a window that has closed, or releases the successor of a task that has ended.
+func (c *Partition) finishLapse(l rows.Lapse) {
+	b := c.open()
+	b.DeleteLapse(c.m.UID, l)
+	if l.Kind != rows.ClaimLive {
+		b.DeleteClaim(c.m.UID, l.ClaimRef)
+		return
+	}
+	claims := c.unique.round.values[l.Name].claims
+	for _, claim := range claims {
+		if !claim.Waiting() || claims.StartedBefore(claim.Seq) {
+			continue
+		}
+		if t := c.waitingTask(&claim); t != nil {
+			c.unhold(b, &t.StoredTask, rows.HeldByRunAgain)
+		} else {
+			c.putLapse(b, l)
+		}
+	}
+}

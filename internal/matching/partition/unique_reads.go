@@ -1,0 +1,280 @@
+package partition
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/unique"
+)
+
+// The index of unique values is only in the store, so adds with such values are decided in rounds, one at a time:
+//
+//  1. The round begins a lookup, and from then on records every change of a claim.
+//  2. When all earlier batches are durable, it reads the values of the adds that are parked by then.
+//  3. It corrects what it has read by the recorded changes, and decides these adds in order, within one event.
+//
+// So racing adds see each other and share a read and a write, and nothing about a value stays in memory afterwards.
+
+const (
+	// roundValues bounds the values of a round, give or take one request, and its lapses.
+	roundValues = 2048
+	// roundReads bounds the reads that share them. In a cluster, each value costs a round trip.
+	roundReads = 16
+	// valueClaims bounds the live tasks that are read of one value. There are many if the tasks of Replace keep failing.
+	valueClaims = 32
+)
+
+// uniques is the state of the unique values.
+type uniques struct {
+	lapses rows.Lapses
+	// parked are the adds that wait for a round, and the barriers that must not overtake them.
+	parked []AnyRequest
+	round  *uniqueRound // nil between rounds
+	// replaced has the new bodies of tasks for as long as a read may return an older one.
+	replaced map[uint64]replacedBody
+}
+
+type uniqueRound struct {
+	look  uint64 // the number of its lookup
+	after uint64 // its reads begin when this batch is durable
+	// lapsesFrom is the time of the first lapse, if that was due when the round began, and otherwise math.MaxInt64.
+	lapsesFrom int64
+	requests   int // how many of the parked ones it has read for
+	reads      int // under way
+	deciding   bool
+	changes    []claimChange // until it is deciding
+	foundValues
+}
+
+// claimChange is a claim that was written or deleted.
+type claimChange struct {
+	rows.Claim
+	deleted bool
+}
+
+// uniqueValue is what a round knows about a value.
+type uniqueValue struct {
+	claims unique.Claims
+	more   bool // there are older live tasks
+}
+
+// waitingTask is a task that has not started, as it was when lookup look began.
+type waitingTask struct {
+	rows.Found
+	look uint64
+	// added are the operations with which this round has added the task. Found is made from them if it is needed.
+	added rows.Operations
+}
+
+// readValues asks for the claims of some values, and for the lapses that are due.
+type readValues struct {
+	names           map[rows.UniqueName]bool // true: with the tasks that have not started
+	lapsesFrom, now int64
+	look            uint64
+}
+
+// foundValues answers readValues.
+type foundValues struct {
+	values    map[rows.UniqueName]*uniqueValue
+	waiting   map[uint64]*waitingTask
+	lapses    []rows.Lapse
+	nextLapse int64
+}
+
+func noValues() foundValues {
+	return foundValues{values: map[rows.UniqueName]*uniqueValue{}, waiting: map[uint64]*waitingTask{}, nextLapse: math.MaxInt64}
+}
+
+func (it *AddItem) needsValue() bool { return it.Ties.GetUnique() != "" && it.Result == NeedsLookup }
+
+// waitsForValues parks a request that has to wait for a round.
+func (c *Partition) waitsForValues(ev any) bool {
+	u, waits := &c.unique, false
+	switch ev := ev.(type) {
+	case *Add:
+		for i := range ev.Items {
+			it := &ev.Items[i]
+			if it.Ties == nil && it.Result == NeedsLookup {
+				it.Ties = rows.BodyTies(it.Body)
+			}
+			waits = waits || it.needsValue()
+		}
+	case *Barrier:
+		waits = len(u.parked) > 0
+	}
+	if waits {
+		u.parked = append(u.parked, ev.(AnyRequest))
+	}
+	return waits
+}
+
+// lapsesDue reports whether lapses call for a round. A closing partition leaves them to the next owner.
+func (c *Partition) lapsesDue() bool { return c.unique.lapses.Next <= c.time() && !c.closing }
+
+// successorComing reports whether a task that waits to run again may be about to be released.
+func (c *Partition) successorComing() bool {
+	u := &c.unique
+	return c.mayRunAgain() && (c.lapsesDue() || u.round != nil && u.round.lapsesFrom != math.MaxInt64)
+}
+
+// planValues begins a round and its reads, when it is time for them.
+func (c *Partition) planValues() {
+	u := &c.unique
+	if u.round == nil {
+		if len(u.parked) == 0 && !c.lapsesDue() {
+			return
+		}
+		u.round = &uniqueRound{look: c.newLookup(), after: c.batches, lapsesFrom: math.MaxInt64, foundValues: noValues()}
+		if c.lapsesDue() {
+			// The read sees all lapses up to now. Later ones set the time anew.
+			u.round.lapsesFrom, u.lapses.Next = u.lapses.Next, math.MaxInt64
+		}
+	}
+	// The batch may never be written because it stayed empty. Then nothing is under way at some point.
+	if r := u.round; r.reads == 0 && (r.after <= c.durable || c.inFlight+len(c.pending) == 0) {
+		c.readForRound(r)
+	}
+}
+
+func (c *Partition) readForRound(r *uniqueRound) {
+	var names []rows.UniqueName // in a repeatable order
+	withTasks := map[rows.UniqueName]bool{}
+	for ; r.requests < len(c.unique.parked) && len(names) < roundValues; r.requests++ {
+		a, ok := c.unique.parked[r.requests].(*Add)
+		for i := 0; ok && i < len(a.Items); i++ {
+			if it := &a.Items[i]; it.needsValue() {
+				name := it.Ties.UniqueName()
+				tasks, seen := withTasks[name]
+				if withTasks[name] = tasks || it.rule().Mode != unique.KeepFirst; !seen {
+					names = append(names, name)
+				}
+			}
+		}
+	}
+	// There is at least one read, and the first one also brings the lapses.
+	r.reads = min(1+len(names)/16, roundReads)
+	for n, from := 0, r.lapsesFrom; n < r.reads; n, from = n+1, math.MaxInt64 {
+		read := readValues{names: map[rows.UniqueName]bool{}, lapsesFrom: from, now: c.time(), look: r.look}
+		for i := n; i < len(names); i += r.reads {
+			read.names[names[i]] = withTasks[names[i]]
+		}
+		c.reads = append(c.reads, read)
+	}
+}
+
+func viewValues(v rows.View, uid uint64, r readValues) (out foundValues, err error) {
+	out = noValues()
+	names := maps.Clone(r.names)
+	if r.lapsesFrom <= r.now {
+		if out.lapses, out.nextLapse, err = rows.DueLapses(v, uid, r.lapsesFrom, r.now, roundValues); err != nil {
+			return out, err
+		}
+	}
+	for _, l := range out.lapses {
+		if l.Kind == rows.ClaimLive {
+			names[l.Name] = true
+		}
+	}
+	for name, withTasks := range names {
+		claims, more, err := rows.ReadClaims(v, uid, name, r.now, valueClaims)
+		if err != nil {
+			return out, err
+		}
+		out.values[name] = &uniqueValue{claims, more}
+		for _, claim := range claims {
+			if !withTasks || !claim.Waiting() {
+				continue
+			}
+			f, ok, err := rows.FindTask(v, uid, claim.Task.ID)
+			if err != nil || !ok || f.Gone || f.Seq != claim.Seq {
+				return out, cmp.Or(err, rows.Corrupt("claim without its task"))
+			}
+			// These would only be replaced, and a round must not hold thousands of them.
+			f.Body.Payload, f.Body.Headers = nil, nil
+			out.waiting[f.Seq] = &waitingTask{Found: f, look: r.look}
+		}
+	}
+	return out, nil
+}
+
+func (c *Partition) gotValues(found foundValues) {
+	if !c.ended() {
+		return
+	}
+	u, r := &c.unique, c.unique.round
+	maps.Copy(r.values, found.values)
+	maps.Copy(r.waiting, found.waiting)
+	r.lapses = append(r.lapses, found.lapses...)
+	u.lapses.Next = min(u.lapses.Next, found.nextLapse)
+	if r.reads--; r.reads > 0 {
+		return
+	}
+	// A read may have seen some of the changes. Repeating all of them in order gives the same result either way.
+	r.deciding = true
+	for _, change := range r.changes {
+		r.note(change)
+	}
+	for n := 0; len(u.parked) > 0; n++ {
+		ev := u.parked[0]
+		if _, add := ev.(*Add); add && n >= r.requests {
+			break
+		}
+		if !c.waitsForExpiry(ev) {
+			c.handle(ev)
+		}
+		// It stays parked until here, so that it is answered even after a panic.
+		u.parked[0], u.parked = nil, u.parked[1:]
+	}
+	// Lapses come last, because a task that they release has changed, and adds would have to look for it again.
+	for _, l := range r.lapses {
+		c.finishLapse(l)
+	}
+	u.round = nil
+	c.endLookup()
+}
+
+// note keeps the round, if there is one, up to date with a change.
+func (r *uniqueRound) note(change claimChange) {
+	if r == nil || change.Kind == rows.ClaimDead {
+		return
+	}
+	if !r.deciding {
+		r.changes = append(r.changes, change)
+	} else if v := r.values[change.Name]; v != nil {
+		v.claims = slices.DeleteFunc(v.claims, func(c rows.Claim) bool { return c.ClaimRef == change.ClaimRef })
+		if !change.deleted {
+			v.claims = append(v.claims, change.Claim)
+		}
+	}
+}
+
+// outdated reports whether the round knows too little about a value: all the tasks that it has read have ended since,
+// and there are others.
+func (v *uniqueValue) outdated() bool {
+	return v.more && !slices.ContainsFunc(v.claims, func(c rows.Claim) bool { return c.Kind == rows.ClaimLive })
+}
+
+// waitingTask returns the task of a claim that has not started, or nil if it has changed and must be read again.
+func (c *Partition) waitingTask(claim *rows.Claim) *waitingTask {
+	t := c.unique.round.waiting[claim.Seq]
+	if t == nil || c.changedSince(t.look, claim.Seq) {
+		return nil
+	}
+	if t.added != nil {
+		f, ok, err := rows.FindTask(t.added, c.m.UID, claim.Task.ID)
+		if err != nil || !ok || f.Gone {
+			return nil
+		}
+		t.Found, t.added = f, nil
+	}
+	return t
+}
+
+// lookAnew returns a number for changedSince that covers only the changes from now on. A lookup must be under way.
+func (c *Partition) lookAnew() uint64 {
+	c.looks++
+	return c.looks
+}

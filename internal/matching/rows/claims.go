@@ -1,0 +1,210 @@
+package rows
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"math"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// The index of unique values has a row for each task, not for each value. So a task that starts or ends changes only
+// rows of its own, and does not have to read whether another one has taken its value since.
+
+// UniqueName is a unique value together with the key within which it holds. Each has at most MaxKey bytes.
+type UniqueName struct{ Key, Value string }
+
+// UniqueName returns the name that a task claims. t must not be nil.
+func (t *Ties) UniqueName() UniqueName { return UniqueName{t.Key, t.Unique} }
+
+// ClaimKind says why a value is in the index. The numbers are on disk, and ReadClaims depends on their order.
+type ClaimKind uint8
+
+const (
+	// ClaimLive stands for a task that is queued or running.
+	ClaimLive ClaimKind = iota
+	// ClaimWindow stands for the window that a task has opened. It outlasts the task's completion.
+	ClaimWindow
+	// ClaimDead never counts. It keeps the value at this partition, where a redrive would make it count again.
+	ClaimDead
+)
+
+// ClaimRef identifies a row of the space claims.
+type ClaimRef struct {
+	Name UniqueName
+	Kind ClaimKind
+	Seq  uint64 // of the task
+}
+
+// Claim is a row of the space claims.
+type Claim struct {
+	ClaimRef
+	Task    Original
+	Started bool  // a worker has had the task
+	AddedAt int64 // unix nanoseconds; 0 after a redrive
+	// Until is the end of a window, on the partition's clock. For a task that has not started, it is the end of the time
+	// to live in unix nanoseconds, or 0.
+	Until int64
+}
+
+// Waiting reports whether the claim is that of a task that has not started.
+func (c *Claim) Waiting() bool { return c.Kind == ClaimLive && !c.Started }
+
+// Original is what an add that was merged learns about the task that stands for it.
+type Original struct {
+	ID       routing.TaskID
+	Sequence uint64 // see Ties
+}
+
+const originalSize = 16 + 8
+
+func (o Original) append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(append(b, o.ID[:]...), o.Sequence)
+}
+
+func (o *Original) read(r *Reader) {
+	copy(o.ID[:], r.Bytes(16))
+	o.Sequence = r.U64()
+}
+
+func appendShort(b []byte, s string) []byte { return append(append(b, byte(len(s))), s...) }
+
+func (c ClaimRef) append(b []byte) []byte {
+	b = appendShort(appendShort(b, c.Name.Key), c.Name.Value)
+	return binary.BigEndian.AppendUint64(append(b, byte(c.Kind)), c.Seq)
+}
+
+func (c *ClaimRef) read(r *Reader) {
+	c.Name.Key = string(r.Bytes(int(r.Byte())))
+	c.Name.Value = string(r.Bytes(int(r.Byte())))
+	c.Kind, c.Seq = ClaimKind(r.Byte()), r.U64()
+	r.Bad = r.Bad || c.Kind > ClaimDead
+}
+
+func (c ClaimRef) key(uid uint64) []byte {
+	return c.append(binary.BigEndian.AppendUint64(make([]byte, 0, 19+len(c.Name.Key)+len(c.Name.Value)), uid))
+}
+
+func (c *Claim) value() []byte {
+	b := append(make([]byte, 0, 48), FormatV1, 0)
+	if c.Started {
+		b[1] = 1
+	}
+	return binary.AppendVarint(binary.AppendVarint(c.Task.append(b), c.AddedAt), c.Until)
+}
+
+func (c *Claim) decode(key, value []byte) error {
+	k, r := Reader{Rest: key[8:]}, Reader{Rest: value}
+	c.read(&k)
+	if r.Byte() != FormatV1 {
+		return Corrupt("claim")
+	}
+	c.Started = r.Byte() != 0
+	c.Task.read(&r)
+	c.AddedAt, c.Until = r.varint(), r.varint()
+	return cmp.Or(k.end("claim"), r.end("claim"))
+}
+
+// PutClaim writes a row of the index.
+func (b *Batch) PutClaim(uid uint64, c *Claim) { b.Change(Change{SpaceClaims, c.key(uid), c.value()}) }
+
+// DeleteClaim deletes a row of the index, if it exists.
+func (b *Batch) DeleteClaim(uid uint64, c ClaimRef) { b.Change(Change{SpaceClaims, c.key(uid), nil}) }
+
+// ReadClaims returns the windows of a value that are open at now, on the partition's clock, and up to limit of its
+// newest live tasks. more says that there are older ones.
+func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (claims []Claim, more bool, err error) {
+	var bad error
+	// The range leaves out dead tasks, of which one value can have any number.
+	from, to := ClaimRef{name, ClaimLive, 0}, ClaimRef{name, ClaimDead, 0}
+	err = v.Scan(SpaceClaims, from.key(uid), to.key(uid), true, func(key, value []byte) bool {
+		var c Claim
+		if bad = c.decode(key, value); c.Kind == ClaimLive {
+			limit--
+		}
+		if more = limit < 0; !more && (c.Kind == ClaimLive || c.Until > now) {
+			claims = append(claims, c)
+		}
+		return bad == nil && !more
+	})
+	return claims, more, cmp.Or(err, bad)
+}
+
+// HoldsClaims reports whether a partition has tasks or windows with any unique value of a key or, if key is empty,
+// with a value that has no key.
+func HoldsClaims(v View, uid uint64, key, value string) (holds bool, err error) {
+	prefix := appendShort(binary.BigEndian.AppendUint64(nil, uid), key)
+	if key == "" {
+		prefix = appendShort(prefix, value)
+	}
+	// A length can be 255, but no byte of UTF-8 can.
+	err = v.Scan(SpaceClaims, prefix, append(bytes.Clone(prefix), 255, 255), false, func(_, _ []byte) bool {
+		holds = true
+		return false
+	})
+	return holds, err
+}
+
+// ClaimedName returns the name in a key of the space claims.
+func ClaimedName(key []byte) UniqueName {
+	var c ClaimRef
+	c.read(&Reader{Rest: key[8:]})
+	return c.Name
+}
+
+// Lapse is a row of the space lapses: work that the end of a claim leaves to do. A window has to be deleted, and a live
+// task may have a successor that waits to run again.
+type Lapse struct {
+	At int64 // on the partition's clock
+	ClaimRef
+}
+
+// RunAgainMark is a lapse that never comes due. It records that the partition has held a task to run again. Without
+// it, the end of a task needs no lapse.
+var RunAgainMark = Lapse{At: math.MaxInt64}
+
+// WindowLapse returns the lapse of a window. The windows that close within one second are deleted together.
+func (c *Claim) WindowLapse() Lapse { return Lapse{c.Until - c.Until%1e9 + 1e9, c.ClaimRef} }
+
+func (l Lapse) key(uid uint64) []byte { return l.append(appendSeqKey(nil, uid, uint64(l.At))) }
+
+// PutLapse writes a lapse.
+func (b *Batch) PutLapse(uid uint64, l Lapse) {
+	b.Change(Change{SpaceLapses, l.key(uid), []byte{FormatV1}})
+}
+
+// DeleteLapse deletes a lapse.
+func (b *Batch) DeleteLapse(uid uint64, l Lapse) { b.Change(Change{SpaceLapses, l.key(uid), nil}) }
+
+// DueLapses returns up to limit lapses whose times are between from and now, and the time of the next one, or
+// math.MaxInt64. Starting at from avoids the tombstones of those that are done.
+func DueLapses(v View, uid uint64, from, now int64, limit int) (due []Lapse, next int64, err error) {
+	next = math.MaxInt64
+	var bad error
+	err = v.Scan(SpaceLapses, appendSeqKey(nil, uid, uint64(from)), UIDEnd(uid), false, func(key, value []byte) bool {
+		r := Reader{Rest: key[8:], Bad: !bytes.Equal(value, []byte{FormatV1})}
+		l := Lapse{At: int64(r.U64())}
+		l.read(&r)
+		if bad = r.end("lapse"); bad != nil || l.At > now || len(due) == limit {
+			next = l.At
+			return false
+		}
+		due = append(due, l)
+		return true
+	})
+	return due, next, cmp.Or(err, bad)
+}
+
+// Lapses is what a new owner needs to know about the space lapses.
+type Lapses struct {
+	Next     int64 // no lapse is earlier
+	RunAgain bool  // see RunAgainMark
+}
+
+func readLapses(v View, uid uint64) (l Lapses, err error) {
+	if _, l.Next, err = DueLapses(v, uid, 0, 0, 0); err == nil {
+		_, l.RunAgain, err = v.Get(SpaceLapses, RunAgainMark.key(uid))
+	}
+	return l, err
+}

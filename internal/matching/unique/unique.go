@@ -1,0 +1,85 @@
+package unique
+
+import (
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Mode says what an add does to a task with the same value. docs/unique.md describes the modes.
+type Mode uint8
+
+// The modes. All but KeepFirst give their payload to a task that has not started.
+const (
+	KeepFirst Mode = iota
+	Replace
+	Debounce
+	RunAgain
+)
+
+// Rule is the mode of an add with its options. It is not stored, because the rule of the newer add always applies.
+type Rule struct {
+	Mode Mode
+	// For KeepFirst; at most one is set.
+	UntilStarted bool
+	Window       time.Duration
+	// For Debounce. A MaxDelay of 0 is no limit.
+	Quiet, MaxDelay time.Duration
+}
+
+// Now is the present, in nanoseconds.
+type Now struct {
+	Wall  int64
+	Early int64 // on the clock that ends times to live
+	Own   int64 // on the partition's clock, which measures windows
+}
+
+// Claims are the live tasks and the windows of one value, in any order.
+type Claims []rows.Claim
+
+// Original returns the claim into whose task an add is merged, or nil if the add becomes a task of its own.
+func (r Rule) Original(claims Claims, now Now) (found *rows.Claim) {
+	for i := range claims {
+		// Several count only after a redrive, or if modes are mixed. The newest has most of its work ahead of it.
+		if c := &claims[i]; r.counts(c, now) && !claims.expired(c.Seq, now) && (found == nil || c.Seq > found.Seq) {
+			found = c
+		}
+	}
+	return found
+}
+
+func (r Rule) counts(c *rows.Claim, now Now) bool {
+	switch {
+	case c.Kind == rows.ClaimWindow:
+		return r.Window > 0 && now.Own < c.Until
+	case r.Window > 0:
+		// The task may have been added without a window of its own.
+		return now.Wall-c.AddedAt < int64(r.Window)
+	case r.Mode == KeepFirst && !r.UntilStarted:
+		return true
+	}
+	return !c.Started
+}
+
+// expired reports whether a task's time to live is over, although it has not been removed yet. An add that was merged
+// into it would be lost with it.
+func (cs Claims) expired(seq uint64, now Now) bool {
+	return slices.ContainsFunc(cs, func(c rows.Claim) bool {
+		return c.Seq == seq && c.Kind == rows.ClaimLive && c.Until != 0 && c.Until <= now.Early
+	})
+}
+
+// StartedBefore reports whether a task that was added before task seq has started and not ended. A task that runs again
+// waits only for those: in an ordered queue, later ones wait for it.
+func (cs Claims) StartedBefore(seq uint64) bool {
+	return slices.ContainsFunc(cs, func(c rows.Claim) bool { return c.Started && c.Seq < seq })
+}
+
+// Start returns when a debounced task starts, given the times of its first and its last add.
+func (r Rule) Start(first, last int64) int64 {
+	if r.MaxDelay > 0 {
+		return min(last+int64(r.Quiet), first+int64(r.MaxDelay))
+	}
+	return last + int64(r.Quiet)
+}

@@ -1,0 +1,78 @@
+package matching
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+func uniqueSpec(payload string, mode v1.Unique_Mode) *v1.TaskSpec {
+	t := spec(payload)
+	t.Unique = &v1.Unique{Value: "v", Mode: mode}
+	return t
+}
+
+func TestUnique_racingAddsOnAllNodesMakeOneTask(t *testing.T) {
+	_, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
+	fs[0].makeQueue("q", 4)
+	results := make([]*v1.AddTasksResponse_Result, 30)
+	var wg sync.WaitGroup
+	for i := range results {
+		wg.Go(func() { results[i] = fs[i%3].add("q", uniqueSpec("x", v1.Unique_MODE_REPLACE))[0] })
+	}
+	wg.Wait()
+	for _, r := range results {
+		require.Equal(t, results[0].GetId(), r.GetId())
+	}
+	require.EqualValues(t, 1, fs[0].describe("q").GetCounts().GetReady())
+}
+
+func TestUnique_aRepeatedAddGetsTheSameAnswer_whereverItsKeyLives(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", 4)
+	var tasks []*v1.TaskSpec
+	for _, payload := range []string{"first", "second", "third"} {
+		task := uniqueSpec(payload, v1.Unique_MODE_REPLACE)
+		task.Key, tasks = wanderers(1)[0], append(tasks, task)
+	}
+	first := f.add("q", tasks...)[0]
+	repeat := func() *v1.Task {
+		t.Helper()
+		r := f.add("q", tasks[1])[0]
+		require.True(t, r.GetMerged() && r.GetAlreadyAdded())
+		require.Equal(t, first.GetId(), r.GetId())
+		require.Equal(t, first.GetSequence(), r.GetSequence())
+		return f.get("q", tasks[1].GetId())
+	}
+	require.Equal(t, "third", string(repeat().GetPayload()))
+	f.setPartitionCount("q", 16)
+	f.unloadAll("q", 16)
+	require.Equal(t, first.GetId(), repeat().GetId())
+	f.purge("q")
+	require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, repeat().GetState())
+}
+
+func TestUnique_aDebounceBeyondTheTimeToLiveIsRefused(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	task := uniqueSpec("x", v1.Unique_MODE_DEBOUNCE)
+	task.Unique.Debounce, task.TimeToLive = durationpb.New(time.Hour), durationpb.New(time.Minute)
+	require.Equal(t, reason.InvalidTime, f.add("q", task)[0].GetError().GetReason())
+}
+
+// Only the real store can show this, because its transactions do not see their own writes.
+func TestUnique_aBodyThatIsReplacedAndMovedInOneWriteIsTheNewOne(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.add("q", uniqueSpec("old", v1.Unique_MODE_REPLACE))
+	task := uniqueSpec("new", v1.Unique_MODE_DEBOUNCE)
+	task.Unique.Debounce = durationpb.New(time.Hour)
+	got := f.get("q", f.add("q", task)[0].GetId())
+	require.Equal(t, v1.TaskState_TASK_STATE_DELAYED, got.GetState())
+	require.Equal(t, "new", string(got.GetPayload()))
+}
