@@ -116,3 +116,11 @@ func heldKeys(v rows.View, uid uint64, keys []string) (held []string, err error)
 	}
 	return held, nil
 }
+
+// holdsAnyKey reports whether the rows of a partition have a key or a unique value.
+func (e *Engine) holdsAnyKey(ctx context.Context, id routing.Partition) (bool, error) {
+	return viewStored(ctx, e, id, func(v *storage.View, uid uint64) (found bool, err error) {
+		err = rows.Holdings(v, uid, func(string) bool { found = true; return false })
+		return found, err
+	})
+}

@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
@@ -18,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 var homesRoot = routing.Root("default", "q")
@@ -80,6 +83,41 @@ func TestKey_staysWhereItIs_untilItsLastTaskHasEnded(t *testing.T) {
 	addsAt(1, "after its former homes are gone")
 }
 
+func TestUniqueWindow_keepsItsKeyAndItsPartition_untilItHasClosed(t *testing.T) {
+	name := wanderers(1)[0]
+	for key, value := range map[string]string{"": name, name: "value"} {
+		f := newFixture(t, newStore(t, ""), nil)
+		add := func(window time.Duration) *v1.AddTasksResponse_Result {
+			task := tasksOfKeys(key)[0]
+			task.Unique = &v1.Unique{Value: value, Window: durationpb.New(window)}
+			return f.add("q", task)[0]
+		}
+		shrunk := func() int32 {
+			f.Shrink(f.ctx, homesRoot)
+			return f.describe("q").GetQueue().GetReadPartitions()
+		}
+		f.makeQueue("q", 16)
+		add(time.Millisecond)
+		f.complete("q", f.poll("q", 1, 0, 0)...)
+		f.unloadAll("q", 16)
+		f.setPartitionCount("q", 4)
+		await.True(t, "a closed window keeps nothing", func() bool { return shrunk() == 4 })
+
+		first := add(time.Hour)
+		f.complete("q", f.poll("q", 1, 0, 0)...)
+		f.setPartitionCount("q", 2)
+		require.EqualValues(t, 4, shrunk())
+		empty, err := f.dropStored(f.ctx, homesRoot.Sibling(3))
+		require.NoError(t, err)
+		require.False(t, empty)
+		for range 2 { // The second time, the home goes by the list of guests.
+			require.Equal(t, first.GetId(), add(time.Hour).GetId())
+		}
+		_, err = f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q"})
+		require.NoError(t, err)
+	}
+}
+
 func TestKey_hasOneHolder_whilePartitionsChangeAndMove(t *testing.T) {
 	ring, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
 	fs[0].makeQueue("q", 4)
@@ -103,6 +141,35 @@ func TestKey_hasOneHolder_whilePartitionsChangeAndMove(t *testing.T) {
 			fs[0].purge("q")
 		}
 	}
+}
+
+func TestFormerHome_doesNotAnswer_whileItAcceptsAGuest(t *testing.T) {
+	f, key := newFixture(t, newStore(t, ""), nil), wanderers(1)[0]
+	f.makeQueue("q", 4)
+	f.add("q", tasksOfKeys(key)...)
+	f.setPartitionCount("q", 16)
+	door := &f.present(homesRoot.Sibling(3)).guests.door
+	var wg sync.WaitGroup
+	// The add waits twice: for the answer to its home, and then to be accepted.
+	turn := door.join(accepting)
+	wg.Go(func() { f.add("q", tasksOfKeys(key)...) })
+	for _, kind := range []guestWork{answering, accepting} {
+		await.True(t, "the add waits for its turn", func() bool {
+			door.mu.Lock()
+			defer door.mu.Unlock()
+			return len(door.groups) == 2 && door.groups[1].kind == kind
+		})
+		f.purge("q")
+		if kind == answering {
+			f.addTo("q", 3, tasksOfKeys(key)...)
+		}
+		next := door.join(kind)
+		door.leave(turn)
+		turn = next
+	}
+	door.leave(turn)
+	wg.Wait()
+	require.Equal(t, []int32{9}, f.holders(key), "the guest left while the task was on its way")
 }
 
 func TestKey_isNotStartedAgain_byANodeThatHasMissedTheChange(t *testing.T) {

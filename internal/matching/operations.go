@@ -105,7 +105,7 @@ func (e *Engine) DropPartition(ctx context.Context, req *v1.DropPartitionRequest
 		if err != nil {
 			return nil, err
 		}
-		d := &partition.Drop{Force: req.GetForce()}
+		d := &partition.Drop{Force: req.GetForce(), Retire: req.GetLeaveIds()}
 		expect(d)
 		switch err := o.do(ctx, d); {
 		case err == errUnloaded:

@@ -383,6 +383,10 @@ func (e *Engine) dropStored(ctx context.Context, id routing.Partition) (empty bo
 	if m.Counts.Tasks() > 0 {
 		return false, nil
 	}
+	if windows, err := e.holdsAnyKey(ctx, id); err != nil || windows {
+		e.LoadPartitions(ctx, []routing.Partition{id}) // Only an owner deletes those that have closed.
+		return false, err
+	}
 	if m.Young(e.early()) {
 		return true, nil // see dropLeft
 	}

@@ -140,14 +140,18 @@ func (c *Partition) redrive(r *Redrive) {
 type Drop struct {
 	Request
 	Force bool
-	Tasks int64 // result: the number of tasks that prevented it, dead ones included; 0 if it was carried out
-	Young bool  // result: the ids of ended tasks may still be needed, see rows.Meta.Young
+	// Retire says that the queue goes on without the partition, so its unique windows still matter.
+	Retire bool
+	Tasks  int64 // result: the number of tasks that prevented it, dead ones included; 0 if it was carried out
+	Young  bool  // result: the ids of ended tasks may still be needed, see rows.Meta.Young
 }
 
 func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.
 	if t := c.m.Counts.Tasks(); t > 0 && !d.Force {
 		d.Tasks = t
+	} else if d.Retire && c.mayHaveWindows() {
+		d.Tasks = 1 // Windows are not counted.
 	} else {
 		c.close()
 		c.dropped = true

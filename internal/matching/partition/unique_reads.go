@@ -114,6 +114,11 @@ func (c *Partition) waitsForValues(ev any) bool {
 // lapsesDue reports whether lapses call for a round. A closing partition leaves them to the next owner.
 func (c *Partition) lapsesDue() bool { return c.unique.lapses.Next <= c.time() && !c.closing }
 
+// mayHaveWindows reports whether a window may still be stored. Each has a lapse, which a round may be working on.
+func (c *Partition) mayHaveWindows() bool {
+	return c.unique.lapses.Next != math.MaxInt64 || c.unique.round != nil
+}
+
 // successorComing reports whether a task that waits to run again may be about to be released.
 func (c *Partition) successorComing() bool {
 	u := &c.unique

@@ -155,7 +155,7 @@ var Switchyard = Rules{
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
 		"internal/matching/queues":    {"internal/matching/keyhome", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/partition": {"internal/matching/unique", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
-		"internal/matching/rows":      {"internal/matching/allowance", "internal/matching/routing"},
+		"internal/matching/rows":      {"internal/matching/keyhome", "internal/matching/allowance", "internal/matching/routing"},
 		"internal/matching/partition/partitiontest": {
 			"internal/matching/unique", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
 		},
