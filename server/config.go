@@ -140,6 +140,8 @@ type MatchingConfig struct {
 	Leases int `yaml:"leases"`
 	// WaitingPolls is the maximum number of waiting polls of a partition.
 	WaitingPolls int `yaml:"waiting_polls"`
+	// Keys is the maximum number of keys that have tasks in a partition.
+	Keys int `yaml:"keys"`
 	// WindowTasks and WindowBytes limit the ready tasks of a partition that are
 	// kept in memory. The rest stays in the store.
 	WindowTasks int `yaml:"window_tasks"`
@@ -197,6 +199,7 @@ func DefaultConfig() Config {
 			MaxPartitions: 100_000,
 			MetricQueues:  1000,
 			Leases:        100_000,
+			Keys:          1_000_000,
 			WaitingPolls:  10_000,
 			WindowTasks:   8192,
 			WindowBytes:   16 << 20,
@@ -294,6 +297,7 @@ func (c Config) validateRanges() error {
 		between("matching.max_partitions", c.Matching.MaxPartitions, 1, 10_000_000),
 		between("matching.metric_queues", c.Matching.MetricQueues, 0, 1_000_000),
 		between("matching.leases", c.Matching.Leases, 1, 100_000_000),
+		between("matching.keys", c.Matching.Keys, 1, 100_000_000),
 		between("matching.waiting_polls", c.Matching.WaitingPolls, 1, 10_000_000),
 		between("matching.window_tasks", c.Matching.WindowTasks, 16, 10_000_000),
 		between("matching.window_bytes", c.Matching.WindowBytes, 1<<16, 1<<34),

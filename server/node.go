@@ -139,6 +139,7 @@ func matchingOptions(c Config, logger *slog.Logger, reg prometheus.Registerer) m
 		MaxPartitions:    c.Matching.MaxPartitions,
 		Limits: partition.Limits{
 			Leases:       c.Matching.Leases,
+			Keys:         c.Matching.Keys,
 			WaitingPolls: c.Matching.WaitingPolls,
 			WindowTasks:  c.Matching.WindowTasks,
 			WindowBytes:  c.Matching.WindowBytes,

@@ -27,6 +27,7 @@ func settingsOf(q *v1.StoredQueue) partition.Settings {
 		s.MaxAttempts = n
 	}
 	s.TimeToLive = c.GetTimeToLive().AsDuration()
+	s.KeyLimits, s.Ordered, s.SkipDead = keyLimitsOf(c), c.GetOrdered(), c.GetSkipDead()
 	s.Fairness = fairnessOf(c)
 	if c != nil {
 		s.Concurrency = c.Concurrency
@@ -130,7 +131,7 @@ func holdReasonProto(h *rows.Held) v1.HoldReason {
 		return v1.HoldReason_HOLD_REASON_DEPENDENCY
 	case h.Reasons&rows.HeldByRunAgain != 0:
 		return v1.HoldReason_HOLD_REASON_RUN_AGAIN
-	case h.Place.Priority == 0: // the line of a group knows no priorities
+	case h.Place.Priority == rows.GroupLane:
 		return v1.HoldReason_HOLD_REASON_GROUP
 	}
 	return v1.HoldReason_HOLD_REASON_KEY_CONCURRENCY

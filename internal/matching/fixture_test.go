@@ -80,7 +80,10 @@ func newFixture(t testing.TB, r *router.Router, change func(*Options)) *fixture 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	f := &fixture{t, e, e.Queues, ctx}
 	t.Cleanup(func() {
-		require.NoError(t, e.Stop(ctx))
+		// A long test outlives ctx.
+		stop, stopped := context.WithTimeout(context.Background(), time.Minute)
+		defer stopped()
+		require.NoError(t, e.Stop(stop))
 		cancel()
 	})
 	return f

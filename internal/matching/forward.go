@@ -101,7 +101,7 @@ func (o *runner) pollAt(ctx context.Context, to routing.Partition, direction v1.
 		Header: &v1.PartitionHeader{Partition: to.Number, Forward: direction, Source: o.id.Number},
 		PollId: id, Waited: int64(p.Waited),
 		Request: &v1.PollTasksRequest{
-			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max),
+			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max), MaxTasksPerKey: p.MaxPerKey,
 			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime),
 		},
 	})

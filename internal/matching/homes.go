@@ -29,6 +29,7 @@ type homes struct {
 	// keys changes only with the number of partitions, not with their backlogs, so it has a version of its own.
 	keys  keyhome.Placement
 	hosts *hosts
+	moves uint32 // see partition.AddItem.Moves
 }
 
 // formerHome is another partition that may have ids whose home is now here.
@@ -41,7 +42,7 @@ type formerHome struct {
 func (o *runner) setHomes(q *v1.StoredQueue) {
 	h := &homes{
 		Placement: queues.PlacementOf(q), version: queues.PlacementVersion(q), past: q.GetPastPartitions(), former: &sync.Map{},
-		keys: queues.KeyPlacementOf(q, o.engine.early()), hosts: &hosts{by: map[int32]host{}},
+		keys: queues.KeyPlacementOf(q, o.engine.early()), hosts: &hosts{by: map[int32]host{}}, moves: q.GetKeyPlacement().GetChanges(),
 	}
 	if old := o.homes.Load(); old != nil {
 		if old.version > h.version {
@@ -90,6 +91,9 @@ func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAdd
 			}
 		}
 		away, err := e.addHere(ctx, o, h, a, pinned)
+		if err == nil {
+			err = e.recallSequences(ctx, o, a.Items)
+		}
 		if err == nil && away != nil {
 			if passed == nil {
 				passed = make([]*v1.AddTasksResponse_Result, len(a.Items))
@@ -112,7 +116,7 @@ func (e *Engine) addHere(ctx context.Context, o *runner, h *homes, a *partition.
 	var open map[string][]int
 	for i := range a.Items {
 		it := &a.Items[i]
-		if it.Guest = false; it.Result != partition.NeedsLookup || pinned {
+		if it.Guest, it.Moves = false, h.moves; it.Result != partition.NeedsLookup || pinned {
 			continue
 		}
 		if key := homeKey(it); key != "" {

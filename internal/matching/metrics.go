@@ -32,14 +32,15 @@ type metrics struct {
 var statNames = [partition.NumStats]string{
 	partition.StatAdded: "added", partition.StatDispatched: "dispatched", partition.StatSyncMatched: "sync_matched", partition.StatCompleted: "completed",
 	partition.StatFailed: "failed", partition.StatDead: "dead", partition.StatExpired: "expired", partition.StatLeaseExpired: "lease_expired",
-	partition.StatMerged: "merged",
+	partition.StatMerged:    "merged",
+	partition.StatHeldByKey: "held_by_key",
 }
 
 func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 	queue := []string{"namespace", "queue"}
 	m := &metrics{
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_tasks_total",
-			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired."}, append(queue, "event")),
+			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired, held_by_key."}, append(queue, "event")),
 		polls: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "switchyard_matching_waiting_polls",
 			Help: "Polls that are waiting for a task."}, queue),
 		batchOps: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_rows",

@@ -27,6 +27,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	call := newPoll(partition.Poll{Max: int(req.GetMaxTasks()), Identity: req.GetIdentity(), LeaseTime: req.GetLeaseTime().AsDuration()})
 	p := &call.Poll
 	p.Origin, p.Source = originOf(h.GetForward()), h.GetSource()
+	p.MaxPerKey = req.GetMaxTasksPerKey()
 	p.Waited = time.Duration(max(preq.GetWaited(), 0))
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend
 	p.NoWait = wait <= 0
@@ -177,6 +178,7 @@ func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 		resp.Tasks[i] = t
 		t.Id = b.ID.String()
 		t.Kind, t.Payload, t.Headers = b.Kind, b.Payload, headerMap(b.Headers)
+		t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
 		t.PayloadFormat = formatProto(b.Format)
 		t.Attempt, t.MaxAttempts, t.LastError = g.Attempt, g.MaxAttempts, g.LastError
 		t.Priority, t.FairnessKey = rows.DefaultPriority, b.FairKey

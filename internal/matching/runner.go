@@ -364,6 +364,8 @@ func (o *runner) answer(r *partition.Request) {
 		r.Err = errUnloaded
 	case partition.ErrTooManyPolls:
 		r.Err = pollLimitError(o.id, o.limits.WaitingPolls)
+	case partition.ErrTooManyKeys:
+		r.Err = keyLimitError(o.id, o.limits.Keys)
 	}
 	answer(r, r.Err)
 }

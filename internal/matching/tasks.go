@@ -130,7 +130,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	resp.Results = make([]*v1.AddTasksResponse_Result, len(a.Items))
 	for i := range a.Items {
 		r := &results[i]
-		r.Id = req.GetTasks()[i].GetId()
+		r.Id, r.Sequence = req.GetTasks()[i].GetId(), a.Items[i].Ties.GetSequence()
 		if into := a.Items[i].Into; into != nil {
 			r.Id, r.Merged, r.Sequence = into.ID.String(), true, into.Sequence
 		}

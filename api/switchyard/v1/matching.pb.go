@@ -4486,7 +4486,9 @@ type StoredKeyPlacement struct {
 	Fewest int32 `protobuf:"varint,2,opt,name=fewest,proto3" json:"fewest,omitempty"`
 	Most   int32 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`
 	// When all keys were seen to be at home; absent until then.
-	Settled       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=settled,proto3" json:"settled,omitempty"`
+	Settled *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=settled,proto3" json:"settled,omitempty"`
+	// How often the homes of keys have changed. The sequence numbers of tasks begin with it.
+	Changes       uint32 `protobuf:"varint,5,opt,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4547,6 +4549,13 @@ func (x *StoredKeyPlacement) GetSettled() *timestamppb.Timestamp {
 		return x.Settled
 	}
 	return nil
+}
+
+func (x *StoredKeyPlacement) GetChanges() uint32 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
 }
 
 // PastPartitions is the outline of earlier placements.
@@ -5175,12 +5184,13 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x1f\n" +
 	"\vbacklog_cap\x18\x02 \x01(\x03R\n" +
 	"backlogCap\x12\x18\n" +
-	"\abacklog\x18\x03 \x01(\fR\abacklog\"\x90\x01\n" +
+	"\abacklog\x18\x03 \x01(\fR\abacklog\"\xaa\x01\n" +
 	"\x12StoredKeyPlacement\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x16\n" +
 	"\x06fewest\x18\x02 \x01(\x05R\x06fewest\x12\x12\n" +
 	"\x04most\x18\x03 \x01(\x05R\x04most\x124\n" +
-	"\asettled\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\asettled\"\x83\x01\n" +
+	"\asettled\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\asettled\x12\x18\n" +
+	"\achanges\x18\x05 \x01(\rR\achanges\"\x83\x01\n" +
 	"\x0ePastPartitions\x12)\n" +
 	"\x10write_partitions\x18\x01 \x01(\x05R\x0fwritePartitions\x120\n" +
 	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x14\n" +

@@ -8,7 +8,7 @@ import (
 
 var (
 	labels    = []string{"namespace", "queue"}
-	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, leased, dead. Exported by only one node per cluster.", append(labels, "state"), nil)
+	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, held, leased, dead. Exported by only one node per cluster.", append(labels, "state"), nil)
 	ageOf     = prometheus.NewDesc("switchyard_matching_backlog_age_seconds", "How long the oldest ready task of a queue has been ready; 0 if there is none.", labels, nil)
 	pausedOf  = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if the queue is paused.", labels, nil)
 	leftOut   = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues that are summed up as "+OtherQueues+", because there are more than matching.metric_queues.", nil, nil)
@@ -37,7 +37,7 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 		for _, s := range [...]struct {
 			name string
 			n    int64
-		}{{"ready", q.ready}, {"delayed", q.delayed}, {"leased", q.leased}, {"dead", q.dead}} {
+		}{{"ready", q.ready}, {"delayed", q.delayed}, {"held", q.held}, {"leased", q.leased}, {"dead", q.dead}} {
 			gauge(tasksOf, float64(s.n), q.namespace, q.name, s.name)
 		}
 		// The age goes on while the counts rest.

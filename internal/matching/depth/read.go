@@ -25,7 +25,7 @@ const fnRead = "matching.depth"
 
 // readVersion is that of arguments and result. Nodes of another version are refused; they are there only during an
 // upgrade.
-const readVersion = 3
+const readVersion = 4
 
 const (
 	flagPaused     = 1 // of a queue
@@ -179,7 +179,7 @@ func (p *pager) partition(key []byte, t rows.Tally) {
 		flags = flagNeedsOwner
 	}
 	p.items = append(appendKey(p.items, key), flags)
-	for _, n := range [...]int64{t.Ready, t.Delayed, t.Leased, t.Dead, t.Oldest} {
+	for _, n := range [...]int64{t.Ready, t.Delayed, t.Leased, t.Dead, t.Held, t.Oldest} {
 		p.items = binary.BigEndian.AppendUint64(p.items, uint64(n))
 	}
 }

@@ -33,6 +33,8 @@ type AddItem struct {
 	Hold rows.HoldReasons
 	// Guest says that the partition is not the home of the task's key, and accepts it because it still holds that key.
 	Guest bool
+	// Moves is how often the homes of keys have changed in the life of the queue.
+	Moves uint32
 	Seq   uint64 // result: the sequence number in the partition
 
 	// Looked says that the caller has looked up the id, and Known whether it belongs to an earlier add of the task; see
@@ -77,6 +79,10 @@ func (c *Partition) add(a *Add) {
 	}
 	if a.Placement < c.placement {
 		c.answerNow(a, ErrOldPlacement)
+		return
+	}
+	if c.tooManyKeys(a) {
+		c.answerNow(a, ErrTooManyKeys)
 		return
 	}
 	n, behind := 0, false
@@ -147,7 +153,9 @@ func (c *Partition) addOne(it *AddItem) {
 	// in the meantime.
 	loc := rows.Location{Deferred: true}
 	delayed := it.RunAt > c.wall
-	if !delayed && it.Hold == 0 {
+	couldStart := !delayed && it.Hold == 0
+	blocked := it.Ties.GetKey() != "" && c.joinKey(b, it, priority, couldStart)
+	if couldStart && !blocked {
 		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
 	}
 	c.stamp(it)
@@ -163,6 +171,10 @@ func (c *Partition) addOne(it *AddItem) {
 	c.onAdded(b, taskRef{seq, it.ID, it.Ties}, it)
 	if it.Hold != 0 {
 		c.hold(b, seq, &rows.Held{Reasons: it.Hold, At: it.RunAt})
+		return
+	}
+	if blocked {
+		c.holdForKey(b, &task{seq: seq, body: it.Body, outside: true}, taskRef{seq, it.ID, it.Ties})
 		return
 	}
 	if delayed {

@@ -63,6 +63,7 @@ func (c *Partition) newBatch() *Batch {
 // closeBatch adds the rows that each batch ends with, and the meta row.
 func (c *Partition) closeBatch(b *Batch) {
 	c.noteEnded(b)
+	c.keys.Flush(&b.Batch, c.m.UID)
 	c.noteTime(b)
 	c.storeLimit(b)
 	c.notePriorities()

@@ -74,6 +74,8 @@
 // lease_takeover.go decides how long they last after a change of owner.
 // retry_delay.go computes the delay before a failed task is retried.
 //
+// A task that waits for other tasks is held before it becomes fresh or scheduled (lifecycle.go, keys.go).
+//
 // Fresh tasks are the backlog: they have had no attempt yet, and no row beside their body. A scheduled task keeps its
 // row until it is leased, so "due" exists only in memory.
 //

@@ -26,6 +26,8 @@ var (
 	ErrDropped = errors.New("matching: partition dropped")
 	// ErrOldPlacement is the answer to an Add after a Barrier with a newer placement.
 	ErrOldPlacement = errors.New("matching: the placement has changed")
+	// ErrTooManyKeys is the answer to an Add with a new key when Limits.Keys keys have tasks.
+	ErrTooManyKeys = errors.New("matching: too many keys")
 	// ErrTooManyPolls is the answer to a Poll when Limits.WaitingPolls polls are waiting.
 	ErrTooManyPolls = errors.New("matching: too many waiting polls")
 )

@@ -42,6 +42,7 @@ func (c *Partition) fail(err error) {
 	}
 	c.returning, c.expiry.waiting, c.expiry.held = nil, nil, nil
 	c.unique.parked = nil
+	c.lines = lineReads{}
 	c.closing = true
 	// The cancellation that this may request is dropped with the other calls that were not begun: the runner breaks off
 	// all calls to other partitions anyway.
@@ -51,7 +52,7 @@ func (c *Partition) fail(err error) {
 
 // waitingRequests returns the requests that wait for tasks to become ready or to expire, or for unique values.
 func (c *Partition) waitingRequests() []AnyRequest {
-	all := slices.Concat(c.expiry.waiting, c.expiry.held, c.unique.parked)
+	all := slices.Concat(c.expiry.waiting, c.expiry.held, c.unique.parked, c.lines.requests())
 	for _, r := range c.returning {
 		all = append(all, r.request)
 	}
@@ -168,7 +169,7 @@ func (c *Partition) dismiss(ev any) {
 		for _, r := range ev.Batch.Requests {
 			c.answerNow(r, ev.Err)
 		}
-	case ReadFailed, freshTasks, scheduleRows, fetchedBodies, sweptIDs, foundValues, rows.Expired, OfferReturned, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
+	case ReadFailed, freshTasks, scheduleRows, fetchedBodies, foundLines, sweptIDs, foundValues, rows.Expired, OfferReturned, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
 		c.underWay--
 	case PollReturned:
 		c.underWay--

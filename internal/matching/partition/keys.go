@@ -1,30 +1,215 @@
 package partition
 
-import "github.com/switchyard-dev/switchyard/internal/matching/rows"
+import (
+	"fmt"
 
-// holdsKey reports whether the partition has tasks with a key, dead ones included.
-func (c *Partition) holdsKey(key string) bool { return c.keys[key].Tasks > 0 }
+	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
 
-func (c *Partition) loadKeys(stored []rows.StoredKey) {
-	c.keys = map[string]rows.KeyRow{}
-	for _, k := range stored {
-		c.keys[k.Name] = k.KeyRow
+// The last gate that a task passes is its key; package keygate has the rules. This file keeps the accounts, and puts
+// tasks into line. key_lines.go takes them out again.
+//
+// A task has a slot if it is fresh, leased, or scheduled with the mark Admitted.
+
+// keyOf returns the key of a task, or nil if it has none.
+func (c *Partition) keyOf(ties *rows.Ties) *keygate.Key {
+	if ties.GetKey() == "" {
+		return nil
+	}
+	return c.mustKey(ties.Key)
+}
+
+func (c *Partition) mustKey(name string) *keygate.Key {
+	k := c.keys.Get(name)
+	// Without the counts, neither the limit nor the order could be kept.
+	if k == nil {
+		panic(fmt.Sprintf("matching: key %q has tasks but no row in %v", name, c.id))
+	}
+	return k
+}
+
+func (c *Partition) loadKeys(from *rows.Loaded) {
+	c.keys.Load(from.Keys)
+	for i := range from.Leases {
+		c.countLease(from.Leases[i].Ties)
 	}
 }
 
-// countKey changes the number of tasks that have the key of t.
-func (c *Partition) countKey(b *Batch, t taskRef, n int) {
-	key := t.ties.GetKey()
-	if key == "" {
-		return
+// tooManyKeys reports whether an add would start a key although Limits.Keys is reached. A call is refused as a whole or
+// not at all, so that no task overtakes another one of its key.
+func (c *Partition) tooManyKeys(a *Add) (refuse bool) {
+	if c.keys.Len() < c.limits.Keys {
+		return false
 	}
-	row := c.keys[key]
-	row.Tasks += uint32(n)
-	if c.keys[key] = row; row.Tasks == 0 {
-		delete(c.keys, key)
+	for i := range a.Items {
+		it := &a.Items[i]
+		if it.Tried {
+			return false
+		}
+		key := rows.BodyKey(it.Body)
+		refuse = refuse || it.Result == NeedsLookup && len(key) > 0 && c.keys.Get(string(key)) == nil
 	}
-	b.SetKey(c.m.UID, key, &row)
+	return refuse
 }
 
-// keyChanged must be called when the body of a waiting task is rewritten.
-func (c *Partition) keyChanged(*rows.Ties) {}
+// joinKey counts a new task for its key, and completes its ties. If the task could start now, it gets a slot or is
+// blocked.
+func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bool) (blocked bool) {
+	if it.Ties.Lane = priority; c.queue.Ordered {
+		it.Ties.Lane = rows.GroupLane
+	}
+	// Between two changes of the number of partitions, a key can only go from a former home to its home.
+	epoch := 2 * it.Moves
+	if it.Guest && epoch > 0 {
+		epoch--
+	}
+	k := c.keys.Add(it.Ties, it.Seq, epoch)
+	rows.NumberBody(it.Body, it.Ties)
+	c.joinGroup(b, taskRef{it.Seq, it.ID, it.Ties})
+	if couldStart && c.keys.MayPass(k, it.Ties.Lane) {
+		c.takeKeySlot(it.Ties)
+		return false
+	}
+	return couldStart
+}
+
+// joinGroup gives a task its place in its group. A redriven task returns to the place that it had.
+func (c *Partition) joinGroup(b *Batch, t taskRef) {
+	if k := c.keyOf(t.ties); k != nil && k.Ordered() {
+		c.putInLine(b, k, t, rows.GroupPlace(t.seq))
+	}
+}
+
+func (c *Partition) putInLine(b *Batch, k *keygate.Key, t taskRef, place rows.Location) {
+	b.PutInLine(c.m.UID, k.Name, place.Position(t.seq), t.id)
+	c.keys.Joined(k, place)
+}
+
+func (c *Partition) leaveGroup(b *Batch, k *keygate.Key, seq uint64) {
+	b.DeleteFromLine(c.m.UID, k.Name, rows.GroupPlace(seq).Position(seq))
+	c.keys.Wake(k, b.number)
+}
+
+// leaveKey takes a task that has ended out of the accounts.
+func (c *Partition) leaveKey(b *Batch, t taskRef) {
+	if k := c.keyOf(t.ties); k != nil {
+		if c.keys.Change(k).Tasks--; k.Ordered() {
+			c.leaveGroup(b, k, t.seq)
+		}
+	}
+}
+
+func (c *Partition) wakeKey(b *Batch, ties *rows.Ties) {
+	if k := c.keyOf(ties); k != nil {
+		c.keys.Wake(k, b.number)
+	}
+}
+
+func (c *Partition) takeKeySlot(ties *rows.Ties) {
+	c.keys.Change(c.keyOf(ties)).Lane(ties.Lane).Admitted++
+}
+
+func (c *Partition) freeKeySlot(b *Batch, ties *rows.Ties) {
+	if k := c.keyOf(ties); k != nil {
+		c.keys.Change(k).Lane(ties.Lane).Admitted--
+		c.keys.Wake(k, b.number)
+		c.lines.inVain = 0
+	}
+}
+
+func (c *Partition) countLease(ties *rows.Ties) {
+	if k := c.keyOf(ties); k != nil {
+		k.Lane(ties.Lane).Leased++
+	}
+}
+
+func (c *Partition) endKeyLease(b *Batch, ties *rows.Ties) {
+	if k := c.keyOf(ties); k != nil {
+		k.Lane(ties.Lane).Leased--
+		c.freeKeySlot(b, ties)
+	}
+}
+
+// regainKeySlot gives a released task its slot back, so that it keeps its place, and reports whether it has one. In a
+// group the line keeps the place, and an earlier task may have been released too.
+func (c *Partition) regainKeySlot(ties *rows.Ties) bool {
+	if k := c.keyOf(ties); k == nil || k.Ordered() {
+		return false
+	}
+	c.takeKeySlot(ties)
+	return true
+}
+
+// leaveKeyState is the key's part of leaveState.
+func (c *Partition) leaveKeyState(b *Batch, t *rows.StoredTask) {
+	switch k := c.keyOf(t.Ties); {
+	case k == nil:
+	case t.State == rows.StoredFresh, t.State == rows.StoredScheduled && t.Admitted:
+		c.freeKeySlot(b, t.Ties)
+	case t.State == rows.StoredHeld && t.Held.Reasons == rows.HeldByKey:
+		c.keys.Change(k).Lane(t.Ties.Lane).Waiting--
+		if !k.Ordered() {
+			b.DeleteFromLine(c.m.UID, k.Name, t.Held.Place.Position(t.Seq))
+		}
+		c.keys.Wake(k, b.number)
+	}
+}
+
+// holdForKey lets a task without a state wait for a slot. Its body must be deferred.
+func (c *Partition) holdForKey(b *Batch, t *task, ref taskRef) {
+	k, lane := c.keyOf(ref.ties), ref.ties.Lane
+	place := rows.GroupPlace(t.seq)
+	if !k.Ordered() {
+		// A task that had a slot goes to the front.
+		place = rows.Location{Priority: lane, Pass: t.loc.Pass}
+		if t.outside {
+			_, fairKey, weight := rows.BodyShare(t.body)
+			place.Pass = k.NextPass(lane, fairKey, rows.PassIncrement(c.ready.rates.weightOf(fairKey, weight)), c.m.NextSeq)
+		}
+		c.putInLine(b, k, ref, place)
+	}
+	c.hold(b, t.seq, &rows.Held{Reasons: rows.HeldByKey, At: t.dueAt, Attempt: t.attempt, LastError: t.lastError, Place: place})
+	c.keys.Change(k).Lane(lane).Waiting++
+	c.keys.Wake(k, b.number)
+	c.stats.count(c.now, StatHeldByKey, 1)
+}
+
+// passesKey reports whether a task that has come due may become ready. If not, it is held.
+func (c *Partition) passesKey(t *task) bool {
+	if !t.outside || len(rows.BodyKey(t.body)) == 0 {
+		return true
+	}
+	b, ref := c.open(), t.ref()
+	if !c.keys.MayPass(c.keyOf(ref.ties), ref.ties.Lane) {
+		c.leaveReady(b, t)
+		c.holdForKey(b, t, ref)
+		return false
+	}
+	c.touch(t.seq)
+	c.takeKeySlot(ref.ties)
+	t.outside = false
+	b.PutSchedule(c.m.UID, t.dueAt, t.seq, &rows.Scheduled{Admitted: true, Attempt: t.attempt, Loc: t.loc, LastError: t.lastError})
+	return true
+}
+
+// sentBack puts the next ready task back into line if its key allows no further lease, and reports whether it did.
+func (c *Partition) sentBack(b *Batch, t *task, ties *rows.Ties) bool {
+	if k := c.keyOf(ties); k == nil || c.keys.MayLease(k, ties.Lane) {
+		return false
+	}
+	c.ready.pop(t, false)
+	c.leaveReady(b, t)
+	if !t.loc.Deferred {
+		c.hideFresh(t.seq, b)
+		c.rewriteBody(b, t.seq, t.body, t.loc, rows.Location{Deferred: true})
+	}
+	c.holdForKey(b, t, t.ref())
+	return true
+}
+
+// rewriteBody moves a body that is in memory. Unlike a move by the store, this works any number of times in one batch.
+func (c *Partition) rewriteBody(b *Batch, seq uint64, body []byte, from, to rows.Location) {
+	b.DeleteBody(from, c.m.UID, seq)
+	b.PutBody(to, c.m.UID, seq, body)
+}

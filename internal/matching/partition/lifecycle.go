@@ -29,32 +29,35 @@ func (t *task) ref() taskRef {
 
 // onAdded runs when a task has got its body and its id, just before it gets its first state.
 func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
-	c.countKey(b, t, 1)
 	c.claimValue(b, t, it)
 }
 
 // onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
 func (c *Partition) onLeased(b *Batch, l *heldLease) {
 	c.startClaim(b, l)
+	c.countLease(l.Ties)
 }
 
 // onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.
 func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
+	c.endKeyLease(b, l.Ties)
 }
 
 // onDied runs when a task has become dead.
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.moveClaim(b, t, rows.ClaimDead)
+	c.wakeKey(b, t.ties)
 }
 
 // onRedriven runs when a dead task has been scheduled again.
 func (c *Partition) onRedriven(b *Batch, t taskRef) {
 	c.moveClaim(b, t, rows.ClaimLive)
+	c.joinGroup(b, t)
 }
 
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
 func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
-	c.countKey(b, t, -1)
+	c.leaveKey(b, t)
 	c.releaseValue(b, t, how == rows.EndingNone)
 }
 
@@ -62,6 +65,7 @@ func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
 // it another state or erases it, in the same batch.
 func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 	c.touch(t.Seq) // for other lookups
+	c.leaveKeyState(b, t)
 	// The task is exactly as it was found, so the rows and the counts to change follow from its state. It may be in
 	// memory as well, and a read under way may still return it.
 	switch t.State {

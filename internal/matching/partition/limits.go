@@ -36,6 +36,8 @@ type Limits struct {
 	// FairnessKeys is the number of fairness keys whose passes are remembered exactly. Those of further keys are
 	// estimated. It also bounds the keys of which it is stored that they have used up their limits. Default 10,000.
 	FairnessKeys int
+	// Keys is the number of keys with tasks from which on adds with new keys are refused. Default 1,000,000.
+	Keys int
 }
 
 // WithDefaults returns l with the defaults filled in.
@@ -58,5 +60,6 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.RecentIDs, 131_072)
 	def(&l.Pollers, 1000)
 	def(&l.FairnessKeys, 10_000)
+	def(&l.Keys, 1_000_000)
 	return l
 }

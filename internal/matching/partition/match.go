@@ -2,6 +2,7 @@ package partition
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -22,11 +23,9 @@ func (c *Partition) match() {
 			break
 		}
 		c.endPoll(p)
-		c.stats.count(c.now, StatDispatched, len(p.Granted))
-		if p.sync {
-			c.stats.count(c.now, StatSyncMatched, len(p.Granted))
+		if p.reserved == 0 {
+			c.answerServed(p)
 		}
-		c.answerOnceDurable(p)
 	}
 	c.serveOffers(false)
 	c.seekAllowance()
@@ -52,6 +51,9 @@ func (c *Partition) match() {
 		}
 		clear(c.noWaits)
 		c.noWaits = c.noWaits[:0]
+	} else if len(c.noWaits) > 2*c.pollers.n {
+		// With busy keys, loading may never end, and served polls must not pile up here.
+		c.noWaits = slices.DeleteFunc(c.noWaits, func(p *Poll) bool { return !p.waiting && !p.gone })
 	}
 }
 
@@ -59,6 +61,15 @@ func (c *Partition) match() {
 // otherwise many polls could pull a whole backlog into memory while the store is slow.
 func (c *Partition) congested() bool {
 	return c.grantedBytes >= max(c.limits.WindowBytes, c.limits.PollBytes)
+}
+
+// answerServed answers a poll that has got all its tasks.
+func (c *Partition) answerServed(p *Poll) {
+	c.stats.count(c.now, StatDispatched, len(p.Granted))
+	if p.sync {
+		c.stats.count(c.now, StatSyncMatched, len(p.Granted))
+	}
+	c.answerOnceDurable(p)
 }
 
 // begun reports whether the ready tasks are known well enough to choose among them. Right after loading, some may be in
@@ -82,19 +93,21 @@ func (c *Partition) markWaiting() {
 // serve leases ready tasks to a poll until it is full or there are no more.
 func (c *Partition) serve(p *Poll) {
 	bytes := 0
-	for len(p.Granted) < p.Max && c.mayLease() {
+	for p.room() > 0 && c.mayLease() {
 		t := c.ready.peek()
 		if t == nil {
 			return
 		}
 		// If the batch is full, this closes it. That has to happen while t still counts as ready, because the lease
 		// will be in the next batch.
-		c.open()
-		// The time to live ends with the first lease. A negative time in the schedule means that a worker has had the
-		// task, and then it must not disappear between two attempts.
-		if x := rows.BodyExpiresAt(t.body); x != 0 && x <= c.early() && t.dueAt >= 0 {
+		b := c.open()
+		if c.isExpired(t) {
 			c.ready.pop(t, false)
 			c.expire(t)
+			continue
+		}
+		ties := rows.BodyTies(t.body)
+		if ties != nil && c.sentBack(b, t, ties) {
 			continue
 		}
 		// The first task is always handed out. Otherwise one that is larger than the limit would block the queue.
@@ -102,22 +115,33 @@ func (c *Partition) serve(p *Poll) {
 			return
 		}
 		bytes += len(t.body)
-		c.stats.countPriority(c.now, t.queue.priority, StatDispatched, 1)
-		if p.sync {
-			c.stats.countPriority(c.now, t.queue.priority, StatSyncMatched, 1)
-		}
 		c.ready.pop(t, true)
-		c.lease(t, p)
+		c.unready(b, t)
+		c.lease(b, t, ties, p)
+		if p.MaxPerKey > 1 {
+			c.beginRun(p, t.seq, ties)
+		}
 	}
 }
 
-// lease leases a task, which has just left the ready ones, to a poll.
-func (c *Partition) lease(t *task, p *Poll) {
-	b := c.open()
+// isExpired reports whether a task's time to live is over.
+func (c *Partition) isExpired(t *task) bool {
+	// The time to live ends with the first lease. A negative time in the schedule means that a worker has had the
+	// task, and then it must not disappear between two attempts.
+	x := rows.BodyExpiresAt(t.body)
+	return x != 0 && x <= c.early() && t.dueAt >= 0
+}
+
+// lease leases a task, which has just left its state, to a poll.
+func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
+	c.stats.countPriority(c.now, t.queue.priority, StatDispatched, 1)
+	if p.sync {
+		c.stats.countPriority(c.now, t.queue.priority, StatSyncMatched, 1)
+	}
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
 	l := &heldLease{seq: t.seq, Lease: rows.Lease{
 		Attempt: t.attempt + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
-		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: rows.BodyTies(t.body),
+		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties,
 	}}
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,
 	// and the flags show that without decoding the body.
@@ -143,7 +167,6 @@ func (c *Partition) lease(t *task, p *Poll) {
 	if t.queue.bucket != nil {
 		c.storeUsedUp(b, t.queue)
 	}
-	c.leaveReady(b, t)
 	c.m.Counts.Leased++
 	c.leases.add(l)
 	c.useSlot()
@@ -156,6 +179,14 @@ func (c *Partition) lease(t *task, p *Poll) {
 
 // leaveReady updates rows and counts for a task that is no longer ready.
 func (c *Partition) leaveReady(b *Batch, t *task) {
+	c.unready(b, t)
+	if !t.outside {
+		c.freeKeySlot(b, rows.BodyTies(t.body))
+	}
+}
+
+// unready is leaveReady for a task that keeps the slot of its key.
+func (c *Partition) unready(b *Batch, t *task) {
 	c.touch(t.seq)
 	if t.dueAt != 0 {
 		// The row stays in the schedule until now, so that the task is not lost if the partition fails before it is

@@ -3,6 +3,7 @@ package partition
 import (
 	"math/rand/v2"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/slots"
@@ -37,7 +38,8 @@ type Partition struct {
 	limitStored rows.Allowances
 	slots       *slots.Holder // nil unless the queue has a concurrency limit
 
-	keys map[string]rows.KeyRow
+	keys  keygate.Table
+	lines lineReads
 
 	win    window
 	passes passBook
@@ -123,13 +125,13 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 		c.win.readTo = rows.EndPosition
 	}
 	c.passes.load(c.limits.FairnessKeys, from.Passes, c.base)
+	c.loadKeys(&from)
 	// The runner sends the actual share with the first events.
 	c.configure(q, 1)
 	c.delays.init(0, c.limits.ScheduleWindow, from.ScheduleEmpty)
 	c.pauses.init(rows.OwnTime, c.limits.ScheduleWindow, from.ScheduleEmpty)
 	c.ids.init(c.limits.RecentIDs, from.LastID)
 	c.leases.init()
-	c.loadKeys(from.Keys)
 	c.expiry.at = from.FirstExpiry
 	c.unique.lapses = from.Lapses
 	c.stats.init(now)
@@ -148,6 +150,7 @@ func (c *Partition) configure(q Settings, share float64) {
 	if lowered {
 		c.markSpentDead()
 	}
+	c.keys.SetLimits(q.KeyLimits, c.batches)
 	c.setQueueLimit(q.Limit)
 	c.setConcurrency(q.Concurrency)
 	c.ready.setRates(q.Fairness, share)

@@ -12,6 +12,9 @@ type Poll struct {
 	Waited time.Duration
 	// Granted is the result. The partition keeps no reference to it once the poll is answered.
 	Granted []grant
+	// MaxPerKey is how many consecutive tasks of one group the poll may get; 0 means 1.
+	MaxPerKey int32
+	reserved  int32 // of Max, for such tasks while they are being read
 	// NoWait ends the poll as soon as it is certain that there is nothing for it. A poll that waits ends by CancelPoll.
 	NoWait bool
 	// Stale is a result: the poll must not go on waiting anywhere. See stale_polls.go.
@@ -23,6 +26,9 @@ type Poll struct {
 	prev, next *Poll
 	pollRoute
 }
+
+// room returns how many more tasks the poll can take.
+func (p *Poll) room() int { return p.Max - len(p.Granted) - int(p.reserved) }
 
 // grant is a task that is leased to a poll. Seq and Nonce become part of the lease token.
 type grant struct {

@@ -82,6 +82,7 @@ func (c *Partition) gotBodies(r fetchedBodies) {
 		delete(c.fetching, u.seq)
 		u.ready = true
 		t := &task{seq: u.seq, loc: u.Loc, readyAt: rows.WallTime(u.at, c.drift), dueAt: u.at, attempt: u.Attempt, lastError: u.LastError, body: c.currentBody(u.seq, r.bodies[i])}
+		t.outside = !u.Admitted
 		// Only this partition deletes bodies, so either its memory or the store is wrong. Ignoring that would lose a
 		// task silently.
 		if t.body == nil {
@@ -91,7 +92,9 @@ func (c *Partition) gotBodies(r fetchedBodies) {
 			c.markUnleasedDead(t)
 			continue
 		}
-		c.ready.pushDue(t)
+		if c.passesKey(t) {
+			c.ready.pushDue(t)
+		}
 	}
 }
 

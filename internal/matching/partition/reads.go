@@ -24,6 +24,8 @@ func Read(v rows.View, uid uint64, request any) (any, error) {
 		return viewBodies(v, uid, r)
 	case readValues:
 		return viewValues(v, uid, r)
+	case readLines:
+		return viewLines(v, uid, r)
 	case sweepIDs:
 		return viewSweep(v, uid, r)
 	case readExpired:

@@ -19,6 +19,7 @@ type task struct {
 	dueAt     int64
 	attempt   int32  // attempts so far
 	gone      bool   // removed; heaps and rings drop it when they come across it
+	outside   bool   // it has yet to pass the gate of its key
 	inc       uint32 // by how much it advances the virtual time of its key
 	lastError string
 	body      []byte // as stored

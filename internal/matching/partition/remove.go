@@ -36,6 +36,12 @@ func (c *Partition) newLookup() uint64 {
 
 // touch records that a task has changed, if a lookup may have missed that.
 func (c *Partition) touch(seq uint64) {
+	c.touchLine(seq)
+	c.touchLookups(seq)
+}
+
+// touchLookups is touch for a change after which the task may still leave the line of its key.
+func (c *Partition) touchLookups(seq uint64) {
 	if c.lookups > 0 {
 		c.touched[seq] = c.looks
 	}

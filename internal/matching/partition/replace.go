@@ -33,8 +33,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 		c.unique.replaced = map[uint64]replacedBody{}
 	}
 	c.unique.replaced[t.Seq] = replacedBody{body, b.number}
-	c.touch(t.Seq)
-	c.keyChanged(t.Ties)
+	c.touchLookups(t.Seq)
 
 	if rule := it.rule(); rule.Mode == unique.Debounce {
 		c.debounce(b, t, max(rule.Start(t.AddedAt, c.wall), t.Body.RunAt, c.wall))
@@ -58,7 +57,7 @@ func (c *Partition) debounce(b *Batch, t *waitingTask, at int64) {
 		c.hold(b, t.Seq, &t.Held)
 		return
 	}
-	t.State, t.At, t.Held = rows.StoredScheduled, at, rows.Held{}
+	t.State, t.At, t.Held, t.Admitted = rows.StoredScheduled, at, rows.Held{}, false
 	c.schedule(b, t.Seq, at, rows.Scheduled{})
 }
 
@@ -85,6 +84,10 @@ func (c *Partition) currentBody(seq uint64, read []byte) []byte {
 // trimReplaced forgets the bodies that are durable, unless a read that began earlier may still bring their tasks.
 func (c *Partition) trimReplaced() {
 	if len(c.unique.replaced) > 0 && !c.win.reading {
-		maps.DeleteFunc(c.unique.replaced, func(seq uint64, r replacedBody) bool { return r.batch <= c.durable && c.fetching[seq] == nil })
+		seen := c.durable
+		if c.lines.reading {
+			seen = c.lines.from
+		}
+		maps.DeleteFunc(c.unique.replaced, func(seq uint64, r replacedBody) bool { return r.batch <= seen && c.fetching[seq] == nil })
 	}
 }

@@ -21,20 +21,21 @@ import (
 // TestPartition_scripts runs the stories of testdata. Each begins with a queue, whose leases last 10 s, and whose tasks
 // have two attempts with a pause of 1 s between them:
 //
-//	queue [child] [grandchild] [near] [window=TASKS] [attempts=N]
+//	queue [child] [grandchild] [near] [window=TASKS] [attempts=N] [ordered]
 //
 // It has one partition. With child it has two, with grandchild three, and each step names its partition, as in
 // "parent: add a". They are in different processes unless they are near. The other command is steps, one step a line:
 //
 //	add TASK... [priority=N] [key=KEY] [weight=W] [in=TIME]
 //	add TASK... unique=VALUE [mode=MODE] [until=started] [window=TIME] [quiet=TIME] [at-most=TIME] [ttl=TIME]
-//	WORKER polls [max=N] [wait=TIME]                        a worker has one poll at a time
+//	add TASK... of=KEY                                      with a key; key= above is the fairness key
+//	WORKER polls [max=N] [wait=TIME] [per-key=N]            a worker has one poll at a time
 //	WORKER leaves                                           its poll is cancelled
 //	WORKER completes TASK, WORKER releases TASK, WORKER extends TASK
 //	WORKER fails TASK [for-good]
 //	cancel TASK
 //	redrive                                                 all dead tasks
-//	configure [limit=RATE] [key-limit=RATE] [paused]
+//	configure [limit=RATE] [key-limit=RATE] [paused] [per-key=N] [only=KEY] [skip-dead]
 //	pass TIME
 //	hold writes, hold messages                              from now on they end as the script says:
 //	write N succeeds, write N fails, write N arrives but its answer is lost
@@ -108,6 +109,7 @@ func newScript(t *testing.T, d *datadriven.TestData) *script {
 	attempts := 2
 	d.MaybeScanArgs(t, "attempts", &attempts)
 	o.Settings.MaxAttempts = int32(attempts)
+	o.Settings.Ordered = d.HasArg("ordered")
 	s.Queue = partitiontest.New(o)
 	s.Rest()
 	return s
@@ -145,6 +147,9 @@ func (s *script) counts() {
 		}
 		c := r.Observe().Counts
 		fmt.Fprintf(&s.out, "%sready %d, delayed %d, leased %d, dead %d", s.by(r), c.Ready, c.Delayed, c.Leased, c.Dead)
+		if c.Held > 0 {
+			fmt.Fprintf(&s.out, ", held %d", c.Held)
+		}
 		if s.Limits.WindowTasks > 0 {
 			inMemory, _, _ := r.InMemory()
 			fmt.Fprintf(&s.out, "; ready and in memory %d", inMemory)
@@ -268,6 +273,9 @@ func (s *script) add(r *partitiontest.Runner, a arguments) {
 		if in := a.duration(a.value["in"]); in > 0 {
 			b.RunAt = r.Wall() + int64(in)
 		}
+		if key := a.value["of"]; key != "" {
+			b.Ties = &rows.Ties{Key: key}
+		}
 		a.setUnique(&b, name, r.Wall())
 		tasks = append(tasks, b)
 	}
@@ -296,7 +304,7 @@ func (s *script) add(r *partitiontest.Runner, a arguments) {
 }
 
 func (s *script) poll(r *partitiontest.Runner, worker string, a arguments) {
-	p := &partition.Poll{Max: int(a.number("max", 1)), Identity: worker}
+	p := &partition.Poll{Max: int(a.number("max", 1)), Identity: worker, MaxPerKey: int32(a.number("per-key", 0))}
 	wait := a.duration(a.value["wait"])
 	p.NoWait, p.Until = wait == 0, r.Now()+int64(wait)
 	s.leave[worker] = func() { r.Do(partition.CancelPoll{Poll: p}) }
@@ -394,6 +402,7 @@ func (s *script) configure(a arguments) {
 		}
 		return ptr(a.number(name, 0))
 	}
+	s.Settings.KeyLimits, s.Settings.SkipDead = a.keyLimits(), slices.Contains(a.words, "skip-dead")
 	s.Settings.Paused = slices.Contains(a.words, "paused")
 	s.Settings.Fairness = partition.Fairness{Limit: rate("limit"), KeyLimit: rate("key-limit")}
 	for _, r := range s.All() {
@@ -464,7 +473,7 @@ var spaces = []struct {
 	name  string
 }{
 	{rows.SpaceIDs, "ids"}, {rows.SpaceBacklog, "backlog"}, {rows.SpaceDeferred, "deferred"}, {rows.SpaceLeases, "leases"},
-	{rows.SpaceSchedule, "schedule"}, {rows.SpaceDead, "dead"},
+	{rows.SpaceSchedule, "schedule"}, {rows.SpaceDead, "dead"}, {rows.SpaceHeld, "held"},
 }
 
 // write says which rows a write puts and deletes; nothing for one that is of no interest.

@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -17,7 +18,10 @@ type Settings struct {
 	// Concurrency limits the leases of all partitions together; nil means no limit.
 	Concurrency *int32
 	// Paused stops handing out tasks. Everything else continues.
-	Paused bool
+	Paused    bool
+	KeyLimits keygate.Limits
+	// Ordered makes each key a group, and never changes. With SkipDead, a dead task does not block its group.
+	Ordered, SkipDead bool
 	Fairness
 }
 

@@ -20,6 +20,7 @@ const (
 	StatExpired                  // tasks whose time to live ended before their first lease
 	StatLeaseExpired             // leases that ended without an answer of the worker
 	StatMerged                   // adds for which a task with the same unique value stands
+	StatHeldByKey                // tasks that had to wait for their key
 	NumStats                     // the number of stats
 )
 

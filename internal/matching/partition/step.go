@@ -42,6 +42,9 @@ func (c *Partition) Step(ev any) {
 	case foundValues:
 		c.gotValues(ev)
 		return
+	case foundLines:
+		c.gotLines(ev)
+		return
 	case sweptIDs:
 		c.gotSweep(ev)
 		return
@@ -82,7 +85,7 @@ func (c *Partition) Step(ev any) {
 		}
 		return
 	}
-	if !c.waitsForValues(ev) && !c.waitsForExpiry(ev) {
+	if !c.waitsForValues(ev) && !c.waitsForLines(ev) && !c.waitsForExpiry(ev) {
 		c.handle(ev)
 	}
 }
@@ -182,6 +185,7 @@ func (c *Partition) Ready(w *Work) {
 // tick does what is due because of the time alone.
 func (c *Partition) tick() {
 	c.noteNow()
+	c.resumeAskers()
 	c.startExpiry()
 	c.expireLeases()
 	c.promote()
@@ -200,6 +204,7 @@ func (c *Partition) tick() {
 func (c *Partition) plan() {
 	c.planFresh()
 	c.planValues()
+	c.planLines()
 	c.planExpiry()
 	for _, s := range [...]*scheduleIndex{&c.delays, &c.pauses} {
 		if s.wantsRead(c.inFlight+len(c.pending) == 0) {
@@ -212,7 +217,7 @@ func (c *Partition) plan() {
 // loading reports whether the store may have ready tasks that are about to be read into memory, or tasks are held
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
-	return c.freshComing() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() || c.successorComing() ||
+	return c.freshComing() || c.linesMoving() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() || c.successorComing() ||
 		(c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.scheduleNow(&c.pauses))) && c.roomForDue()
 }
 

@@ -71,7 +71,7 @@ func SetPlacement(q *v1.StoredQueue, write int32, backlog []byte, limit, now int
 	q.PastPartitions = append(past, &v1.PastPartitions{WritePartitions: old.Partitions, Reach: old.Reach})
 	if write != q.GetWritePartitions() {
 		keys := KeyPlacementOf(q, now).Resize(next.Version, write)
-		q.KeyPlacement = &v1.StoredKeyPlacement{Version: keys.Version, Fewest: keys.Fewest, Most: keys.Most}
+		q.KeyPlacement = &v1.StoredKeyPlacement{Version: keys.Version, Fewest: keys.Fewest, Most: keys.Most, Changes: q.GetKeyPlacement().GetChanges() + 1}
 	}
 	q.WritePartitions, q.Placement = write, next
 	return true

@@ -52,7 +52,7 @@ func overtake(q *v1.StoredQueue, r Revision, now int64) (err error) {
 	// The lost placements are unknown, so any partition may have any id.
 	all := max(old.partitions, r.partitions)
 	q.PastPartitions = []*v1.PastPartitions{{WritePartitions: all, Reach: all}}
-	q.KeyPlacement = &v1.StoredKeyPlacement{Version: version, Fewest: 1, Most: all}
+	q.KeyPlacement = &v1.StoredKeyPlacement{Version: version, Fewest: 1, Most: all, Changes: q.GetKeyPlacement().GetChanges() + 1}
 	if Managed(q) {
 		q.ScalingState, err = scaling.Widen(q.GetScalingState(), r.partitions, version)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"log/slog"
+	"slices"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -36,7 +37,8 @@ type Job struct {
 	// Report is filled in.
 	Report *v1.RepairReport
 
-	meta rows.Meta // as last written; before that, only the fields that fence
+	keys rows.KeyCensus // of the last pass
+	meta rows.Meta      // as last written; before that, only the fields that fence
 }
 
 // ReadPage answers Job.ReadPage.
@@ -66,7 +68,8 @@ func (j *Job) Check() error {
 	after, err := j.ReadMeta()
 	if j.Report.CountsChecked = bytes.Equal(before, after); j.Report.CountsChecked {
 		_, findings := census.Correct(j.Partition.Key(), before, j.Now)
-		j.report(findings)
+		ofKeys, _ := j.keys.Correct(j.meta.UID)
+		j.report(append(findings, ofKeys...))
 	}
 	return err
 }
@@ -103,7 +106,25 @@ func (j *Job) Fix() error {
 	j.log(findings)
 	j.report(findings)
 	j.Report.CountsChecked = clean
+	if clean {
+		if err := j.fixKeys(); err != nil {
+			return err
+		}
+	}
 	return j.write(nil)
+}
+
+// fixKeys makes the rows of keys agree with the last pass.
+func (j *Job) fixKeys() error {
+	findings, changes := j.keys.Correct(j.meta.UID)
+	j.log(findings)
+	j.report(findings)
+	for some := range slices.Chunk(changes, j.PageRows) {
+		if err := j.write(some); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // begin returns the meta row, or nil if the job is over.
@@ -127,10 +148,12 @@ func (j *Job) begin() ([]byte, error) {
 // pass reads all pages. clean says that none of them had a finding.
 func (j *Job) pass(freeSeq uint64, each func(*rows.Page) error) (census rows.Census, clean bool, err error) {
 	page := rows.Page{Next: rows.Check{UID: j.meta.UID, Rows: j.PageRows, Now: j.Now, FreeSeq: freeSeq}}
+	j.keys = rows.KeyCensus{}
 	for clean = true; err == nil && !page.Last; {
 		if page, err = j.read(page.Next); err == nil && len(page.Findings) > 0 {
 			clean, err = false, each(&page)
 		}
+		j.keys.Add(page.Keys)
 	}
 	j.Report.Rows = page.Next.Census.Rows
 	return page.Next.Census, clean, err

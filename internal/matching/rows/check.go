@@ -31,6 +31,7 @@ type Page struct {
 	Findings []Finding
 	// Changes fix the findings. They must be written together, and before the next page is read.
 	Changes []Change
+	Keys    []KeyFact
 	Next    Check
 	Last    bool
 }
@@ -92,6 +93,8 @@ var steps = []struct {
 	{"ids", SpaceIDs, (*checker).id},
 	{"claims", SpaceClaims, (*checker).claim},
 	{"lapses", SpaceLapses, (*checker).lapse},
+	{"lines", SpaceLines, (*checker).line},
+	{"keys", SpaceKeys, (*checker).key},
 	{"ended", SpaceEnded, (*checker).bookkeeping},
 	{"passes", SpacePasses, (*checker).bookkeeping},
 	{"clock", SpaceClock, (*checker).bookkeeping},

@@ -93,6 +93,8 @@ func (c *checker) body(key, value []byte) {
 	case !indexed:
 		c.report(fmt.Sprintf("task %v cannot be found by its id", t.ID), "rebuild the index")
 		c.set(SpaceIDs, AppendIDKey(nil, c.UID, t.ID), (&IDRow{Seq: seq, AddedAt: t.AddedAt, Loc: loc}).Append(nil))
+	case t.Ties.GetKey() != "":
+		c.keyed(&t, loc, seq)
 	}
 }
 

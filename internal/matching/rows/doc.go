@@ -12,7 +12,8 @@
 //	when      uid seq                     the time under which the task is in schedule
 //	dead      uid seq                     a dead task: attempts, error, time of death
 //	held      uid seq                     a task that waits for other tasks: reasons, attempt, last error
-//	keys      uid key                     how many tasks a key has
+//	keys      uid key                     how many tasks a key has, and how many of them have slots
+//	lines     uid key lane pass seq       the id of a task that stands in the line of its key
 //	claims    uid key value kind seq      a task or a window with a unique value
 //	lapses    uid time claim              a window to delete, or an ended task whose successor may run
 //	ids       uid task-id                 sequence number by task id; how the task ended

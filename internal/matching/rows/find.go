@@ -29,9 +29,10 @@ type StoredTask struct {
 	Key   string
 	State storedState
 	// At is the time of a scheduled task, as in its key; see OwnTime.
-	At   int64
-	Ties *Ties
-	Held Held // the row of a held task
+	At       int64
+	Ties     *Ties
+	Admitted bool // as in the row of a scheduled task
+	Held     Held // the row of a held task
 	// Changed is a result. The partition sets it if the task has changed since it was found, and leaves the task
 	// alone. The caller then looks it up again.
 	Changed bool
@@ -155,7 +156,7 @@ func (f *Found) findState(v View, uid uint64) error {
 		if err := s.Decode(value); err != nil {
 			return err
 		}
-		f.Attempt, f.LastError = s.Attempt, s.LastError
+		f.Attempt, f.LastError, f.Admitted = s.Attempt, s.LastError, s.Admitted
 		return nil
 	}
 	if value, ok, err := v.Get(SpaceDead, key); err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 // Loaded is what a new owner of a partition starts from. Tasks are not part of it: they are read later, and only as
-// many as fit into memory, so that loading takes the same time for every backlog.
+// many as fit into memory, so that loading takes the same time for every backlog, apart from its keys.
 type Loaded struct {
 	Meta   Meta
 	Leases []StoredLease

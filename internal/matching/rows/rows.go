@@ -26,13 +26,14 @@ const (
 	SpaceKeys     keyspace.Space = 0x1e
 	SpaceClaims   keyspace.Space = 0x36
 	SpaceLapses   keyspace.Space = 0x37
+	SpaceLines    keyspace.Space = 0x30
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
 // in each of them, so a new space must be added here or its rows outlive their partition.
 var PartitionSpaces = []keyspace.Space{
 	SpaceBacklog, SpaceDeferred, SpaceSchedule, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
-	SpaceExpiry, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses,
+	SpaceExpiry, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses, SpaceLines,
 }
 
 // Every value that is more than a number starts with the version of its format. A row is written in the lowest
@@ -41,7 +42,7 @@ const (
 	// FormatV1 is the only version of most rows.
 	FormatV1 = 1
 	// formatV2 extends version 1 of three rows: leases and ids add the pass of a location in the backlog, bodies
-	// add priority, fairness key and weight.
+	// add priority, fairness key and weight. In the schedule, it marks a task as admitted.
 	formatV2 = 2
 	// formatV3 adds the size of the body to version 2 of a lease, and ties to version 2 of a body.
 	formatV3 = 3

@@ -215,7 +215,7 @@ func waitingScheduled(v View, uid, before uint64, limit int, tasks []StoredTask)
 		}
 		// Removing a task also changes the row of its id, but the schedule knows tasks only by sequence number. The id
 		// is in the body.
-		t.Loc, t.ErrorSize = s.Loc, len(s.LastError)
+		t.Loc, t.ErrorSize, t.Admitted = s.Loc, len(s.LastError), s.Admitted
 		if _, bad = t.readBody(v, uid); bad != nil {
 			return false
 		}

@@ -119,14 +119,20 @@ func (l *Lease) decode(b []byte) error {
 
 // Scheduled is a row of the space schedule: a task that waits for a time, which is in the key.
 type Scheduled struct {
-	Attempt   int32 // attempts so far; 0 for a task that was delayed when it was added
+	Attempt int32 // attempts so far; 0 for a task that was delayed when it was added
+	// Admitted says that the task is due and has a slot of its key.
+	Admitted  bool
 	Loc       Location
 	LastError string
 }
 
 // Append appends the stored form of s.
 func (s *Scheduled) Append(b []byte) []byte {
-	b = append(b, FormatV1, s.Loc.byte())
+	version := byte(FormatV1)
+	if s.Admitted {
+		version = formatV2
+	}
+	b = append(b, version, s.Loc.byte())
 	b = binary.AppendUvarint(b, uint64(s.Attempt))
 	return appendString(b, s.LastError)
 }
@@ -135,7 +141,8 @@ func (s *Scheduled) Append(b []byte) []byte {
 func (s *Scheduled) Decode(b []byte) error {
 	*s = Scheduled{}
 	r := Reader{Rest: b}
-	if r.Byte() != FormatV1 {
+	version := r.Byte()
+	if s.Admitted = version == formatV2; !s.Admitted && version != FormatV1 {
 		return Corrupt("schedule")
 	}
 	s.Loc = locationOf(r.Byte())

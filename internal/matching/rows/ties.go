@@ -13,6 +13,8 @@ type Ties struct {
 	Flags  TieFlags
 	// Sequence grows with each task of the key. The partition sets it when it adds the task.
 	Sequence uint64
+	// Lane is the task's lane within its key: its priority, or GroupLane in an ordered queue. The partition sets it too.
+	Lane uint8
 }
 
 // TieFlags are options of a task's ties. Their bits are on disk.
@@ -47,16 +49,16 @@ func (t *Ties) Has(f TieFlags) bool { return t != nil && t.Flags&f != 0 }
 
 // Append appends the stored form of t.
 func (t *Ties) Append(b []byte) []byte {
-	// These two have fixed places, for SetBodySequence and BodyKey.
+	// These have fixed places, for NumberBody and BodyKey.
 	b = binary.BigEndian.AppendUint64(b, t.Sequence)
-	b = append(append(b, byte(len(t.Key))), t.Key...)
+	b = append(append(b, t.Lane, byte(len(t.Key))), t.Key...)
 	b = appendString(b, t.Unique)
 	b = binary.AppendUvarint(b, uint64(t.Flags))
 	return b
 }
 
 func readTies(r *Reader) *Ties {
-	t := &Ties{Sequence: r.U64()}
+	t := &Ties{Sequence: r.U64(), Lane: min(r.Byte(), MaxPriority)}
 	t.Key = string(r.Bytes(int(r.Byte())))
 	t.Unique = r.str()
 	t.Flags = TieFlags(r.uvarint())
@@ -86,9 +88,13 @@ func BodyKey(body []byte) []byte {
 		return nil
 	}
 	r := atTies(body)
-	r.U64()
+	r.Bytes(8 + 1)
 	return r.Bytes(int(r.Byte()))
 }
 
-// SetBodySequence changes Ties.Sequence in place, in a body that has ties.
-func SetBodySequence(body []byte, n uint64) { binary.BigEndian.PutUint64(atTies(body).Rest, n) }
+// NumberBody copies the sequence number and the lane of t into a body that has ties.
+func NumberBody(body []byte, t *Ties) {
+	at := atTies(body).Rest
+	binary.BigEndian.PutUint64(at, t.Sequence)
+	at[8] = t.Lane
+}

@@ -1,0 +1,232 @@
+package partition
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Tasks leave the lines of their keys after a read of the store. One read is under way at a time, and serves many keys.
+// A key takes part once the change that woke it is durable. Tasks that have changed since are read again.
+
+// lineReads is the state of these reads.
+type lineReads struct {
+	reading bool
+	from    uint64 // the newest durable batch when that read began
+	done    uint64 // how many have ended
+	inVain  int    // how many in a row have moved no task
+	// changed has the tasks whose last change a read may miss, with a batch that is no earlier than that change.
+	changed map[uint64]uint64
+	// runs wait for a read, or are part of the one under way; see key_runs.go.
+	runs []groupRun
+	// askers are requests that wait until slots have been handed on.
+	askers []asker
+}
+
+type asker struct {
+	request AnyRequest
+	until   uint64 // a value of done
+}
+
+const (
+	// lineTasks bounds the tasks that one read asks for, and keyTasks those of one key.
+	lineTasks = 1024
+	keyTasks  = 256
+	// patience is for how many reads a request waits, in a partition where they never stop. It covers the writes that
+	// were under way when the request came, and a repetition.
+	patience = 8
+)
+
+// readLines asks for the fronts of some lines: first for runs, then for keys.
+type readLines struct {
+	reads []rows.LineRead
+	keys  []*keygate.Key // only for the partition to look into
+	bytes int
+}
+
+// foundLines answers readLines. It has fewer lines than were asked for if they were too large.
+type foundLines struct {
+	readLines
+	lines [][]rows.InLine
+}
+
+func viewLines(v rows.View, uid uint64, r readLines) (foundLines, error) {
+	out := foundLines{r, make([][]rows.InLine, 0, len(r.reads))}
+	for i := 0; i < len(r.reads) && r.bytes > 0; i++ {
+		line, err := r.reads[i].Read(v, uid, &r.bytes)
+		if err != nil {
+			return out, err
+		}
+		out.lines = append(out.lines, line)
+	}
+	return out, nil
+}
+
+func (c *Partition) linesBusy() bool {
+	return c.lines.reading || len(c.lines.runs) > 0 || c.keys.Queued() && !c.closing
+}
+
+// linesMoving reports whether a task may be about to get a free slot. A stream of adds to blocked groups causes
+// reads too, and must not keep polls waiting.
+func (c *Partition) linesMoving() bool { return c.linesBusy() && c.lines.inVain < patience }
+
+// touchLine records a change of a task for the reads of lines.
+func (c *Partition) touchLine(seq uint64) {
+	// Otherwise, the next read begins when this change is durable.
+	if c.linesBusy() {
+		if c.lines.changed == nil {
+			c.lines.changed = map[uint64]uint64{}
+		}
+		c.lines.changed[seq] = c.batches + 1 // the change may not have opened its batch yet
+	}
+}
+
+// planLines asks for a read if keys or polls are waiting for one.
+func (c *Partition) planLines() {
+	s := &c.lines
+	// Raising a limit can release a million tasks, faster than they can be written.
+	if !c.linesBusy() || s.reading || c.pendingBytes > c.limits.PendingBytes {
+		return
+	}
+	durable := c.durable
+	// A batch that stays empty is never written.
+	if c.inFlight+len(c.pending) == 0 {
+		durable = math.MaxUint64
+	}
+	r, tasks := readLines{bytes: c.limits.PollBytes}, 0
+	for _, run := range s.runs {
+		if run.batch > durable || tasks >= lineTasks {
+			break
+		}
+		r.reads, tasks = append(r.reads, run.read(c.queue.SkipDead)), tasks+run.tasks
+	}
+	// Keys have a share of their own, so that runs cannot crowd them out.
+	for tasks = 0; tasks < lineTasks && !c.closing; {
+		k, read := c.keys.Next(durable)
+		if k == nil {
+			break
+		}
+		read.Tasks, read.SkipDead = min(read.Tasks, keyTasks), c.queue.SkipDead
+		r.reads, r.keys, tasks = append(r.reads, read), append(r.keys, k), tasks+read.Tasks
+	}
+	maps.DeleteFunc(s.changed, func(_, batch uint64) bool { return batch <= durable })
+	// If all keys have turned out to need nothing, an empty read brings the turn in which those who waited are answered.
+	if len(r.reads) > 0 || !c.linesBusy() {
+		s.reading, s.from, c.reads = true, c.durable, append(c.reads, r)
+	}
+}
+
+func (c *Partition) gotLines(r foundLines) {
+	if !c.ended() {
+		return
+	}
+	s, held := &c.lines, c.m.Counts.Held
+	runs := min(len(r.reads)-len(r.keys), len(r.lines))
+	for i, line := range r.lines[:runs] {
+		c.finishRun(s.runs[i], line)
+	}
+	s.runs = slices.Delete(s.runs, 0, runs)
+	for i, k := range r.keys {
+		current := runs+i < len(r.lines) && c.advanceLine(k, r.lines[runs+i], func(t *rows.InLine) bool { return c.admit(k, t) })
+		if again := c.keys.Done(k); again || !current {
+			c.keys.Wake(k, c.batches)
+		}
+	}
+	s.reading = false
+	s.done++
+	switch {
+	case !c.linesBusy():
+		s.inVain, s.changed = 0, nil
+	case c.m.Counts.Held < held:
+		s.inVain = 0
+	case len(r.keys) < lineTasks: // behind a full read, there may be keys that have waited all along
+		s.inVain++
+	}
+}
+
+// advanceLine hands the tasks at the front of a line to take, until that refuses one or the line is blocked. It reports
+// whether the read was still current.
+func (c *Partition) advanceLine(k *keygate.Key, line []rows.InLine, take func(*rows.InLine) bool) bool {
+	for i := range line {
+		t := &line[i]
+		if _, changed := c.lines.changed[t.Seq]; changed {
+			return false
+		}
+		if t.Body != nil {
+			t.Body = c.currentBody(t.Seq, t.Body)
+		}
+		if t.Dead && c.queue.SkipDead {
+			c.leaveGroup(c.open(), k, t.Seq)
+		} else if t.Body == nil || !take(t) {
+			// Whatever ends the wait of this task wakes the key.
+			break
+		}
+	}
+	return true
+}
+
+// admit gives the first task in line a slot and makes it ready, if there is still room.
+func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
+	if c.keys.Room(k, t.Ties.Lane) == 0 {
+		return false
+	}
+	b, h := c.open(), &t.Held
+	c.takeKeySlot(t.Ties)
+	c.leaveState(b, &t.StoredTask)
+	c.keys.Reached(k, h.Place)
+	// The backlog cannot record attempts, and its reads would ignore a task that has only just left it.
+	if _, hidden := c.removedFresh[t.Seq]; hidden || t.Started() || h.Attempt > 0 {
+		u := c.schedule(b, t.Seq, c.scheduleNow(c.scheduleOf(h.At)), rows.Scheduled{Admitted: true, Attempt: h.Attempt, LastError: h.LastError})
+		u.size = int32(t.Size)
+		return true
+	}
+	// Unlike the schedule, the backlog keeps priority and fairness among any number of ready tasks.
+	priority, fairKey, weight := rows.BodyShare(t.Body)
+	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, fairKey, weight)}
+	c.rewriteBody(b, t.Seq, t.Body, t.Loc, loc)
+	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc})
+	c.m.Count(priority, 1)
+	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: t.Body, batch: b.number}, fairKey, weight)
+	return true
+}
+
+// waitsForLines holds back a question about the tasks of the partition while slots are being handed on. Otherwise a key
+// would seem to be stuck right after one of its tasks was completed.
+func (c *Partition) waitsForLines(ev any) bool {
+	if !c.linesMoving() {
+		return false
+	}
+	_, asks := ev.(*Describe)
+	if b, ok := ev.(*Barrier); ok {
+		asks = b.Placement == 0
+	}
+	if asks {
+		c.lines.askers = append(c.lines.askers, asker{ev.(AnyRequest), c.lines.done + patience})
+	}
+	return asks
+}
+
+// resumeAskers takes up the requests that waitsForLines has held back for long enough.
+func (c *Partition) resumeAskers() {
+	for s := &c.lines; len(s.askers) > 0 && (!c.linesMoving() || s.askers[0].until <= s.done); {
+		if r := s.askers[0].request; !c.waitsForExpiry(r) {
+			c.handle(r)
+		}
+		s.askers[0], s.askers = asker{}, s.askers[1:]
+	}
+}
+
+// requests returns the requests that wait for a read of lines, each once.
+func (s *lineReads) requests() (all []AnyRequest) {
+	for _, run := range s.runs {
+		all = append(all, run.poll)
+	}
+	for _, a := range s.askers {
+		all = append(all, a.request)
+	}
+	// The runs of a poll are next to each other.
+	return slices.Compact(all)
+}

@@ -1,0 +1,89 @@
+package partition
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// A poll may get a run of consecutive tasks of one group. Only the head is ever ready, so no other poll can come
+// between them. The poll that leases it keeps room for the rest, and is answered when they have been read.
+
+// groupRun is a run of which only the head has been leased so far.
+type groupRun struct {
+	poll  *Poll
+	key   *keygate.Key
+	head  *heldLease
+	tasks int    // how many more it may have
+	batch uint64 // its read begins when this batch is durable
+}
+
+func (r groupRun) read(skipDead bool) rows.LineRead {
+	return rows.LineRead{Key: r.key.Name, Lane: rows.GroupLane, Low: r.key.Lanes.Low, Head: r.head.seq, Tasks: r.tasks, SkipDead: skipDead}
+}
+
+// beginRun reserves room in a poll for the tasks behind the one that it has just been given.
+func (c *Partition) beginRun(p *Poll, seq uint64, ties *rows.Ties) {
+	k := c.keyOf(ties)
+	if k == nil || !k.Ordered() {
+		return
+	}
+	if n := min(int(p.MaxPerKey)-1, p.room(), c.keys.Followers(k)); n > 0 {
+		p.reserved += int32(n)
+		c.lines.runs = append(c.lines.runs, groupRun{p, k, c.leases.bySeq[seq], n, c.batches})
+	}
+}
+
+// finishRun leases the tasks that were found behind the head, as far as they may start.
+func (c *Partition) finishRun(r groupRun, line []rows.InLine) {
+	p, room := r.poll, c.limits.PollBytes
+	for i := range p.Granted {
+		room -= len(p.Granted[i].Body)
+	}
+	// If the lease of the head has ended already, the group may have gone on to another poll.
+	if c.leases.bySeq[r.head.seq] == r.head && !c.queue.Paused && !c.closing {
+		c.advanceLine(r.key, line, func(t *rows.InLine) bool {
+			room -= len(t.Body)
+			return room >= 0 && c.keys.Followers(r.key) > 0 && c.leaseFollower(p, t)
+		})
+	}
+	if p.reserved -= int32(r.tasks); p.reserved == 0 {
+		c.answerServed(p)
+	}
+}
+
+// leaseFollower leases a held task, under the same conditions as a ready one.
+func (c *Partition) leaseFollower(p *Poll, f *rows.InLine) bool {
+	t := &task{seq: f.Seq, loc: f.Loc, readyAt: f.AddedAt, dueAt: f.Held.At, attempt: f.Held.Attempt, lastError: f.Held.LastError, body: f.Body}
+	b := c.open()
+	if !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.charge(t) {
+		return false
+	}
+	c.takeKeySlot(f.Ties)
+	c.leaveState(b, &f.StoredTask)
+	c.lease(b, t, f.Ties, p)
+	return true
+}
+
+// charge takes the tokens and the turn for a task that is handed out without having been ready. It reports whether the
+// rate limits allow that.
+func (q *readyQueue) charge(t *task) bool {
+	priority, key, weight := rows.BodyShare(t.body)
+	k := q.share(t, priority, key, weight)
+	if b := q.bucketOf(k); b != nil {
+		if ok, _ := b.ready(q.now); !ok {
+			return false
+		}
+	}
+	if q.limit != nil {
+		if ok, _ := q.limit.ready(q.now); !ok {
+			return false
+		}
+		q.limit.use()
+	}
+	if k.bucket != nil {
+		k.bucket.take()
+	}
+	k.served = max(k.served, q.lanes[priority].base) + uint64(t.inc)
+	q.refresh(k)
+	return true
+}
