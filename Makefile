@@ -117,7 +117,7 @@ process: ## Process tests: kill -9, torn log, full disk, vanished workers
 .PHONY: deep
 deep: ## The long forms of explorations, simulations and crash tests
 	@scripts/test.sh -count=1 -timeout 0 ./internal/matching/keyhome ./internal/shard ./internal/shard/engine/raftengine ./internal/shard/engine/wal \
-		./internal/shard/storage ./internal/shard/storage/transferrpc ./internal/measure/simulate/balance ./internal/test/crashtest ./examples -deep
+		./internal/shard/storage ./internal/shard/storage/transferrpc ./internal/measure/simulate/balance ./internal/test/crashtest ./internal/matching/delivery ./examples -deep
 	@scripts/test.sh -count=1 -timeout 0 -run TestKeys_underLoad ./internal/matching -deep
 
 # Faults, in long: make chaos SEED=7 RUNS=10 SCENARIO="kill stale". SCENARIO=store is the store in one

@@ -27,6 +27,7 @@ var (
 	ErrTaskAlreadyCompleted = sentinel(reason.TaskAlreadyCompleted, "the task is already completed")
 	ErrTaskCancelled        = sentinel(reason.TaskCancelled, "the task was cancelled")
 	ErrTaskExpired          = sentinel(reason.TaskExpired, "the task has expired")
+	ErrTaskMoved            = sentinel(reason.TaskMoved, "the task was moved to another queue")
 	ErrTaskDead             = sentinel(reason.TaskDead, "the task is dead")
 	ErrPayloadTooLarge      = sentinel(reason.PayloadTooLarge, "the payload is too large")
 	ErrDiskFull             = sentinel(reason.DiskFull, "the disks of the store are nearly full")

@@ -83,7 +83,7 @@ func (r *results) init(w *Worker) {
 	}
 	setUp(&r.complete, "complete", r.callTokens(v1.TaskService_CompleteTasks_FullMethodName), ErrTaskAlreadyCompleted)
 	// Once failed or released, the token is one of an older attempt.
-	setUp(&r.fail, "fail", r.callFail, ErrLeaseLost, ErrTaskDead)
+	setUp(&r.fail, "fail", r.callFail, ErrLeaseLost, ErrTaskDead, ErrTaskMoved)
 	setUp(&r.releases, "release", r.callTokens(v1.TaskService_ReleaseTasks_FullMethodName), ErrLeaseLost)
 }
 

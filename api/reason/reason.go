@@ -45,6 +45,8 @@ const (
 	TaskCancelled = "TASK_CANCELLED"
 	// TaskExpired: the task was dropped because its time to live ended.
 	TaskExpired = "TASK_EXPIRED"
+	// TaskMoved: the task was moved to another queue.
+	TaskMoved = "TASK_MOVED"
 	// TaskDead: the task has failed permanently.
 	TaskDead = "TASK_DEAD"
 	// LeaseLost: the lease has expired, or the token belongs to an earlier
@@ -228,6 +230,7 @@ var table = []struct {
 	{TaskAlreadyCompleted, codes.FailedPrecondition},
 	{TaskCancelled, codes.FailedPrecondition},
 	{TaskExpired, codes.FailedPrecondition},
+	{TaskMoved, codes.FailedPrecondition},
 	{TaskDead, codes.FailedPrecondition},
 	{LeaseLost, codes.FailedPrecondition},
 	{InvalidLeaseToken, codes.InvalidArgument},

@@ -20,6 +20,7 @@ func settingsOf(q *v1.StoredQueue) partition.Settings {
 	c := q.GetConfig()
 	s := partition.DefaultSettings()
 	s.Paused = q.GetPaused()
+	s.DeadLetterQueue = c.GetDeadLetterQueue()
 	if d := c.GetLeaseTime().AsDuration(); d > 0 {
 		s.LeaseTime = d
 	}

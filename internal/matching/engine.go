@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/alarm"
 	"github.com/switchyard-dev/switchyard/internal/matching/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -96,6 +97,8 @@ type Engine struct {
 	endForwards context.CancelFunc
 	workers     sync.WaitGroup // of loads and changes of ownership
 	changed     chan struct{}  // ownership may have changed
+	alarms      *alarm.Clock
+	pages       chan struct{} // has an element for each page of an errand; see withPage
 
 	mu       sync.Mutex
 	runners  map[routing.Partition]*runner
@@ -140,7 +143,7 @@ func New(o Options) (*Engine, error) {
 	o.Limits = o.Limits.WithDefaults()
 	o.Forwarding = o.Forwarding.WithDefaults()
 	e := &Engine{
-		options: o, changed: make(chan struct{}, 1),
+		options: o, changed: make(chan struct{}, 1), pages: make(chan struct{}, pagesAtOnce),
 		runners: map[routing.Partition]*runner{}, deleting: map[routing.Partition]struct{}{}, fixing: map[routing.Partition]bool{},
 		seed:        rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		janitorStop: make(chan struct{}), janitorDone: make(chan struct{}),
@@ -182,6 +185,8 @@ func New(o Options) (*Engine, error) {
 			return nil, fmt.Errorf("matching: metrics: %w", err)
 		}
 	}
+	e.alarms = alarm.New(alarm.Options{Router: e.router, Logger: e.log, Owns: e.owns, Load: e.wakeUp})
+	e.background(e.alarms.Run)
 	e.background(m.Run)
 	go e.janitor()
 	return e, nil

@@ -59,7 +59,7 @@ func (e *Engine) makeRoom(wanted routing.Partition) bool {
 		}
 		r := resident{id: id}
 		// A partition below the root offers its tasks only while it is in memory.
-		if o.waiting.Load() == 0 && !o.leased.Load() && (id.Number == 0 || !o.working.Load()) {
+		if o.waiting.Load() == 0 && !o.leased.Load() && !o.dueSoon() && (id.Number == 0 || !o.working.Load()) {
 			o.mu.Lock()
 			r.unused = time.Duration(now - max(o.lastUsed, o.polledAt.Load()))
 			o.mu.Unlock()

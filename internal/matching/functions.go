@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/alarm"
 	"github.com/switchyard-dev/switchyard/internal/matching/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/repair"
@@ -26,6 +27,7 @@ const (
 func RegisterFunctions(reg *storage.Registry) {
 	queues.RegisterFunctions(reg)
 	depth.RegisterFunctions(reg)
+	alarm.RegisterFunctions(reg)
 	reg.RegisterVersioned(fnTake, take, queues.KnownArgs)
 	reg.RegisterVersioned(fnWrite, write, knownWrite)
 	reg.RegisterVersioned(fnDrop, drop, knownWrite)

@@ -271,7 +271,7 @@ func (e *Engine) askFormerHome(ctx context.Context, id routing.Partition, items 
 	now := e.early()
 	return viewStored(ctx, e, id, func(v *storage.View, uid uint64) (found []int, err error) {
 		for _, i := range indices {
-			if ok, err := storedID(v, uid, items[i].ID, now); err != nil {
+			if ok, err := storedID(v, uid, items[i].ID, items[i].LookupTime(now)); err != nil {
 				return nil, err
 			} else if ok {
 				found = append(found, i)

@@ -27,6 +27,8 @@ type metrics struct {
 	scale      *prometheus.GaugeVec
 	scales     *prometheus.CounterVec
 	noRoom     prometheus.Counter
+	messages   *prometheus.CounterVec
+	stuck      prometheus.Gauge
 }
 
 var statNames = [partition.NumStats]string{
@@ -34,13 +36,14 @@ var statNames = [partition.NumStats]string{
 	partition.StatFailed: "failed", partition.StatDead: "dead", partition.StatExpired: "expired", partition.StatLeaseExpired: "lease_expired",
 	partition.StatMerged:    "merged",
 	partition.StatHeldByKey: "held_by_key",
+	partition.StatMoved:     "moved",
 }
 
 func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 	queue := []string{"namespace", "queue"}
 	m := &metrics{
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_tasks_total",
-			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired, held_by_key."}, append(queue, "event")),
+			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired, held_by_key, moved."}, append(queue, "event")),
 		polls: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "switchyard_matching_waiting_polls",
 			Help: "Polls that are waiting for a task."}, queue),
 		batchOps: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_rows",
@@ -61,6 +64,10 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 			Help: "Partitions of queues with managed scaling: read, write, target, shadow (the target in shadow mode). Only on the node that owns the root."}, append(queue, "count")),
 		scales: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_partition_changes_total",
 			Help: "Changes of partition counts by managed scaling."}, queue),
+		messages: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_outbox_messages_total",
+			Help: "Messages between partitions by result: delivered, returned (a moved task whose queue is gone), dropped (any other that cannot be delivered)."}, []string{"result"}),
+		stuck: prometheus.NewGauge(prometheus.GaugeOpts{Name: "switchyard_matching_outbox_stuck",
+			Help: "Destinations to which a partition has been unable to pass tasks or messages for 30 seconds. The log names them."}),
 		noRoom: prometheus.NewCounter(prometheus.CounterOpts{Name: "switchyard_matching_adds_without_room_total",
 			Help: "Requests to add tasks that were rejected because the disks of the store are nearly full."}),
 	}
@@ -68,7 +75,7 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 	if r == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.events, m.polls, m.batchOps, m.batchBytes, m.partitions, m.loads, m.panics, m.forwards, m.forces, m.scale, m.scales, m.noRoom} {
+	for _, c := range []prometheus.Collector{m.events, m.polls, m.batchOps, m.batchBytes, m.partitions, m.loads, m.panics, m.forwards, m.forces, m.scale, m.scales, m.noRoom, m.messages, m.stuck} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}

@@ -105,6 +105,10 @@ func (e *Engine) DropPartition(ctx context.Context, req *v1.DropPartitionRequest
 		if err != nil {
 			return nil, err
 		}
+		if !req.GetLeaveIds() {
+			// Other queues may be waiting for these messages, and a moment is usually enough to send them.
+			_ = o.awaitOutbox(ctx, "", errandPause)
+		}
 		d := &partition.Drop{Force: req.GetForce(), Retire: req.GetLeaveIds()}
 		expect(d)
 		switch err := o.do(ctx, d); {
@@ -132,14 +136,33 @@ func (e *Engine) DropPartition(ctx context.Context, req *v1.DropPartitionRequest
 		}
 		e.forget(o)
 		e.metrics.queues.deleted(queueName{id.Namespace, id.Queue})
-		if d.Young && req.GetLeaveIds() {
-			return &v1.DropPartitionResponse{}, nil // see dropLeft
-		}
-		var b rows.Batch
-		b.Begin(o.id.Hash(), o.uid, o.rangeID, o.id.Key())
-		_, err = e.router.Call(ctx, o.bucket, router.CallRW, fnDrop, b.Args)
-		return &v1.DropPartitionResponse{}, e.StoreError(err)
+		kept, err := e.dropRows(ctx, id, o.uid, o.rangeID, d.Young, req)
+		return &v1.DropPartitionResponse{Tasks: kept}, err
 	}
+}
+
+// dropRows deletes the rows of a partition without an owner, as far as nobody needs them. kept is above 0 if the
+// request has to be repeated later.
+func (e *Engine) dropRows(ctx context.Context, id routing.Partition, uid, rangeID uint64, young bool, req *v1.DropPartitionRequest) (kept int64, err error) {
+	if !req.GetForce() {
+		if lanes, err := e.storedLanes(ctx, id); err != nil || len(lanes) > 0 {
+			return int64(len(lanes)), err
+		}
+		owed, err := e.owesReceipts(ctx, id, nil)
+		if err != nil || req.GetLeaveIds() && (young || owed) {
+			return 0, err // see dropLeft
+		}
+		if owed {
+			// Another queue must not keep this one from being deleted. Its tasks then count as never having arrived.
+			if q, err := e.GetRow(ctx, id.Namespace, id.Queue); !q.GetDeleting() {
+				return 1, err
+			}
+		}
+	}
+	var b rows.Batch
+	b.Begin(id.Hash(), uid, rangeID, id.Key())
+	_, err = e.router.Call(ctx, e.BucketOf(id), router.CallRW, fnDrop, b.Args)
+	return 0, e.StoreError(err)
 }
 
 func (e *Engine) setDeleting(id routing.Partition, on bool) {
@@ -326,6 +349,11 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 	}
 	resp := &v1.RedrivePartitionResponse{}
 	redrive := func(find findTasks) (chunk, error) {
+		if to := req.GetToQueue(); to != "" {
+			found, moved, err := e.moveTasks(ctx, id, find, to)
+			resp.Redriven += int64(moved)
+			return found, failedAfter(resp.GetRedriven(), err)
+		}
 		var r *partition.Redrive
 		found, err := e.withTasks(ctx, id, find, func(tasks []rows.StoredTask, look uint64) partition.AnyRequest {
 			r = &partition.Redrive{Look: look, Tasks: tasks}
@@ -402,7 +430,7 @@ func deadByID(v rows.View, uid uint64, ids []routing.TaskID) (c chunk, err error
 		switch {
 		case err != nil:
 			return c, err
-		case !ok:
+		case !ok || f.Ended == rows.EndingMoved: // It may have come back to another partition.
 			c.absent = append(c.absent, id.String())
 		case f.Gone || f.State != rows.StoredDead:
 			return c, reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"task": id.String()}, "task %s is not dead; only dead tasks can be redriven", id)

@@ -19,8 +19,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// A node takes a partition when a call needs it (Engine.runner), or when the queue's root asks it to (load_force.go).
-// Loading increments the range ID in the store, which fences off the previous owner.
+// A node takes a partition when a call needs it (Engine.runner), when the queue's root asks it to (load_force.go), or
+// when its alarm rings. Loading increments the range ID in the store, which fences off the previous owner.
 //
 // A node loses a partition when:
 //
@@ -204,6 +204,9 @@ func (e *Engine) load(o *runner, uid uint64, rng *rand.Rand, why loading) {
 			e.log.Info("partition unloaded", "partition", o.id.String(), "cause", o.fault)
 		}
 		e.forget(o)
+		if at := o.dueAt.Load(); at != 0 {
+			e.alarms.Set(rows.Alarm{At: at, Partition: o.id})
+		}
 	}()
 	close(o.loaded)
 	if why != loadDrop {
@@ -363,6 +366,7 @@ func (e *Engine) janitor() {
 
 // OwnershipChanged says that Owns may answer differently now.
 func (e *Engine) OwnershipChanged() {
+	e.alarms.Rescan()
 	// The partitions that belong to other nodes now may be back before they are unloaded. So this is noted at once.
 	if e.options.Owns != nil {
 		for _, o := range e.inMemory() {
@@ -419,7 +423,7 @@ func (e *Engine) unloadIdle() {
 	for _, o := range e.inMemory() {
 		o.mu.Lock()
 		// Leases expire only while the partition is in memory.
-		idle := o.lastUsed < before && o.waiting.Load() == 0 && !o.leased.Load()
+		idle := o.lastUsed < before && o.waiting.Load() == 0 && !o.leased.Load() && !o.dueSoon()
 		o.mu.Unlock()
 		if idle {
 			o.unload()

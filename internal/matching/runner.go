@@ -69,6 +69,8 @@ type runner struct {
 	waiting      atomic.Int64 // polls that wait, here or elsewhere
 	working      atomic.Bool  // there are tasks that are not dead
 	leased       atomic.Bool  // there are leases
+	dueAt        atomic.Int64 // see Partition.DueAt; 0 until the first turn
+	inbox        inbox
 	backlog      atomic.Int64 // tasks that are ready
 	added        atomic.Int64 // tasks taken since the partition was loaded
 	polledAt     atomic.Int64 // when a poll last came or went; monotonic clock
@@ -188,6 +190,7 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 		if t.work.Failure != nil {
 			o.failed(t.work.Failure)
 		}
+		o.dueAt.Store(c.DueAt())
 		o.start(&t.work)
 		o.engine.metrics.update(o, c.Observe())
 
@@ -229,6 +232,9 @@ func (o *runner) start(w *partition.Work) {
 	}
 	for _, r := range w.Forwards {
 		o.startForward(r)
+	}
+	for _, errand := range w.Errands {
+		o.startErrand(errand)
 	}
 	for _, r := range w.Answers {
 		o.answer(r)

@@ -387,13 +387,8 @@ func (e *Engine) dropStored(ctx context.Context, id routing.Partition) (empty bo
 		e.LoadPartitions(ctx, []routing.Partition{id}) // Only an owner deletes those that have closed.
 		return false, err
 	}
-	if m.Young(e.early()) {
-		return true, nil // see dropLeft
-	}
-	var b rows.Batch
-	b.Begin(id.Hash(), m.UID, m.RangeID, id.Key())
-	_, err = e.router.Call(ctx, e.BucketOf(id), router.CallRW, fnDrop, b.Args)
-	return err == nil, e.StoreError(err)
+	kept, err := e.dropRows(ctx, id, m.UID, m.RangeID, m.Young(e.early()), &v1.DropPartitionRequest{LeaveIds: true})
+	return err == nil && kept == 0, err
 }
 
 var errScalingMoved = errors.New("matching: the partition counts of the queue were changed concurrently")

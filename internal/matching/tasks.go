@@ -60,29 +60,8 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	if refused := neverStarted(req.GetTasks(), now, ttl); refused != nil {
 		return e.addRest(ctx, preq, refused)
 	}
-	if a.Items = a.One[:]; len(req.GetTasks()) != 1 {
-		a.Items = make([]partition.AddItem, len(req.GetTasks()))
-	}
-	size := 0
-	for _, t := range req.GetTasks() {
-		size += bodySize(t)
-	}
-	buf := make([]byte, 0, size)
-	for i, t := range req.GetTasks() {
-		it := &a.Items[i]
-		if it.ID, err = queues.ParseUUID(t.GetId()); err != nil {
-			return nil, err
-		}
-		it.AddedAt = now
-		var b rows.Body
-		specBody(&b, it.ID, now, ttl, t)
-		if b.ExpiresAt != 0 {
-			b.ExpiresAt += max(e.monotonic()-now, 0) // the wall clock is behind, perhaps for a while
-		}
-		it.RunAt, it.Ties, it.Rule = b.RunAt, b.Ties, ruleOf(t)
-		at := len(buf)
-		buf = b.Append(buf)
-		it.Body = buf[at:len(buf):len(buf)]
+	if err := e.encodeItems(a, req.GetTasks(), now, ttl); err != nil {
+		return nil, err
 	}
 	op := opWrite
 	if preq.GetPlacement() != 0 && slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return homeKey(&it) != "" }) {
@@ -144,6 +123,35 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	}
 	answer.partition.Response, answer.partition.Counts = resp, counts
 	return &answer.partition, nil
+}
+
+// encodeItems makes the items of an add. ttl applies to tasks that have none of their own.
+func (e *Engine) encodeItems(a *partition.Add, tasks []*v1.TaskSpec, now int64, ttl time.Duration) (err error) {
+	if a.Items = a.One[:]; len(tasks) != 1 {
+		a.Items = make([]partition.AddItem, len(tasks))
+	}
+	size := 0
+	for _, t := range tasks {
+		size += bodySize(t)
+	}
+	buf := make([]byte, 0, size)
+	for i, t := range tasks {
+		it := &a.Items[i]
+		if it.ID, err = queues.ParseUUID(t.GetId()); err != nil {
+			return err
+		}
+		it.AddedAt = now
+		var b rows.Body
+		specBody(&b, it.ID, now, ttl, t)
+		if b.ExpiresAt != 0 {
+			b.ExpiresAt += max(e.monotonic()-now, 0) // the wall clock is behind, perhaps for a while
+		}
+		it.RunAt, it.Ties, it.Rule = b.RunAt, b.Ties, ruleOf(t)
+		at := len(buf)
+		buf = b.Append(buf)
+		it.Body = buf[at:len(buf):len(buf)]
+	}
+	return nil
 }
 
 // addRest adds the tasks that have no result yet.
@@ -253,7 +261,7 @@ func (e *Engine) lookUpIDs(ctx context.Context, o *runner, a *partition.Add) err
 				continue
 			}
 			var err error
-			if known[i], err = storedID(v, o.uid, a.Items[i].ID, now); err != nil {
+			if known[i], err = storedID(v, o.uid, a.Items[i].ID, a.Items[i].LookupTime(now)); err != nil {
 				return nil, err
 			}
 		}

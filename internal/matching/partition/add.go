@@ -29,6 +29,8 @@ type AddItem struct {
 	// Rule applies if the task has a unique value. nil stands for the zero Rule.
 	Rule *unique.Rule
 	Into *rows.Original // result: the task that stands for one that was Merged
+	// Arrival is set if the task comes from an outbox.
+	Arrival *Arrival
 	// Hold says what the task has to wait for, apart from its time and its key.
 	Hold rows.HoldReasons
 	// Guest says that the partition is not the home of the task's key, and accepts it because it still holds that key.
@@ -121,6 +123,9 @@ func (c *Partition) add(a *Add) {
 // knowsID reports whether a task with this id was added before. Unless sure is set, that takes a lookup in the store.
 func (c *Partition) knowsID(it *AddItem) (known, sure bool) {
 	if at, ok := c.ids.get(it.ID); ok {
+		if it.moved() {
+			return knowsMovedID(it, at)
+		}
 		if c.early()-at < rows.DedupWindow {
 			return true, true
 		}
@@ -153,7 +158,7 @@ func (c *Partition) addOne(it *AddItem) {
 	// in the meantime.
 	loc := rows.Location{Deferred: true}
 	delayed := it.RunAt > c.wall
-	couldStart := !delayed && it.Hold == 0
+	couldStart := !delayed && it.Hold == 0 && !it.arrivesDead()
 	blocked := it.Ties.GetKey() != "" && c.joinKey(b, it, priority, couldStart)
 	if couldStart && !blocked {
 		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
@@ -169,6 +174,12 @@ func (c *Partition) addOne(it *AddItem) {
 		c.expires(b, at, it.ID, seq)
 	}
 	c.onAdded(b, taskRef{seq, it.ID, it.Ties}, it)
+	c.received(b, it.receipt())
+	if it.arrivesDead() {
+		c.countBytes(len(it.Arrival.Dead.LastError))
+		c.putDead(b, taskRef{seq, it.ID, it.Ties}, it.Arrival.Dead)
+		return
+	}
 	if it.Hold != 0 {
 		c.hold(b, seq, &rows.Held{Reasons: it.Hold, At: it.RunAt})
 		return

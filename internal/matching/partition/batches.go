@@ -65,6 +65,7 @@ func (c *Partition) closeBatch(b *Batch) {
 	c.noteEnded(b)
 	c.keys.Flush(&b.Batch, c.m.UID)
 	c.noteTime(b)
+	c.noteAlarm(b)
 	c.storeLimit(b)
 	c.notePriorities()
 	// From here on the batch has to be written. The store accepts no other one with this number, and none after it.

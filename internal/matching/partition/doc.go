@@ -29,6 +29,10 @@
 //	BeginLookup               before the caller looks for tasks in the store, for Remove or Redrive;
 //	                          EndLookup instead of these when it found nothing
 //	Remove, Redrive           change the tasks found; those that have changed since are marked, to be looked up again
+//	Move                      the same, for tasks that go to another queue
+//	CheckIn                   begins a round of an errand, or ends the errand
+//	UpdateLane                what has become of messages in the outbox; DescribeOutbox asks whether any are left
+//	ForgetReceipts            of messages whose sources know that they have arrived
 //	Describe                  counts, rates and pollers
 //	Drop                      closes the partition for good, unless it has tasks
 //	Offer                     a child has tasks and no poll: true if a poll was sent to it

@@ -67,6 +67,8 @@ type Work struct {
 	// Forwards are calls to other partitions: ForwardPoll, CancelForwarded, PollChild, OfferTasks, AskAllowance,
 	// RecallAllowance and ShareSlots. forward.go, queue_limit.go and concurrency.go say which event ends each.
 	Forwards []any
+	// Errands are to be run until a CheckIn says that they have ended, or the partition leaves memory.
+	Errands []Errand
 	// Answers are requests that are to be answered now. A caller may reuse the memory of its request as soon as it has
 	// the answer, so the runner must not touch it afterwards.
 	Answers []*Request
@@ -91,6 +93,7 @@ func (w *Work) Reset() {
 	clear(w.Reads)
 	clear(w.Forwards)
 	clear(w.Answers)
+	w.Errands = nil
 	w.Batches, w.Reads, w.Forwards, w.Answers = w.Batches[:0], w.Reads[:0], w.Forwards[:0], w.Answers[:0]
 }
 

@@ -47,6 +47,7 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.moveClaim(b, t, rows.ClaimDead)
 	c.wakeKey(b, t.ties)
+	c.deadLetter(t.seq)
 }
 
 // onRedriven runs when a dead task has been scheduled again.

@@ -94,6 +94,9 @@ type Partition struct {
 	failure      error    // why the partition has ended early; see failure.go
 	abandoned    bool     // it has panicked, so a change may have been made halfway
 
+	errands errands
+	alarm   alarm
+
 	stats     stats
 	history   pollerHistory
 	describes []*Describe // wait until the schedule has been read
@@ -114,6 +117,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	}
 	c.drift = Drift(c.wall, c.time())
 	c.limitStored = from.Limit
+	c.loadDuties(from.Duties)
 	c.ready.init(now)
 	c.ready.usedUp = usedUpKeys{from.Limit.Keys, c.ahead}
 	for i := range c.m.Priorities {
@@ -151,6 +155,9 @@ func (c *Partition) configure(q Settings, share float64) {
 		c.markSpentDead()
 	}
 	c.keys.SetLimits(q.KeyLimits, c.batches)
+	if c.m.Counts.Dead > 0 {
+		c.deadLetter(0)
+	}
 	c.setQueueLimit(q.Limit)
 	c.setConcurrency(q.Concurrency)
 	c.ready.setRates(q.Fairness, share)

@@ -34,6 +34,8 @@ import (
 //	WORKER completes TASK, WORKER releases TASK, WORKER extends TASK
 //	WORKER fails TASK [for-good]
 //	cancel TASK
+//	move TASK                                               to another queue
+//	alarm                                                   shows the stored alarm and lanes
 //	redrive                                                 all dead tasks
 //	configure [limit=RATE] [key-limit=RATE] [paused] [per-key=N] [only=KEY] [skip-dead]
 //	pass TIME
@@ -224,6 +226,10 @@ func (s *script) step(t *testing.T, line string) {
 		s.settle(first, second, a)
 	case first == "cancel":
 		s.cancel(r, second)
+	case first == "move":
+		s.move(r, second)
+	case first == "alarm":
+		s.duties(r)
 	case first == "redrive":
 		s.redrive(r)
 	case first == "configure":

@@ -22,6 +22,8 @@ type Settings struct {
 	KeyLimits keygate.Limits
 	// Ordered makes each key a group, and never changes. With SkipDead, a dead task does not block its group.
 	Ordered, SkipDead bool
+	// DeadLetterQueue is where dead tasks are moved, or empty.
+	DeadLetterQueue string
 	Fairness
 }
 

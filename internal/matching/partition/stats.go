@@ -21,6 +21,7 @@ const (
 	StatLeaseExpired             // leases that ended without an answer of the worker
 	StatMerged                   // adds for which a task with the same unique value stands
 	StatHeldByKey                // tasks that had to wait for their key
+	StatMoved                    // tasks that were moved to another queue
 	NumStats                     // the number of stats
 )
 

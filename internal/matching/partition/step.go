@@ -134,6 +134,17 @@ func (c *Partition) handle(ev any) {
 		c.remove(ev)
 	case *Redrive:
 		c.redrive(ev)
+	case *Move:
+		c.move(ev)
+	case *CheckIn:
+		c.checkIn(ev)
+	case *UpdateLane:
+		c.updateLane(ev)
+	case *DescribeOutbox:
+		ev.Sending = c.sending(ev.Queue)
+		c.answerOnceDurable(ev)
+	case *ForgetReceipts:
+		c.forgetReceipts(ev)
 	case EndLookup:
 		c.endLookup()
 	case *Drop:
@@ -160,6 +171,7 @@ func (c *Partition) Ready(w *Work) {
 		c.tick()
 		c.match()
 		c.forward()
+		c.tickAlarm()
 		for !c.writesDelayed() {
 			b := c.take()
 			if b == nil {
@@ -172,6 +184,7 @@ func (c *Partition) Ready(w *Work) {
 		c.plan()
 		w.Reads, c.reads = c.reads, w.Reads
 		w.Forwards, c.fwd.forwards = c.fwd.forwards, w.Forwards
+		w.Errands, c.errands.begun = c.errands.begun, nil
 		c.underWay += len(w.Reads) + len(w.Forwards)
 	}
 	// Answers are handed out after a failure too: they are how everyone who waits learns of it.
@@ -230,7 +243,7 @@ func (c *Partition) wake() time.Duration {
 	if c.failure != nil {
 		return time.Duration(sweepEvery)
 	}
-	w := c.nextSweep - c.now
+	w := min(c.nextSweep-c.now, c.alarmWake())
 	if !c.expiry.busy {
 		w = min(w, max(c.expiry.at-c.early(), 0))
 	}

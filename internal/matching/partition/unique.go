@@ -33,6 +33,7 @@ func (c *Partition) merge(it *AddItem) (merged, sure bool) {
 		}
 		c.replace(b, t, it)
 	}
+	c.received(b, it.receipt())
 	it.Result, it.Into, it.Tried = Merged, &into, true
 	c.rememberMerged(b, it)
 	c.stats.count(c.now, StatMerged, 1)

@@ -92,6 +92,8 @@ func GoneError(id string, how rows.Ending) error {
 	switch how {
 	case rows.EndingCancelled:
 		return reason.New(codes.FailedPrecondition, reason.TaskCancelled, meta, "task %s was cancelled", id)
+	case rows.EndingMoved:
+		return reason.New(codes.FailedPrecondition, reason.TaskMoved, meta, "task %s was moved to another queue", id)
 	case rows.EndingExpired:
 		return reason.New(codes.FailedPrecondition, reason.TaskExpired, meta, "task %s was dropped because its time to live had expired", id)
 	}

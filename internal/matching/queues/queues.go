@@ -134,6 +134,9 @@ func (q *Queues) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*
 	if err := checkSettings(req.GetConfig()); err != nil {
 		return nil, err
 	}
+	if err := q.checkDeadLetterQueue(ctx, req.GetNamespace(), req.GetQueue(), req.GetConfig().GetDeadLetterQueue()); err != nil {
+		return nil, err
+	}
 	row, err := q.CreateRow(ctx, req.GetNamespace(), req.GetQueue(), req.GetConfig())
 	if err != nil {
 		return nil, err
@@ -145,6 +148,7 @@ func (q *Queues) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*
 func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*v1.UpdateQueueResponse, error) {
 	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
 		before := q.mostPartitions(row)
+		deadLetters := row.GetConfig().GetDeadLetterQueue()
 		if err := checkPartitions(req.GetConfig().GetPartitions()); err != nil {
 			return err
 		}
@@ -154,10 +158,18 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		}
 		row.Config = config
 		q.setPartitions(row)
+		if to := row.GetConfig().GetDeadLetterQueue(); to != deadLetters {
+			if err := q.checkDeadLetterQueue(ctx, req.GetNamespace(), req.GetQueue(), to); err != nil {
+				return err
+			}
+		}
 		return q.admitPartitions(row, before)
 	})
 	if err != nil {
 		return nil, err
+	}
+	if req.GetConfig().GetDeadLetterQueue() != "" {
+		q.loadDead(ctx, row)
 	}
 	return &v1.UpdateQueueResponse{Queue: public(row)}, nil
 }

@@ -19,6 +19,13 @@ func (q *Queues) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksR
 		return nil, err
 	}
 	r := redrive{q: q, id: routing.Root(req.GetNamespace(), req.GetQueue()), partitions: CountsOf(row).GetRead()}
+	if to := req.GetToQueue(); to != "" && to != req.GetQueue() {
+		// A mistyped name must not create a queue that nobody polls.
+		if _, err := q.GetRow(ctx, req.GetNamespace(), to); err != nil {
+			return nil, err
+		}
+		r.to = to
+	}
 	switch {
 	case len(req.GetIds()) > 0:
 		err = r.byID(ctx, req.GetIds(), req.GetLimit())
@@ -39,12 +46,13 @@ type redrive struct {
 	q          *Queues
 	id         routing.Partition
 	partitions int32
+	to         string // another queue, or empty
 	done       progress
 }
 
 // call sends a partition its part of the request. With look, nothing is redriven.
 func (r *redrive) call(ctx context.Context, n int32, part *v1.RedriveDeadTasksRequest, look bool) (resp *v1.RedrivePartitionResponse, err error) {
-	part.Namespace, part.Queue = r.id.Namespace, r.id.Queue
+	part.Namespace, part.Queue, part.ToQueue = r.id.Namespace, r.id.Queue, r.to
 	var unsure error // of a try that may have got through
 	// A repetition would take the next tasks, and so exceed the limit.
 	once := part.GetLimit() > 0

@@ -9,6 +9,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/retry"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -331,6 +332,7 @@ func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, f
 	if key != "" {
 		first = keyhome.Home(key, counts.GetWrite())
 	}
+	var moved error
 	for i := range counts.GetRead() {
 		n := (first + i) % counts.GetRead()
 		err = q.callOwner(ctx, routing.Partition{Namespace: namespace, Queue: queue, Number: n}, func(peer v1.MatchingServiceServer) error {
@@ -338,22 +340,32 @@ func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, f
 		})
 		switch reason.Of(err) {
 		case reason.TaskNotFound:
+		case reason.TaskMoved: // It may have come back to another partition.
+			moved = err
 		case reason.StalePartitionCounts: // given up meanwhile, which happens only to empty ones
 			err = TaskNotFound(queue, task)
 		default:
 			return err
 		}
 	}
-	return err
+	return cmp.Or(moved, err)
 }
 
 // GetTask looks a task up; see TaskService.
 func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.GetTaskResponse, err error) {
 	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
 		r, err := peer.PartitionGetTask(ctx, &v1.PartitionGetTaskRequest{Header: h, Request: req})
-		resp = r.GetResponse()
-		return err
+		if err != nil {
+			return err
+		}
+		if resp = r.GetResponse(); resp.GetTask().GetState() == v1.TaskState_TASK_STATE_MOVED {
+			return GoneError(req.GetId(), rows.EndingMoved)
+		}
+		return nil
 	})
+	if reason.Of(err) == reason.TaskMoved {
+		return resp, nil
+	}
 	if reason.Of(err) == reason.TaskNotFound {
 		id, _ := ParseUUID(req.GetId()) // find has parsed it
 		if f, ok, _ := q.leftBehind(ctx, req.GetNamespace(), req.GetQueue(), id); ok {

@@ -65,6 +65,8 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	switch f.Ended {
 	case rows.EndingCancelled:
 		t.State = v1.TaskState_TASK_STATE_CANCELLED
+	case rows.EndingMoved:
+		t.State = v1.TaskState_TASK_STATE_MOVED
 	case rows.EndingExpired:
 		t.State = v1.TaskState_TASK_STATE_EXPIRED
 	}

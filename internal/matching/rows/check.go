@@ -99,6 +99,9 @@ var steps = []struct {
 	{"passes", SpacePasses, (*checker).bookkeeping},
 	{"clock", SpaceClock, (*checker).bookkeeping},
 	{"expiry", SpaceExpiry, (*checker).bookkeeping},
+	{"outbox", SpaceOutbox, (*checker).outbox},
+	{"receipts", SpaceReceipts, (*checker).receipt},
+	{"alarms", SpaceAlarms, (*checker).alarm},
 }
 
 type rowKey struct {

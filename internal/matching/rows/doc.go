@@ -21,6 +21,9 @@
 //	passes    uid priority fairness-key   how far a fairness key has advanced
 //	clock     uid                         the partition's own time, see TimeNote
 //	expiry    uid, time, seq              the id of a task whose time to live ends then, see ExpiredTasks
+//	outbox    uid kind lane number        a message to another partition, or the ticket of its lane
+//	receipts  uid ticket number           a message that has taken effect here
+//	alarms    uid                         when the partition has to be in memory
 //
 // The uid is a random number that a partition gets when it is first used. If a queue is deleted and created again, its
 // partitions have new uids and never see a row of the old ones.

@@ -22,6 +22,7 @@ const (
 	EndingNone Ending = iota
 	EndingCancelled
 	EndingExpired
+	EndingMoved
 )
 
 // EndingMerged marks the id of an add that never became a task, because another one had its unique value.

@@ -18,6 +18,7 @@ type Loaded struct {
 	Lapses Lapses
 	Time   TimeNote
 	Limit  Allowances
+	Duties Duties
 	// FirstExpiry is when the next time to live ends, in unix nanoseconds; see ExpiredTasks.
 	FirstExpiry int64
 	// ScheduleEmpty says that no task waits for a time, which saves the partition its first read of the schedule.
@@ -72,6 +73,9 @@ func Load(v View, m Meta) (Loaded, error) {
 		return l, err
 	}
 	if l.Limit, err = readAllowances(v, uid); err != nil {
+		return l, err
+	}
+	if l.Duties, err = ReadDuties(v, uid); err != nil {
 		return l, err
 	}
 	if l.FirstExpiry, err = firstExpiry(v, uid); err != nil {

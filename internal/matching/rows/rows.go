@@ -27,6 +27,9 @@ const (
 	SpaceClaims   keyspace.Space = 0x36
 	SpaceLapses   keyspace.Space = 0x37
 	SpaceLines    keyspace.Space = 0x30
+	SpaceOutbox   keyspace.Space = 0x33
+	SpaceReceipts keyspace.Space = 0x34
+	SpaceAlarms   keyspace.Space = 0x35
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
@@ -34,6 +37,7 @@ const (
 var PartitionSpaces = []keyspace.Space{
 	SpaceBacklog, SpaceDeferred, SpaceSchedule, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
 	SpaceExpiry, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses, SpaceLines,
+	SpaceOutbox, SpaceReceipts, SpaceAlarms,
 }
 
 // Every value that is more than a number starts with the version of its format. A row is written in the lowest

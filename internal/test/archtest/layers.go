@@ -57,6 +57,8 @@ var Switchyard = Rules{
 		"internal/matching/routing":   4,
 		"internal/matching/scaling":   4,
 		"internal/matching/depth":     4,
+		"internal/matching/alarm":     4,
+		"internal/matching/delivery":  4,
 		"internal/matching/repair":    4,
 		// The partitions of a queue in virtual time, for tests and simulations.
 		"internal/matching/partition/partitiontest": 4,
@@ -149,9 +151,11 @@ var Switchyard = Rules{
 			"internal/matching/keyhome", "internal/matching/slots",
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
 			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique",
+			"internal/matching/alarm", "internal/matching/delivery",
 		},
 		"internal/matching/unique":    {"internal/matching/rows"},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
+		"internal/matching/alarm":     {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
 		"internal/matching/queues":    {"internal/matching/keyhome", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
@@ -173,7 +177,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

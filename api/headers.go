@@ -1,0 +1,13 @@
+package api
+
+// Headers that a task gets when it is moved to another queue, such as a dead-letter queue. They describe its last move.
+const (
+	// HeaderOriginQueue is the queue that the task came from.
+	HeaderOriginQueue = "switchyard-origin-queue"
+	// HeaderOriginID is its id there. It differs from the present one only if another task here had that id.
+	HeaderOriginID = "switchyard-origin-id"
+	// HeaderAttempts is how many attempts it had there.
+	HeaderAttempts = "switchyard-attempts"
+	// HeaderLastError is the error of the last one.
+	HeaderLastError = "switchyard-last-error"
+)

@@ -1,0 +1,147 @@
+package matching
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// Moving tasks to another queue. Users cannot see a task while it is in the outbox, so the next page is taken only when
+// the last one has arrived.
+
+// moveTime is how long a page may take to arrive before the move counts as held up.
+const moveTime = 10 * time.Second
+
+// movePage moves the first of some tasks, as many as fit into a page, unless they have left the state in which they
+// were found. It returns how many it has dealt with, and how many of those it has moved.
+func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue string) (done, moved int, err error) {
+	if err := o.awaitOutbox(ctx, queue, moveTime); err == errLater {
+		return 0, 0, reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": queue},
+			"queue %q has not accepted the tasks that were moved to it earlier; check whether it is full, and retry", queue)
+	} else if err != nil {
+		return 0, 0, err
+	}
+	type page struct {
+		partition.Move
+		done int
+	}
+	look := func(v *storage.View) (*page, error) {
+		p := &page{Move: partition.Move{Queue: queue}}
+		for size := 0; p.done < len(tasks) && size < pageBytes; p.done++ {
+			t := &tasks[p.done]
+			f, ok, err := rows.FindTask(v, o.uid, t.ID)
+			if err != nil {
+				return nil, err
+			}
+			if !ok || f.Gone || f.Seq != t.Seq || f.State != t.State {
+				continue
+			}
+			spec, err := proto.Marshal(movedSpec(&f, o.id.Queue))
+			if err != nil {
+				return nil, err
+			}
+			p.Tasks, p.Specs, size = append(p.Tasks, f.StoredTask), append(p.Specs, spec), size+len(spec)
+		}
+		return p, nil
+	}
+	err = o.engine.withPage(ctx, func() error {
+		p, err := lookAndDo(ctx, o.engine, o, look, func(p *page, look uint64) partition.AnyRequest {
+			p.Look = look
+			return &p.Move
+		})
+		if err == nil {
+			done, moved = p.done, p.Moved
+		}
+		return err
+	})
+	return done, moved, err
+}
+
+// moveTasks moves the tasks that find finds, and returns how many have left, even with an error.
+func (e *Engine) moveTasks(ctx context.Context, id routing.Partition, find findTasks, queue string) (found chunk, moved int, err error) {
+	found, err = viewDurable(ctx, e, id, find)
+	for rest := found.tasks; err == nil && len(rest) > 0; {
+		err = e.retryUnloaded(ctx, id, false, func(o *runner) error {
+			done, n, err := o.movePage(ctx, rest, queue)
+			if rest, moved = rest[done:], moved+n; len(rest) == 0 {
+				// The caller expects to find the tasks in their new queue. If that is held up, they arrive later.
+				_ = o.awaitOutbox(ctx, queue, deliveryTime)
+			}
+			return err
+		})
+	}
+	return found, moved, err
+}
+
+// moveDead is a round of the errand that moves dead tasks to the dead-letter queue.
+func (o *runner) moveDead(ctx context.Context, from *uint64) (idle bool, err error) {
+	e, queue := o.engine, o.settings.Load().DeadLetterQueue
+	if queue == "" {
+		return true, nil
+	}
+	var dead chunk
+	err = e.withPage(ctx, func() (err error) {
+		dead, err = viewOwned(ctx, e, o, func(v *storage.View) (chunk, error) { return deadChunk(v, o, *from, 0, pageRows) })
+		return err
+	})
+	if err != nil || len(dead.tasks) == 0 {
+		return true, err
+	}
+	// Like any add, this creates the queue if the node is set up to do so. Otherwise the tasks stay dead until it exists.
+	if _, err := e.queueToLoad(ctx, routing.Root(o.id.Namespace, queue), loadCreate); err != nil {
+		return false, fmt.Errorf("dead-letter queue: %w", err)
+	}
+	done, _, err := o.movePage(ctx, dead.tasks, queue)
+	if err == nil {
+		*from = dead.tasks[done-1].Seq + 1
+	}
+	return false, err
+}
+
+// movedSpec returns a task as another queue gets it. Its times, unique value and dependencies only had a meaning in
+// the queue that it leaves.
+func movedSpec(f *rows.Found, origin string) *v1.TaskSpec {
+	b := &f.Body
+	s := &v1.TaskSpec{
+		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
+		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts,
+	}
+	maps.Copy(s.Headers, headerMap(b.Headers))
+	s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
+	s.Headers[api.HeaderAttempts] = strconv.Itoa(int(f.Attempt))
+	// A long error may have been cut within a character.
+	s.Headers[api.HeaderLastError] = strings.ToValidUTF8(f.LastError, "")
+	if b.LeaseTime != 0 {
+		s.LeaseTime = durationpb.New(time.Duration(b.LeaseTime))
+	}
+	if r := b.Retry; r != nil {
+		s.Retry = &v1.RetryPolicy{InitialBackoff: durationpb.New(r.Initial), MaxBackoff: durationpb.New(r.Max), Multiplier: r.Multiplier, Jitter: &r.Jitter}
+	}
+	return s
+}
+
+// arrivalOf says how the task of a message is added.
+func arrivalOf(m incoming, spec *v1.TaskSpec, now int64) *partition.Arrival {
+	a := &partition.Arrival{Receipt: m.Receipt, Moved: m.Kind != rows.MessageAdd}
+	if m.Kind == rows.MessageReturn {
+		h := spec.GetHeaders()
+		attempts, _ := strconv.ParseInt(h[api.HeaderAttempts], 10, 32) // written by movedSpec
+		a.Dead = &rows.DeadRow{Attempt: int32(attempts), Loc: rows.Location{Deferred: true}, DeadAt: now, LastError: h[api.HeaderLastError]}
+	}
+	return a
+}

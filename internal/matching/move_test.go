@@ -1,0 +1,296 @@
+package matching
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+)
+
+// mailRig is an engine whose deliveries a test can disturb.
+type mailRig struct {
+	*fixture
+	// refuse, if set, says which requests do not arrive. After loseAnswer, no answer to a request with messages does.
+	refuse     atomic.Pointer[func(*v1.DeliverMessagesRequest) bool]
+	loseAnswer atomic.Bool
+	engine     atomic.Pointer[Engine]
+}
+
+type mailPeer struct {
+	*Engine
+	rig *mailRig
+}
+
+var errCut = errors.New("the connection is cut")
+
+func (p mailPeer) DeliverMessages(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
+	if refuse := p.rig.refuse.Load(); refuse != nil && (*refuse)(req) {
+		return nil, errCut
+	}
+	lose := p.rig.loseAnswer.Load() && len(req.GetMessages()) > 0
+	resp, err := p.Engine.DeliverMessages(ctx, req)
+	if lose {
+		return nil, errCut
+	}
+	return resp, err
+}
+
+func (r *mailRig) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
+	if e := r.engine.Load(); e != nil {
+		return mailPeer{e, r}, true, nil
+	}
+	return nil, false, errCut
+}
+
+func newMailRig(t *testing.T) *mailRig {
+	t.Parallel()
+	r := &mailRig{}
+	r.fixture = newFixture(t, newStore(t, ""), r.setUp)
+	r.engine.Store(r.Engine)
+	return r
+}
+
+func (r *mailRig) setUp(o *Options) { o.Peers, o.AutoCreateQueues = r, false }
+
+func (r *mailRig) restart() {
+	require.NoError(r, r.Stop(r.ctx))
+	r.fixture = newFixture(r.TB, r.router, r.setUp)
+	r.engine.Store(r.Engine)
+}
+
+func (r *mailRig) cut(refuse func(*v1.DeliverMessagesRequest) bool) { r.refuse.Store(&refuse) }
+
+// set creates a queue, or replaces its configuration.
+func (r *mailRig) set(queue string, c *v1.QueueConfig) {
+	r.Helper()
+	_, err := r.UpdateQueue(r.ctx, &v1.UpdateQueueRequest{Namespace: "default", Queue: queue, Config: c})
+	if reason.Of(err) == reason.QueueNotFound {
+		_, err = r.CreateQueue(r.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: queue, Config: c})
+	}
+	require.NoError(r, err)
+}
+
+func (r *mailRig) next(queue string) *v1.LeasedTask {
+	r.Helper()
+	var got []*v1.LeasedTask
+	await.True(r, "a task is in "+queue, func() bool { got = r.poll(queue, 1, time.Second, 0); return len(got) > 0 })
+	return got[0]
+}
+
+// killNext fails the next task of a queue for good.
+func (r *mailRig) killNext(queue string) *v1.LeasedTask {
+	r.Helper()
+	l := r.next(queue)
+	require.Nil(r, r.fail(queue, &v1.FailTasksRequest_Failure{LeaseToken: l.GetLeaseToken(), Error: "broken", NotRetryable: true}).GetError())
+	return l
+}
+
+func (r *mailRig) addDead(queue string, tasks ...*v1.TaskSpec) {
+	r.Helper()
+	r.add(queue, tasks...)
+	for range tasks {
+		r.killNext(queue)
+	}
+}
+
+func (r *mailRig) duties(queue string, n int32) rows.Duties {
+	d, err := viewStored(r.ctx, r.Engine, routing.Root("default", queue).Sibling(n), func(v *storage.View, uid uint64) (rows.Duties, error) {
+		return rows.ReadDuties(v, uid)
+	})
+	require.NoError(r, err)
+	return d
+}
+
+func (r *mailRig) awaitLanes(queue string, some bool) {
+	r.Helper()
+	await.True(r, "the outbox has changed", func() bool { return len(r.duties(queue, 0).Lanes) > 0 == some })
+}
+
+// specAt returns a task whose home is partition n of 2.
+func specAt(n int32) *v1.TaskSpec {
+	for {
+		s := spec("p")
+		if ids, _ := parseIDs([]string{s.GetId()}); routing.NewPlacement(2, nil, 0).Home(ids[0]) == n {
+			return s
+		}
+	}
+}
+
+func TestDeadLetters_keepTheirTaskAndCanBeRedrivenToTheirOriginAtOnce(t *testing.T) {
+	r := newMailRig(t)
+	r.set("q", &v1.QueueConfig{Partitions: 2, DeadLetterQueue: "dlq", Ordered: true})
+	r.set("dlq", &v1.QueueConfig{Partitions: 3})
+	s := spec("payload")
+	s.Key, s.Headers = "customer", map[string]string{"own": "header"}
+	r.add("q", s)
+	for lap := range int32(3) {
+		r.killNext("q")
+		got := r.killNext("dlq")
+		require.Equal(t, []string{s.GetId(), "payload", "customer"}, []string{got.GetId(), string(got.GetPayload()), r.get("dlq", s.GetId()).GetKey()})
+		require.Equal(t, map[string]string{
+			"own": "header", api.HeaderOriginQueue: "q", api.HeaderOriginID: s.GetId(), api.HeaderAttempts: "1", api.HeaderLastError: "broken",
+		}, got.GetHeaders())
+		require.Equal(t, v1.TaskState_TASK_STATE_MOVED, r.get("q", s.GetId()).GetState())
+		r.set("q", &v1.QueueConfig{Partitions: 2 + 5*lap, DeadLetterQueue: "dlq", Ordered: true})
+		resp, err := r.RedriveDeadTasks(r.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "dlq", All: true, ToQueue: "q"})
+		require.NoError(t, err)
+		require.EqualValues(t, 1, resp.GetRedriven())
+		await.True(t, "it is found where it is now", func() bool { return r.get("q", s.GetId()).GetState() == v1.TaskState_TASK_STATE_READY })
+	}
+	_, err := r.CancelTask(r.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: s.GetId()})
+	require.NoError(t, err)
+}
+
+func TestDeadLetters_waitForTheirQueueAndGetANewIDIfTheirsIsTaken(t *testing.T) {
+	r := newMailRig(t)
+	s := spec("p")
+	for _, queue := range []string{"a", "b"} {
+		r.set(queue, nil)
+		r.addDead(queue, s)
+		r.unloadAll(queue, 1)
+		r.set(queue, &v1.QueueConfig{DeadLetterQueue: "dlq"})
+	}
+	require.Equal(t, v1.TaskState_TASK_STATE_DEAD, r.get("a", s.GetId()).GetState())
+	_, err := r.RedriveDeadTasks(r.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "a", All: true, ToQueue: "dlq"})
+	require.Equal(t, reason.QueueNotFound, reason.Of(err))
+	_, err = r.CreateQueue(r.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "dlq", Config: &v1.QueueConfig{DeadLetterQueue: "a"}})
+	require.ErrorContains(t, err, "leads back")
+	r.set("dlq", nil)
+	first, second := r.next("dlq"), r.next("dlq")
+	require.NotEqual(t, first.GetId(), second.GetId())
+	require.Equal(t, s.GetId(), second.GetHeaders()[api.HeaderOriginID])
+	await.True(t, "the receipts are gone", func() bool { return !r.duties("dlq", 0).Receipts })
+}
+
+func TestOutbox_aTaskComesBackDeadIfItsDestinationIsDeleted(t *testing.T) {
+	r := newMailRig(t)
+	r.set("q", &v1.QueueConfig{DeadLetterQueue: "dlq", Ordered: true})
+	r.set("dlq", nil)
+	r.cut(func(*v1.DeliverMessagesRequest) bool { return true })
+	s := spec("p")
+	s.Key = "k"
+	r.addDead("q", s)
+	r.awaitLanes("q", true)
+	_, err := r.DeleteQueue(r.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "dlq"})
+	require.NoError(t, err)
+	r.refuse.Store(nil)
+	r.awaitLanes("q", false)
+	got := r.get("q", s.GetId())
+	require.Equal(t, []any{v1.TaskState_TASK_STATE_DEAD, "broken", int32(1)}, []any{got.GetState(), got.GetLastError(), got.GetAttempt()})
+	_, err = r.RedriveDeadTasks(r.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", All: true})
+	require.NoError(t, err)
+	r.complete("q", r.next("q"))
+	check, err := r.RepairPartition(r.ctx, &v1.RepairPartitionRequest{Namespace: "default", Queue: "q"})
+	require.NoError(t, err)
+	require.Empty(t, check.GetReport().GetFindings())
+}
+
+// A moved task is not recognised by its id, so only the receipt keeps this one from arriving again.
+func TestOutbox_aLostAnswerRepeatsNothingAlthoughTheDestinationIsRemoved(t *testing.T) {
+	r := newMailRig(t)
+	r.set("q", &v1.QueueConfig{DeadLetterQueue: "dlq"})
+	r.set("dlq", &v1.QueueConfig{Partitions: 2})
+	r.loseAnswer.Store(true)
+	r.cut(func(req *v1.DeliverMessagesRequest) bool { return req.GetTicket() != 0 && len(req.GetMessages()) == 0 })
+	r.addDead("q", specAt(1))
+	r.complete("dlq", r.next("dlq"))
+
+	dlq, muchLater := routing.Root("default", "dlq"), r.now()+2*rows.DedupWindow
+	r.set("dlq", &v1.QueueConfig{Partitions: 1})
+	r.Shrink(r.ctx, dlq)
+	require.EqualValues(t, 1, r.describe("dlq").GetQueue().GetReadPartitions())
+	r.dropLeft(r.ctx, dlq, muchLater)
+	kept, err := r.RetirePartition(r.ctx, routing.Root("default", "q"))
+	require.NoError(t, err)
+	require.Positive(t, kept, "the source has a message")
+
+	r.restart() // Only its alarm loads the source.
+	r.refuse.Store(nil)
+	r.awaitLanes("q", false)
+	require.Zero(t, r.describe("dlq").GetCounts().GetReady())
+	r.dropLeft(r.ctx, dlq, muchLater)
+	require.False(t, r.duties("dlq", 1).Receipts)
+}
+
+func TestOutbox_aPartitionThatIsDownBlocksNoOtherAndALateRequestHasNoEffect(t *testing.T) {
+	r := newMailRig(t)
+	r.set("q", nil)
+	r.set("dlq", &v1.QueueConfig{Partitions: 2})
+	var late atomic.Pointer[v1.DeliverMessagesRequest]
+	r.cut(func(req *v1.DeliverMessagesRequest) bool {
+		down := req.GetPartition() == 1 && len(req.GetMessages()) > 0
+		if down {
+			late.Store(req)
+		}
+		return down
+	})
+	blocked, free := specAt(1), specAt(0)
+	r.addDead("q", blocked, free)
+	r.set("q", &v1.QueueConfig{DeadLetterQueue: "dlq"})
+	require.Equal(t, free.GetId(), r.next("dlq").GetId())
+	await.True(t, "a request is delayed", func() bool { return late.Load() != nil })
+
+	r.set("dlq", &v1.QueueConfig{Partitions: 1})
+	r.refuse.Store(nil)
+	got := r.next("dlq")
+	require.Equal(t, blocked.GetId(), got.GetId())
+	r.complete("dlq", got)
+	r.set("dlq", &v1.QueueConfig{Partitions: 2})
+	_, err := r.DeliverMessages(r.ctx, late.Load())
+	require.NoError(t, err)
+	require.Zero(t, r.describe("dlq").GetCounts().GetReady())
+}
+
+func TestAlarm_loadsAPartitionWithoutACallOnWhicheverNodeOwnsIt(t *testing.T) {
+	t.Parallel()
+	ring, fs := newCluster(t, 2, func(routing.Partition) int { return 0 }, nil)
+	for queue, delay := range map[string]time.Duration{"soon": 2 * time.Second, "later": time.Hour} {
+		s := spec("p")
+		s.Delay = durationpb.New(delay)
+		fs[0].add(queue, s)
+	}
+	require.NoError(t, fs[0].Stop(fs[0].ctx))
+	ring.setOwner(func(routing.Partition) int { return 1 })
+	await.True(t, "the partition is loaded", func() bool { return fs[1].isLoaded("soon", 0) })
+	require.False(t, fs[1].isLoaded("later", 0))
+}
+
+func TestOutbox_addsMergeAndACancelWaitsForItsAdd(t *testing.T) {
+	r := newMailRig(t)
+	r.set("q", nil)
+	r.set("to", &v1.QueueConfig{Partitions: 2})
+	message := func(number uint64, to int32, kind rows.MessageKind, s *v1.TaskSpec) partition.Diverted {
+		ids, _ := parseIDs([]string{s.GetId()})
+		body, _ := proto.Marshal(s)
+		return partition.Diverted{To: rows.OutboxLane{Queue: "to", Partition: to, Tasks: true}, Message: rows.Message{Number: number, Kind: kind, ID: ids[0], Body: body}}
+	}
+	cancelled, first, second := specAt(1), spec("1"), spec("2")
+	first.Unique, second.Unique = &v1.Unique{Value: "u"}, &v1.Unique{Value: "u"}
+	var tries atomic.Int32 // of the lane with the cancellation
+	r.cut(func(req *v1.DeliverMessagesRequest) bool {
+		return tries.Add(1-req.GetPartition()) < 2 && req.GetPartition() == 1
+	})
+	o, err := r.runner(r.ctx, routing.Root("default", "q"), loadUse)
+	require.NoError(t, err)
+	require.NoError(t, o.request(&partition.UpdateLane{Lane: rows.TaskLane("to"), Divert: []partition.Diverted{
+		message(1, 1, rows.MessageAdd, cancelled), message(2, 0, rows.MessageCancel, cancelled),
+		message(3, rows.Unsorted, rows.MessageAdd, first), message(4, rows.Unsorted, rows.MessageAdd, second),
+	}}))
+	r.awaitLanes("q", false)
+	require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, r.get("to", cancelled.GetId()).GetState())
+	require.EqualValues(t, 1, r.describe("to").GetCounts().GetReady())
+}

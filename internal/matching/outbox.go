@@ -1,0 +1,320 @@
+package matching
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/delivery"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// The source's side of package delivery; inbox.go has the destination's.
+
+// deliveryTime bounds a call to a destination, and with it how long one that hangs can occupy a page.
+const deliveryTime = 5 * time.Second
+
+// courier empties one lane of an outbox.
+type courier struct {
+	*runner
+	lane   rows.OutboxLane
+	sender *delivery.Sender // nil until the stored ticket has been read
+}
+
+func (c *courier) round(ctx context.Context, from *uint64) (idle bool, err error) {
+	if err := c.resume(ctx); err != nil {
+		return false, err
+	}
+	some, err := viewOwned(ctx, c.engine, c.runner, func(v *storage.View) (bool, error) {
+		return rows.HasMessages(v, c.uid, c.lane, *from, math.MaxUint64)
+	})
+	if err != nil || !some {
+		return true, err
+	}
+	handle := c.sort
+	if c.lane.Partition != rows.Unsorted {
+		// This comes before the page is read, so that a destination that is down takes no memory from the others.
+		resp, err := c.call(ctx, &v1.DeliverMessagesRequest{})
+		if err != nil {
+			return false, err
+		}
+		if handle = c.turnBack; resp.GetTicket() != 0 {
+			c.sender.Granted(delivery.Ticket(resp.GetTicket()))
+			handle = c.send
+		}
+	}
+	return false, c.engine.withPage(ctx, func() error {
+		page, err := viewOwned(ctx, c.engine, c.runner, func(v *storage.View) ([]rows.Message, error) {
+			return rows.Messages(v, c.uid, c.lane, *from, pageRows, pageBytes)
+		})
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		*from = page[0].Number
+		return handle(ctx, page)
+	})
+}
+
+// resume finishes a delivery whose outcome is unknown. Until then, no message may leave the lane in any other way.
+func (c *courier) resume(ctx context.Context) error {
+	if c.sender == nil {
+		lanes, err := viewOwned(ctx, c.engine, c.runner, func(v *storage.View) ([]rows.StoredLane, error) { return rows.Lanes(v, c.uid) })
+		if err != nil {
+			return err
+		}
+		c.sender = &delivery.Sender{}
+		for _, l := range lanes {
+			if l.OutboxLane == c.lane {
+				*c.sender = delivery.Resume(delivery.Ticket(l.Ticket))
+			}
+		}
+	}
+	// A round that succeeds leaves no step unfinished.
+	if c.sender.Failed(); c.sender.Step != delivery.Inquire {
+		return nil
+	}
+	return c.deliver(ctx, &v1.DeliverMessagesRequest{}, nil)
+}
+
+func (c *courier) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, deliveryTime)
+	defer cancel()
+	req.Namespace, req.Queue, req.Partition = c.id.Namespace, c.lane.Queue, c.lane.Partition
+	req.SourceQueue, req.SourcePartition = c.id.Queue, c.id.Number
+	peer, _, err := c.engine.peers.Owner(routing.Root(c.id.Namespace, c.lane.Queue).Sibling(c.lane.Partition))
+	if err != nil {
+		return nil, err
+	}
+	return peer.DeliverMessages(ctx, req)
+}
+
+// send delivers the first messages of the lane with a new ticket.
+func (c *courier) send(ctx context.Context, page []rows.Message) error {
+	if i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Kind == rows.MessageCancel }); i == 0 {
+		return c.cancel(ctx, page)
+	} else if i > 0 {
+		page = page[:i]
+	}
+	req := &v1.DeliverMessagesRequest{}
+	if c.lane.Tasks {
+		// Without the version, two partitions that disagree about the placement would send a task back and forth.
+		q, err := c.engine.GetRow(ctx, c.id.Namespace, c.lane.Queue)
+		if err != nil {
+			return err
+		}
+		req.Placement = queues.PlacementVersion(q)
+	}
+	for i := range page {
+		req.Messages = append(req.Messages, &v1.DeliverMessagesRequest_Message{Number: page[i].Number, Row: page[i].Append(nil)})
+	}
+	if err := c.update(&partition.UpdateLane{Ticket: uint64(c.sender.Ticket)}); err != nil {
+		return err
+	}
+	c.sender.Done()
+	return c.deliver(ctx, req, page)
+}
+
+// deliver presents the stored ticket, and acts on the answer.
+func (c *courier) deliver(ctx context.Context, req *v1.DeliverMessagesRequest, page []rows.Message) error {
+	req.Ticket = uint64(c.sender.Ticket)
+	resp, err := c.call(ctx, req)
+	if err != nil {
+		return err
+	}
+	c.sender.Done()
+	u := &partition.UpdateLane{Done: resp.GetApplied()}
+	var refused error
+	for _, r := range resp.GetRefusals() {
+		i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Number == r.GetNumber() })
+		if i >= 0 && !slices.Contains(resp.GetApplied(), r.GetNumber()) {
+			refused = cmp.Or(refused, c.refused(u, page[i], r))
+		}
+	}
+	if err := c.update(u); err != nil {
+		return err
+	}
+	c.sender.Done()
+	c.engine.metrics.messages.WithLabelValues("delivered").Add(float64(len(resp.GetApplied())))
+	if len(page) > 0 && len(u.Done)+len(u.Divert) == 0 {
+		return cmp.Or(refused, errLater)
+	}
+	return nil
+}
+
+// refused decides what becomes of a task that was not added. It returns an error if the task has to wait.
+func (c *courier) refused(u *partition.UpdateLane, m rows.Message, r *v1.DeliverMessagesResponse_Refusal) error {
+	switch {
+	case r.Partition != nil:
+		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(r.GetPartition()), Message: m})
+	case r.GetIdTaken() && m.Kind == rows.MessageAdd:
+		u.Done = append(u.Done, m.Number)
+	case r.GetIdTaken():
+		// Ids are unique only within a queue. The other task may never end, and this one must not be lost.
+		m.ID = routing.TaskID(uuid.Must(uuid.NewV7()))
+		u.Divert = append(u.Divert, partition.Diverted{To: rows.TaskLane(c.lane.Queue), Message: m})
+	case m.Kind == rows.MessageAdd && r.GetError().GetReason() == reason.InvalidTime:
+		c.discard(u, m, r.GetError().GetMessage())
+	default:
+		return fmt.Errorf("queue %q refuses task %s: %s", c.lane.Queue, m.ID, r.GetError().GetMessage())
+	}
+	return nil
+}
+
+func (c *courier) laneTo(number int32) rows.OutboxLane {
+	l := c.lane
+	l.Partition = number
+	return l
+}
+
+func (c *courier) update(u *partition.UpdateLane) error {
+	u.Lane = c.lane
+	return c.request(u)
+}
+
+func (c *courier) discard(u *partition.UpdateLane, m rows.Message, why string) {
+	u.Done = append(u.Done, m.Number)
+	c.engine.metrics.messages.WithLabelValues("dropped").Inc()
+	if m.Kind == rows.MessageAdd {
+		c.engine.log.Warn("a task cannot be added and is dropped", "partition", c.id.String(), "queue", c.lane.Queue, "task", m.ID.String(), "cause", why)
+	}
+}
+
+// sort puts tasks into the lanes of their homes.
+func (c *courier) sort(ctx context.Context, page []rows.Message) error {
+	q, err := c.engine.GetRow(ctx, c.id.Namespace, c.lane.Queue)
+	switch {
+	case reason.Of(err) == reason.QueueNotFound && c.lane.Queue != c.id.Queue:
+		return c.turnBack(ctx, page)
+	case err != nil:
+		return err
+	case q.GetDeleting():
+		return errDeleting // The deletion may still be called off.
+	}
+	placement := queues.PlacementOf(q)
+	u := &partition.UpdateLane{}
+	for _, m := range page {
+		spec, err := specOfMessage(&m)
+		if err != nil {
+			return err
+		}
+		home := placement.Home(m.ID)
+		if key := keyhome.Of(spec.GetKey(), spec.GetUnique().GetValue()); key != "" {
+			home = keyhome.Home(key, queues.CountsOf(q).GetWrite())
+		}
+		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(home), Message: m})
+	}
+	return c.update(u)
+}
+
+// turnBack handles messages whose destination does not exist.
+func (c *courier) turnBack(_ context.Context, page []rows.Message) error {
+	u := &partition.UpdateLane{}
+	for _, m := range page {
+		var to rows.OutboxLane
+		switch {
+		case c.lane.Tasks && c.lane.Partition != rows.Unsorted:
+			to = rows.TaskLane(c.lane.Queue) // Perhaps only the partition is gone.
+		case m.Kind == rows.MessageMove:
+			m.Kind, to = rows.MessageReturn, rows.TaskLane(c.id.Queue)
+			c.engine.metrics.messages.WithLabelValues("returned").Inc()
+		case m.Kind == rows.MessageQuestion:
+			m.Kind, to = rows.MessageUnanswered, rows.NoteLane(c.id.Queue, c.id.Number)
+		default:
+			c.discard(u, m, "the queue does not exist")
+			continue
+		}
+		u.Divert = append(u.Divert, partition.Diverted{To: to, Message: m})
+	}
+	return c.update(u)
+}
+
+// cancel carries out the cancellations at the start of a page. Repeating one does no harm, so they need no ticket.
+func (c *courier) cancel(ctx context.Context, page []rows.Message) (err error) {
+	ctx, stop := context.WithTimeout(ctx, deliveryTime)
+	defer stop()
+	u := &partition.UpdateLane{}
+	for _, m := range page {
+		if m.Kind != rows.MessageCancel {
+			break
+		}
+		if err = c.cancelTask(ctx, &m); err != nil {
+			break
+		}
+		u.Done = append(u.Done, m.Number)
+	}
+	if len(u.Done) == 0 {
+		return err
+	}
+	return c.update(u)
+}
+
+func (c *courier) cancelTask(ctx context.Context, m *rows.Message) error {
+	spec, err := specOfMessage(m)
+	if err != nil {
+		return err
+	}
+	// The add of this task may still be in another lane. Asking afterwards would miss one that arrives in between.
+	overtakes, err := viewOwned(ctx, c.engine, c.runner, func(v *storage.View) (found bool, err error) {
+		lanes, err := rows.Lanes(v, c.uid)
+		for _, l := range lanes {
+			if err == nil && !found && l.Tasks && l.Queue == c.lane.Queue {
+				found, err = rows.HasMessages(v, c.uid, l.OutboxLane, 0, m.Number)
+			}
+		}
+		return found, err
+	})
+	if err != nil {
+		return err
+	}
+	_, err = c.engine.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.id.Namespace, Queue: c.lane.Queue, Id: spec.GetId(), Key: spec.GetKey()})
+	switch reason.Of(err) {
+	case reason.TaskNotFound:
+		if overtakes {
+			return errLater
+		}
+		return nil
+	case reason.TaskAlreadyCompleted, reason.TaskCancelled, reason.TaskExpired, reason.TaskMoved:
+		return nil
+	}
+	return err
+}
+
+// specOfMessage returns the task that a message in a lane of tasks is about.
+func specOfMessage(m *rows.Message) (*v1.TaskSpec, error) {
+	spec := &v1.TaskSpec{}
+	if err := proto.Unmarshal(m.Body, spec); err != nil {
+		return nil, rows.Corrupt("task in the outbox")
+	}
+	spec.Id = m.ID.String()
+	return spec, nil
+}
+
+// awaitOutbox waits up to limit until the outbox has no tasks for a queue, or nothing at all if queue is empty. It
+// returns errLater if there still are some.
+func (o *runner) awaitOutbox(ctx context.Context, queue string, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for pause := pace.Doubling(time.Millisecond, lastRetry); ; {
+		d := &partition.DescribeOutbox{Queue: queue}
+		if err := o.request(d); err != nil || !d.Sending {
+			return err
+		}
+		if !pause.Sleep(ctx) {
+			return errLater
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package partition
+
+import "github.com/switchyard-dev/switchyard/internal/matching/rows"
+
+// Move sends tasks in any state to another queue. They end here in the write that puts them into the outbox.
+type Move struct {
+	Request
+	Look  uint64            // BeginLookup.Number
+	Tasks []rows.StoredTask // found by the lookup; result: Changed
+	Specs [][]byte          // for each task, the body of its message
+	Queue string
+	Moved int // result
+}
+
+func (c *Partition) move(m *Move) {
+	for i := range m.Tasks {
+		t := &m.Tasks[i]
+		if t.Changed = c.changedSince(m.Look, t.Seq); t.Changed {
+			continue
+		}
+		b := c.open()
+		c.leaveState(b, t)
+		c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, rows.EndingMoved)
+		c.post(b, rows.TaskLane(m.Queue), &rows.Message{Kind: rows.MessageMove, ID: t.ID, Body: m.Specs[i]})
+		m.Moved++
+	}
+	c.stats.count(c.now, StatMoved, m.Moved)
+	c.endLookup()
+	c.answerOnceDurable(m)
+}
+
+// deadLetter has the dead tasks from a sequence number on moved, if the queue has a dead-letter queue. That takes an
+// errand, because their bodies are not in memory.
+func (c *Partition) deadLetter(from uint64) {
+	if c.queue.DeadLetterQueue != "" && c.id.Sticky == "" {
+		c.needErrand(Errand{Kind: MoveDead}, from)
+	}
+}
+
+// Arrival describes a task that comes from an outbox.
+type Arrival struct {
+	Receipt *rows.Receipt
+	// Moved says that the task has been in a queue before, perhaps this one. Only a task that still exists keeps it
+	// from using its id.
+	Moved bool
+	// Dead, if set, makes the task dead at once.
+	Dead *rows.DeadRow
+	// seen is when the id was last added, as far as memory knew when it asked for a lookup.
+	seen int64
+}
+
+func (it *AddItem) moved() bool { return it.Arrival != nil && it.Arrival.Moved }
+
+func (it *AddItem) arrivesDead() bool { return it.Arrival != nil && it.Arrival.Dead != nil }
+
+// receipt returns what has to be stored with any effect of the item, or nil.
+func (it *AddItem) receipt() *rows.Receipt {
+	if it.Arrival == nil {
+		return nil
+	}
+	return it.Arrival.Receipt
+}
+
+// LookupTime returns the time for rows.IDKnown. For a moved task, every deduplication window counts as over.
+func (it *AddItem) LookupTime(now int64) int64 {
+	if it.moved() {
+		return rows.Never
+	}
+	return now
+}
+
+// knowsMovedID is knowsID for a moved task whose id was recently added, at the given time.
+func knowsMovedID(it *AddItem, at int64) (known, sure bool) {
+	// The lookup proves nothing if the id was added again after it. Each add has a later time, so that this shows.
+	sure = it.Looked && it.Arrival.seen == at
+	it.Arrival.seen, it.AddedAt = at, max(it.AddedAt, at+1)
+	return it.Known, sure
+}

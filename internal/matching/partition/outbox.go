@@ -1,0 +1,87 @@
+package partition
+
+import "github.com/switchyard-dev/switchyard/internal/matching/rows"
+
+// Whatever a partition does to another one is a message in its outbox, written in the batch of its cause. An errand
+// delivers it by the protocol of package delivery. This file has the writes of both sides.
+
+// post adds a message to the outbox, and sets its number.
+func (c *Partition) post(b *Batch, to rows.OutboxLane, m *rows.Message) {
+	m.Number = c.m.NextSeq
+	c.m.NextSeq++
+	c.putMessage(b, to, m)
+}
+
+func (c *Partition) putMessage(b *Batch, to rows.OutboxLane, m *rows.Message) {
+	b.PutMessage(c.m.UID, to, m)
+	if c.needErrand(Errand{SendMessages, to}, m.Number) {
+		b.PutLane(c.m.UID, to, 0)
+	}
+}
+
+// sending reports whether the outbox has tasks for a queue, or anything at all if queue is empty.
+func (c *Partition) sending(queue string) bool {
+	for e := range c.errands.running {
+		if e.Kind == SendMessages && (queue == "" || e.Lane.Tasks && e.Lane.Queue == queue) {
+			return true
+		}
+	}
+	return false
+}
+
+// DescribeOutbox asks whether the outbox has tasks for a queue, or anything at all if Queue is empty.
+type DescribeOutbox struct {
+	Request
+	Queue   string
+	Sending bool // result
+}
+
+// UpdateLane changes a lane of the outbox in one write. Only the lane's errand may send it.
+type UpdateLane struct {
+	Request
+	Lane   rows.OutboxLane
+	Ticket uint64   // to store; 0 for none
+	Done   []uint64 // the numbers of messages to delete
+	Divert []Diverted
+}
+
+// Diverted is a message that goes on in another lane or another form. It keeps its number, and so its place.
+type Diverted struct {
+	To rows.OutboxLane
+	rows.Message
+}
+
+func (c *Partition) updateLane(u *UpdateLane) {
+	b := c.open()
+	b.PutLane(c.m.UID, u.Lane, u.Ticket)
+	for _, number := range u.Done {
+		b.DeleteMessage(c.m.UID, u.Lane, number)
+	}
+	for i := range u.Divert {
+		d := &u.Divert[i]
+		b.DeleteMessage(c.m.UID, u.Lane, d.Number)
+		c.putMessage(b, d.To, &d.Message)
+	}
+	c.answerOnceDurable(u)
+}
+
+// received records that b has the effect of a message. r is nil if the change did not come from a message.
+func (c *Partition) received(b *Batch, r *rows.Receipt) {
+	if r != nil {
+		b.PutReceipt(c.m.UID, r)
+		c.needErrand(Errand{Kind: SweepReceipts}, 0)
+	}
+}
+
+// ForgetReceipts deletes receipts.
+type ForgetReceipts struct {
+	Request
+	Receipts []rows.Receipt
+}
+
+func (c *Partition) forgetReceipts(f *ForgetReceipts) {
+	for i := range f.Receipts {
+		c.open().DeleteReceipt(c.m.UID, &f.Receipts[i])
+	}
+	c.answerOnceDurable(f)
+}

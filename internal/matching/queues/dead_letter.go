@@ -1,0 +1,42 @@
+package queues
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// maxDeadLetterChain bounds how many dead-letter queues may follow a queue.
+const maxDeadLetterChain = 16
+
+// checkDeadLetterQueue refuses a cycle, in which a task that always fails would never come to rest. Two concurrent
+// updates can still make one. That loses nothing, and every lap takes workers that fail the task.
+func (q *Queues) checkDeadLetterQueue(ctx context.Context, namespace, queue, target string) error {
+	for next, n := target, 0; next != ""; n++ {
+		if next == queue || n == maxDeadLetterChain {
+			return reason.New(codes.InvalidArgument, reason.InvalidQueueName, map[string]string{"field": "config.dead_letter_queue"},
+				"dead_letter_queue %q leads back to %q, or through more than %d queues; choose a queue where dead tasks stay", target, queue, maxDeadLetterChain)
+		}
+		row, err := q.GetRow(ctx, namespace, next)
+		if err != nil && reason.Of(err) != reason.QueueNotFound {
+			return err
+		}
+		next = row.GetConfig().GetDeadLetterQueue()
+	}
+	return nil
+}
+
+// loadDead loads the partitions of a queue that have dead tasks, so that they act on a new setting.
+func (q *Queues) loadDead(ctx context.Context, row *v1.StoredQueue) {
+	_ = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+		id := routing.Root(row.GetNamespace(), row.GetName()).Sibling(n)
+		if m, _, err := q.StoredMeta(ctx, id); err == nil && m.Counts.Dead > 0 {
+			q.LoadPartitions(ctx, []routing.Partition{id})
+		}
+		return nil // One that is missed acts when it is next used.
+	})
+}

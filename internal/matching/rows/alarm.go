@@ -1,0 +1,73 @@
+package rows
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// Never is the time of something that is not going to happen.
+const Never = math.MaxInt64
+
+// Alarm says when a partition has to be in memory at the latest. Most partitions have none, so a scan of this space
+// finds the others quickly.
+type Alarm struct {
+	At        int64 // unix nanoseconds
+	Partition routing.Partition
+}
+
+// SetAlarm writes the alarm of a partition, or deletes it if its time is Never.
+func (b *Batch) SetAlarm(uid uint64, a Alarm) {
+	var row []byte
+	if a.At != Never {
+		row = append(binary.BigEndian.AppendUint64([]byte{FormatV1}, uint64(a.At)), a.Partition.Key()...)
+	}
+	b.Change(Change{SpaceAlarms, binary.BigEndian.AppendUint64(nil, uid), row})
+}
+
+// DecodeAlarm reads the row of an alarm.
+func DecodeAlarm(b []byte) (Alarm, error) {
+	r := Reader{Rest: b}
+	version, at := r.Byte(), int64(r.U64())
+	id, ok := routing.ParseKey(string(r.Rest))
+	if r.Bad || !ok || version != FormatV1 {
+		return Alarm{}, Corrupt("alarm")
+	}
+	return Alarm{at, id}, nil
+}
+
+// Duties are what a partition has to do even if nobody calls it.
+type Duties struct {
+	Alarm    int64 // its time, or 0 if there is none
+	Lanes    []StoredLane
+	Receipts bool
+}
+
+// ReadDuties reads the duties of a partition.
+func ReadDuties(v View, uid uint64) (d Duties, err error) {
+	row, ok, err := v.Get(SpaceAlarms, binary.BigEndian.AppendUint64(nil, uid))
+	if err != nil {
+		return d, err
+	}
+	if ok {
+		a, err := DecodeAlarm(row)
+		if err != nil {
+			return d, err
+		}
+		d.Alarm = a.At
+	}
+	if d.Lanes, err = Lanes(v, uid); err != nil {
+		return d, err
+	}
+	receipts, err := Receipts(v, uid, Receipt{}, 1)
+	d.Receipts = len(receipts) > 0
+	return d, err
+}
+
+// alarm checks an alarm. The next owner writes a missing one again.
+func (c *checker) alarm(key, value []byte) {
+	if _, err := DecodeAlarm(value); err != nil || len(key) != 8 {
+		c.discard("the row cannot be read")
+	}
+}

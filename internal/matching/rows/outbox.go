@@ -1,0 +1,188 @@
+package rows
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// The space outbox has two kinds of rows. The few lanes come first, so that loading them passes no deleted messages.
+//
+//	uid 0 lane          the ticket of the delivery under way, or 0; the row exists while the lane has messages
+//	uid 1 lane number   a message
+const (
+	outboxLanes = iota
+	outboxMessages
+)
+
+// OutboxLane is a line of messages with the same destination, in the source's namespace. No lane waits for another.
+type OutboxLane struct {
+	Queue     string
+	Partition int32
+	// Tasks separates adds, which a full queue refuses, from notes, which may be what empties it.
+	Tasks bool
+}
+
+// Unsorted is the partition in the lane of tasks whose home has not been determined yet.
+const Unsorted = -1
+
+// NoteLane returns the lane for notes and questions to a partition.
+func NoteLane(queue string, partition int32) OutboxLane { return OutboxLane{queue, partition, false} }
+
+// TaskLane returns the lane for adding tasks to a queue, and for cancelling them.
+func TaskLane(queue string) OutboxLane { return OutboxLane{queue, Unsorted, true} }
+
+func outboxKey(uid uint64, kind byte) []byte {
+	return append(binary.BigEndian.AppendUint64(nil, uid), kind)
+}
+
+func (l OutboxLane) key(uid uint64, kind byte) []byte {
+	b := binary.BigEndian.AppendUint32(appendString(outboxKey(uid, kind), l.Queue), uint32(l.Partition))
+	if l.Tasks {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
+func (l OutboxLane) messageKey(uid, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(l.key(uid, outboxMessages), number)
+}
+
+// parseOutboxKey decodes a key of either kind. The number of a lane's own row is 0.
+func parseOutboxKey(key []byte) (l OutboxLane, number uint64, err error) {
+	r := Reader{Rest: key[8:]}
+	kind := r.Byte()
+	l = OutboxLane{r.str(), int32(r.U32()), r.Byte() != 0}
+	if kind != outboxLanes {
+		number = r.U64()
+	}
+	return l, number, r.end("key in the outbox")
+}
+
+// MessageKind says what a message does at its destination.
+type MessageKind uint8
+
+// The kinds of messages. Their numbers are on disk.
+const (
+	// MessageNote means something only to the feature that sends it. It is dropped if its partition is gone.
+	MessageNote MessageKind = iota + 1
+	// MessageQuestion is a note that comes back as MessageUnanswered instead.
+	MessageQuestion
+	MessageUnanswered
+	// MessageAdd adds a task. The body of this and the following kinds is a v1.TaskSpec.
+	MessageAdd
+	// MessageCancel cancels a task if it exists.
+	MessageCancel
+	// MessageMove adds a task that has left the source. If the queue is gone, it comes back dead, as MessageReturn.
+	MessageMove
+	MessageReturn
+)
+
+// Message is something that a partition owes to another.
+type Message struct {
+	Number uint64 // set by the source, from its sequence numbers
+	Kind   MessageKind
+	ID     routing.TaskID
+	Body   []byte
+}
+
+// Append appends the stored form of m, without its number.
+func (m *Message) Append(b []byte) []byte {
+	return append(append(append(b, FormatV1, byte(m.Kind)), m.ID[:]...), m.Body...)
+}
+
+// DecodeMessage reads the stored form of a message. The body aliases b.
+func DecodeMessage(number uint64, b []byte) (Message, error) {
+	if len(b) < 18 || b[0] != FormatV1 || b[1] == 0 || b[1] > byte(MessageReturn) {
+		return Message{}, Corrupt("message")
+	}
+	return Message{number, MessageKind(b[1]), routing.TaskID(b[2:18]), b[18:]}, nil
+}
+
+// PutMessage writes a message.
+func (b *Batch) PutMessage(uid uint64, l OutboxLane, m *Message) {
+	b.Change(Change{SpaceOutbox, l.messageKey(uid, m.Number), m.Append(nil)})
+}
+
+// DeleteMessage deletes a message.
+func (b *Batch) DeleteMessage(uid uint64, l OutboxLane, number uint64) {
+	b.Change(Change{SpaceOutbox, l.messageKey(uid, number), nil})
+}
+
+func laneRow(ticket uint64) []byte { return binary.BigEndian.AppendUint64([]byte{FormatV1}, ticket) }
+
+// PutLane writes the row of a lane.
+func (b *Batch) PutLane(uid uint64, l OutboxLane, ticket uint64) {
+	b.Change(Change{SpaceOutbox, l.key(uid, outboxLanes), laneRow(ticket)})
+}
+
+// DeleteLane deletes the row of an empty lane.
+func (b *Batch) DeleteLane(uid uint64, l OutboxLane) {
+	b.Change(Change{SpaceOutbox, l.key(uid, outboxLanes), nil})
+}
+
+// StoredLane is the row of a lane.
+type StoredLane struct {
+	OutboxLane
+	Ticket uint64
+}
+
+// Lanes returns the lanes of a partition.
+func Lanes(v View, uid uint64) (out []StoredLane, err error) {
+	var bad error
+	err = v.Scan(SpaceOutbox, outboxKey(uid, outboxLanes), outboxKey(uid, outboxMessages), false, func(key, value []byte) bool {
+		l, _, err := parseOutboxKey(key)
+		if err != nil || len(value) != 9 || value[0] != FormatV1 {
+			bad = Corrupt("lane of the outbox")
+			return false
+		}
+		out = append(out, StoredLane{l, binary.BigEndian.Uint64(value[1:])})
+		return true
+	})
+	return out, cmp.Or(err, bad)
+}
+
+// Messages returns up to limit messages of a lane, from a number on. Only a single message may exceed maxBytes.
+func Messages(v View, uid uint64, l OutboxLane, from uint64, limit, maxBytes int) (out []Message, err error) {
+	var bad error
+	err = v.Scan(SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, seqLimit), false, func(key, value []byte) bool {
+		if maxBytes -= len(value); maxBytes < 0 && len(out) > 0 {
+			return false
+		}
+		var m Message
+		m, bad = DecodeMessage(LastSeq(key), bytes.Clone(value))
+		out = append(out, m)
+		return bad == nil && len(out) < limit
+	})
+	return out, cmp.Or(err, bad)
+}
+
+// HasMessages reports whether a lane has a message with a number in [from, to).
+func HasMessages(v View, uid uint64, l OutboxLane, from, to uint64) (found bool, err error) {
+	err = v.Scan(SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, to), false, func(_, _ []byte) bool {
+		found = true
+		return false
+	})
+	return found, err
+}
+
+// outbox checks a row of the space outbox.
+func (c *checker) outbox(key, value []byte) {
+	l, number, err := parseOutboxKey(key)
+	if err == nil && number == 0 {
+		_, err = Lanes(oneRow{key, value}, c.UID)
+	} else if err == nil {
+		_, err = DecodeMessage(number, value)
+	}
+	if err != nil || number >= seqLimit {
+		c.discard("the row cannot be read")
+		return
+	}
+	c.Census.LastSeq = max(c.Census.LastSeq, number)
+	if lane := l.key(c.UID, outboxLanes); c.get(SpaceOutbox, lane) == nil {
+		c.report("the message has no lane, so it is never sent", "create the lane; messages that were under way may arrive twice")
+		c.set(SpaceOutbox, lane, laneRow(0))
+	}
+}
