@@ -1,13 +1,12 @@
 package switchyard
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
-	"unsafe"
 
 	"google.golang.org/grpc/codes"
 
@@ -21,6 +20,9 @@ import (
 // After an error, the task may or may not have been added, unless the error has
 // a reason that rules one of these out. It is safe to add the task again with
 // the same ID within 10 minutes.
+//
+// Tasks of a key are in order if each Add starts after the one before has
+// succeeded. Concurrent calls have no order.
 //
 // Add copies the task, so the caller can reuse its memory as soon as Add
 // returns.
@@ -51,9 +53,9 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 			err = call.outcomes[0].err
 		}
 		if err == nil {
-			already := call.outcomes[0].alreadyAdded
+			result := call.outcomes[0].result(queue, &task, id, try)
 			call.recycle()
-			return AddResult{ID: id, AlreadyAdded: already && (try == 1 || task.ID != "")}, nil
+			return result, nil
 		}
 		if !c.repeats(err, try) || !call.again(ctx, &tries, err) {
 			call.recycle()
@@ -63,229 +65,22 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 	}
 }
 
-// AddMany adds tasks to a queue. The results are in the order of the tasks.
-//
-// If some tasks were not added, the error is a *BatchError, and the results say
-// which ones and why. Results can also come with another error. A result that
-// has neither an ID nor an Err then means that the outcome is unknown.
-//
-// Many tasks are sent in several requests (see AddBatching), which succeed or
-// fail independently. AddMany is not a transaction.
-func (c *Client) AddMany(ctx context.Context, queue string, tasks []Task) ([]AddResult, error) {
-	if len(tasks) == 0 {
-		return nil, nil
+// result returns what the outcome of a try, counted from 1, means for a task that was sent with id.
+func (o *addOutcome) result(queue string, task *Task, id string, try int) AddResult {
+	return AddResult{
+		ID: cmp.Or(o.id, id),
+		// Only an earlier try can have added an ID that the client generated.
+		AlreadyAdded: o.alreadyAdded && (try == 1 || task.ID != ""),
+		Merged:       o.merged,
+		Sequence:     o.sequence,
+		Err:          o.err,
+		queue:        queue,
+		key:          task.Key,
 	}
-	a, err := c.adder(queue)
-	if err != nil {
-		return nil, err
-	}
-	m := manyAdds{adder: a, tasks: tasks, results: make([]AddResult, len(tasks))}
-	fillIDs(tasks, m.results)
-	// What a quota has refused is in the results, whether that was single tasks or whole requests.
-	if err := m.run(ctx); err != nil && !overQuota(err) {
-		return m.finish(addError(ctx, queue, err))
-	}
-	return m.finish(nil)
 }
 
 func addError(ctx context.Context, queue string, err error) error {
 	return callError(ctx, opAdd, quote(queue), err)
-}
-
-// fillIDs gives each result its task's id, made where it is missing. The new
-// ones share one piece of memory.
-func fillIDs(tasks []Task, results []AddResult) {
-	missing := 0
-	for i := range tasks {
-		if results[i].ID = tasks[i].ID; tasks[i].ID == "" {
-			missing++
-		}
-	}
-	if missing == 0 {
-		return
-	}
-	text := make([]byte, missing*idLength)
-	now := time.Now().UnixNano()
-	for i := range results {
-		if results[i].ID != "" {
-			continue
-		}
-		id := text[:idLength:idLength]
-		text = text[idLength:]
-		putID((*[idLength]byte)(id), nextIDTime(&lastIDTime, now), rand.Uint64())
-		// Nothing writes to these bytes any more.
-		results[i].ID = unsafe.String(&id[0], idLength)
-	}
-}
-
-// manyAdds is one AddMany.
-type manyAdds struct {
-	adder   *adder
-	tasks   []Task
-	results []AddResult
-	// known[i]: results[i] is final.
-	known []bool
-}
-
-// run sends all tasks, in requests of the allowed size, a few at once.
-func (m *manyAdds) run(ctx context.Context) error {
-	limits := m.adder.share.limits
-	m.known = make([]bool, len(m.tasks))
-	// Twice what is on its way, so that the next is encoded meanwhile.
-	window := make(chan struct{}, 2*limits.requests)
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var first error
-	ctx, cancel := m.adder.client.bounded(ctx)
-	defer cancel()
-
-	send := func(call *addCall, items []int) {
-		if err := m.send(ctx, call, items); err != nil {
-			mu.Lock()
-			if first == nil || overQuota(first) {
-				first = err
-			}
-			mu.Unlock()
-		}
-	}
-	for next := 0; next < len(m.tasks); {
-		mu.Lock()
-		stop := first
-		mu.Unlock()
-		if stop != nil {
-			for ; next < len(m.tasks); next++ {
-				m.refuse(stop, next)
-			}
-			break
-		}
-		var call *addCall
-		var items []int
-		call, items, next = m.cut(next)
-		if len(items) == 0 {
-			call.recycle()
-			continue
-		}
-		if next == len(m.tasks) { // the last one needs no goroutine
-			send(call, items)
-			break
-		}
-		window <- struct{}{}
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			send(call, items)
-			<-window
-		}()
-	}
-	wg.Wait()
-	return first
-}
-
-// cut encodes tasks from next on until a request is full. Tasks that cannot be
-// encoded get their result at once.
-func (m *manyAdds) cut(next int) (call *addCall, items []int, after int) {
-	limits := m.adder.share.limits
-	call = newAddCall(0)
-	for ; next < len(m.tasks) && len(items) < limits.tasks && len(call.encoded) < limits.bytes; next++ {
-		if m.encode(call, next) {
-			items = append(items, next)
-		}
-	}
-	return call, items, next
-}
-
-func (m *manyAdds) encode(call *addCall, i int) bool {
-	encoded, err := appendTask(call.encoded, &m.tasks[i], m.results[i].ID)
-	if err != nil {
-		m.results[i].Err, m.known[i] = err, true
-		return false
-	}
-	call.encoded = encoded
-	call.outcomes = append(call.outcomes, addOutcome{})
-	return true
-}
-
-// send sends the items of call, and again those that failed for a moment.
-func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
-	var err error
-	tries := m.adder.client.attempts(opAdd)
-	defer func() { tries.end(err) }()
-	var past pastTries
-	for try := 1; ; try++ {
-		err = m.adder.add(ctx, call)
-		if errors.Is(err, errAbandoned) {
-			err = ctx.Err()
-			return past.explain(err)
-		}
-		if err != nil {
-			if !m.adder.client.repeats(err, try) || !call.again(ctx, &tries, err) {
-				call.recycle()
-				if !past.unsure {
-					m.refuse(err, items...)
-				}
-				return past.explain(err)
-			}
-			past.note(err)
-			continue
-		}
-		again := items[:0:0]
-		for i, item := range items {
-			outcome := &call.outcomes[i]
-			result := &m.results[item]
-			result.AlreadyAdded = outcome.alreadyAdded && (try == 1 || m.tasks[item].ID != "")
-			if result.Err = outcome.err; overQuota(outcome.err) {
-				result.Err = past.explain(outcome.err)
-			}
-			m.known[item] = true
-			if m.adder.client.repeats(outcome.err, try) {
-				again, err = append(again, item), outcome.err
-			}
-		}
-		if len(again) == 0 || !call.again(ctx, &tries, err) {
-			call.recycle()
-			return nil
-		}
-		items = again
-		call.reset(0)
-		for _, item := range items {
-			past.note(m.results[item].Err)
-			if refusedForNow(m.results[item].Err) {
-				m.known[item] = false // the next try may add it without an answer
-			}
-			m.encode(call, item) // it was encoded before
-		}
-	}
-}
-
-// refuse makes err the result of items, if it says that its request had no effect.
-func (m *manyAdds) refuse(err error, items ...int) {
-	if overQuota(err) || refusedForNow(err) {
-		err = reason.From(err)
-		for _, item := range items {
-			m.results[item].Err, m.known[item] = err, true
-		}
-	}
-}
-
-// finish makes what AddMany returns.
-func (m *manyAdds) finish(err error) ([]AddResult, error) {
-	failed := BatchError{Total: len(m.results)}
-	for i := range m.results {
-		if m.known != nil && !m.known[i] {
-			m.results[i] = AddResult{}
-			continue
-		}
-		if itemErr := m.results[i].Err; itemErr != nil {
-			m.results[i].ID = ""
-			if failed.Failed++; failed.First == nil {
-				failed.First = itemErr
-			}
-		}
-	}
-	if err == nil && failed.Failed > 0 {
-		err = &failed
-	}
-	return m.results, err
 }
 
 // addCall is what one caller adds with one request: one task or several.

@@ -91,3 +91,10 @@ func (f *fakeServer) DeleteQueue(ctx context.Context, r *v1.DeleteQueueRequest) 
 	delete(f.queues, r.Queue)
 	return &v1.DeleteQueueResponse{}, nil
 }
+
+func (f *fakeServer) PauseQueue(_ context.Context, r *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.queues[r.Queue].paused = true
+	return &v1.PauseQueueResponse{}, nil
+}

@@ -322,7 +322,7 @@ func (task *fakeTask) grant(r *v1.PollTasksRequest, now time.Time) *v1.LeasedTas
 		Id: task.spec.Id, Kind: task.spec.Kind, Payload: task.spec.Payload, Headers: task.spec.Headers,
 		Attempt: task.attempt, MaxAttempts: task.maxAttempts(),
 		AddedAt: timestamppb.New(task.added), LeaseDeadline: timestamppb.New(task.deadline),
-		LeaseToken: []byte(task.token), LastError: task.lastErr,
+		LeaseToken: []byte(task.token), LastError: task.lastErr, Key: task.spec.Key,
 	}
 }
 
@@ -443,6 +443,9 @@ func (f *fakeServer) ReleaseTasks(ctx context.Context, r *v1.ReleaseTasksRequest
 		if refused == nil {
 			task.state, task.worker = v1.TaskState_TASK_STATE_READY, ""
 			task.attempt--
+			if r.Delay != nil {
+				task.state, task.readyAt = v1.TaskState_TASK_STATE_DELAYED, time.Now().Add(r.Delay.AsDuration())
+			}
 		}
 	}
 	f.wake()

@@ -2,6 +2,7 @@ package switchyard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
@@ -19,8 +20,8 @@ func wrap(handler Handler, middleware []Middleware) Handler {
 	return handler
 }
 
-// Logging logs the end of each attempt: completed tasks at level info, and
-// failed ones as warnings.
+// Logging logs the end of each attempt: failed tasks as warnings, and the
+// others at level info.
 func Logging(logger *slog.Logger) Middleware {
 	return func(next Handler) Handler {
 		return HandlerFunc(func(ctx context.Context, job *Job) error {
@@ -33,9 +34,12 @@ func Logging(logger *slog.Logger) Middleware {
 				slog.Int("attempt", job.Attempt),
 				slog.Duration("took", time.Since(start)),
 			}
-			if err == nil {
+			switch {
+			case err == nil:
 				logger.LogAttrs(ctx, slog.LevelInfo, "task completed", attrs...)
-			} else {
+			case errors.Is(err, ErrRelease):
+				logger.LogAttrs(ctx, slog.LevelInfo, "task released", append(attrs, slog.Any("reason", err))...)
+			default:
 				logger.LogAttrs(ctx, slog.LevelWarn, "task failed", append(attrs, slog.Any("error", err))...)
 			}
 			return err

@@ -9,9 +9,21 @@ import (
 )
 
 // ErrRelease releases the task: another worker can get it immediately, and the
-// attempt does not count. To try again later, return RetryAfter instead. A task
+// attempt does not count. To try again later, return Snooze instead. A task
 // that every worker releases is delivered again and again.
 var ErrRelease = errors.New("switchyard: released by the handler")
+
+// Snooze returns an error that makes the task ready again after d. Unlike with
+// RetryAfter, the attempt does not count, so a task can snooze any number of
+// times. d is limited as for RetryAfter. The error wraps ErrRelease.
+func Snooze(d time.Duration) error { return snoozeError(max(d, 0)) }
+
+type snoozeError time.Duration
+
+func (e snoozeError) Error() string {
+	return fmt.Sprintf("switchyard: snoozed for %v", time.Duration(e))
+}
+func (snoozeError) Unwrap() error { return ErrRelease }
 
 // NotRetryable marks an error as permanent. The task becomes dead, even if
 // attempts are left. NotRetryable returns nil if err is nil.

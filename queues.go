@@ -17,123 +17,12 @@ type Queues struct{ c *Client }
 // Queues returns the interface for managing queues.
 func (c *Client) Queues() Queues { return Queues{c} }
 
-// QueueConfig has the settings of a queue, and defaults for its tasks. Zero
-// values select the defaults of the server.
-type QueueConfig struct {
-	// LeaseTime is the default lease time of tasks: 30 s unless set.
-	LeaseTime time.Duration
-	// MaxAttempts is the default number of attempts: 25 unless set.
-	MaxAttempts int
-	// Retry is the default retry policy. Unless set, the backoff starts at 1 s
-	// and doubles up to 1 h, and a quarter of it is random.
-	Retry *RetryPolicy
-	// TTL drops tasks that no worker has started within this time after they
-	// were added. By default, tasks do not expire.
-	TTL time.Duration
-	// Partitions is the number of partitions that accept new tasks, 1 to 4096.
-	// The default is 4 in a cluster and 1 on a single node, and is fixed when
-	// the queue is created.
-	Partitions int
-	// RateLimit is the maximum number of tasks that are delivered per second,
-	// with bursts of one second. 0 stops delivery, and nil means no limit.
-	// KeyRateLimit is the limit of each fairness key, multiplied by its weight.
-	RateLimit, KeyRateLimit *float64
-	// FairnessKeys overrides the settings of individual fairness keys, at most
-	// 1000.
-	FairnessKeys []FairnessKey
-	// Scaling adapts the number of partitions to the load. nil turns this off.
-	Scaling *Scaling
-}
-
-// FairnessKey has the settings of a fairness key in a queue.
-type FairnessKey struct {
-	// Key is the fairness key. The empty key stands for tasks without one.
-	Key string
-	// Weight overrides the weight that is set on tasks, unless it is 0.
-	Weight float64
-	// RateLimit overrides KeyRateLimit of the queue. It is not multiplied by
-	// the weight.
-	RateLimit *float64
-}
-
-func (c QueueConfig) proto() *v1.QueueConfig {
-	return &v1.QueueConfig{
-		LeaseTime:   durationProto(c.LeaseTime),
-		MaxAttempts: int32(min(max(c.MaxAttempts, -1), 1<<30)),
-		Retry:       c.Retry.proto(),
-		TimeToLive:  durationProto(c.TTL),
-		Partitions:  int32(min(max(c.Partitions, -1), 1<<30)),
-
-		RateLimit:    c.RateLimit,
-		KeyRateLimit: c.KeyRateLimit,
-		FairnessKeys: fairnessKeysProto(c.FairnessKeys),
-		Scaling:      c.Scaling.proto(),
-	}
-}
-
-func fairnessKeysProto(keys []FairnessKey) []*v1.FairnessKey {
-	var out []*v1.FairnessKey
-	for _, k := range keys {
-		out = append(out, &v1.FairnessKey{Key: k.Key, Weight: k.Weight, RateLimit: k.RateLimit})
-	}
-	return out
-}
-
-func fairnessKeysOf(keys []*v1.FairnessKey) []FairnessKey {
-	var out []FairnessKey
-	for _, k := range keys {
-		out = append(out, FairnessKey{Key: k.GetKey(), Weight: k.GetWeight(), RateLimit: k.RateLimit})
-	}
-	return out
-}
-
-// Queue describes a queue.
-type Queue struct {
-	Namespace, Name      string
-	Config               QueueConfig
-	Paused               bool
-	CreatedAt, UpdatedAt time.Time
-	// WritePartitions is the number of partitions that accept new tasks.
-	// ReadPartitions is the number that are polled. It is higher while
-	// partitions that will be removed still have tasks.
-	WritePartitions, ReadPartitions int
-}
-
-func queueOf(q *v1.Queue) Queue {
-	config := q.GetConfig()
-	if config == nil {
-		config = &v1.QueueConfig{}
-	}
-	return Queue{
-		Namespace: q.GetNamespace(),
-		Name:      q.GetName(),
-		Config: QueueConfig{
-			LeaseTime:   config.GetLeaseTime().AsDuration(),
-			MaxAttempts: int(config.GetMaxAttempts()),
-			Retry:       retryPolicyOf(config.GetRetry()),
-			TTL:         config.GetTimeToLive().AsDuration(),
-			Partitions:  int(config.GetPartitions()),
-
-			RateLimit:    config.RateLimit,
-			KeyRateLimit: config.KeyRateLimit,
-			FairnessKeys: fairnessKeysOf(config.GetFairnessKeys()),
-			Scaling:      scalingOf(config.GetScaling()),
-		},
-		Paused:    q.GetPaused(),
-		CreatedAt: timeOf(q.GetCreatedAt()),
-		UpdatedAt: timeOf(q.GetUpdatedAt()),
-
-		WritePartitions: int(q.GetWritePartitions()),
-		ReadPartitions:  int(q.GetReadPartitions()),
-	}
-}
-
 // QueueCounts has the number of tasks in each state. Delayed includes tasks
-// that are waiting for a retry.
-type QueueCounts struct{ Ready, Delayed, Leased, Dead int64 }
+// that are waiting for a retry. Held tasks wait for their key or for other tasks.
+type QueueCounts struct{ Ready, Delayed, Leased, Dead, Held int64 }
 
 func countsOf(c *v1.QueueCounts) QueueCounts {
-	return QueueCounts{Ready: c.GetReady(), Delayed: c.GetDelayed(), Leased: c.GetLeased(), Dead: c.GetDead()}
+	return QueueCounts{Ready: c.GetReady(), Delayed: c.GetDelayed(), Leased: c.GetLeased(), Dead: c.GetDead(), Held: c.GetHeld()}
 }
 
 // QueueSummary is an entry in a list of queues.
@@ -153,6 +42,8 @@ type QueueStats struct {
 	SyncMatchShare float64
 	// RateLimited reports whether tasks are waiting because of a rate limit.
 	RateLimited bool
+	// ConcurrencyLimited reports the same for QueueConfig.Concurrency.
+	ConcurrencyLimited bool
 }
 
 // PriorityStats has statistics about the tasks of one priority. See QueueStats.
@@ -223,18 +114,31 @@ func (q Queues) Create(ctx context.Context, name string, config QueueConfig) (Qu
 
 // Update changes the configuration of a queue. Without fields, it replaces the
 // whole configuration. Otherwise it only sets these fields, which have the
-// names of the protocol's QueueConfig: "lease_time", "max_attempts", "retry",
-// "retry.jitter", "time_to_live", "partitions", "rate_limit", "key_rate_limit",
-// "fairness_keys" or "scaling".
+// names of the protocol's QueueConfig, such as "max_attempts", "key_concurrency",
+// "retry.jitter" or, for TTL, "time_to_live".
 func (q Queues) Update(ctx context.Context, name string, config QueueConfig, fields ...string) (Queue, error) {
 	var mask *fieldmaskpb.FieldMask
 	if len(fields) > 0 {
 		mask = &fieldmaskpb.FieldMask{Paths: fields}
 	}
+	return q.update(ctx, name, &v1.UpdateQueueRequest{Config: config.proto(), UpdateMask: mask})
+}
+
+// SetKeyConcurrency gives one key a limit of its own, and leaves the other
+// KeyOverrides alone. Limit(0) stops the key, and nil removes its override.
+func (q Queues) SetKeyConcurrency(ctx context.Context, name, key string, limit *int) (Queue, error) {
+	return q.update(ctx, name, &v1.UpdateQueueRequest{
+		Config:            &v1.QueueConfig{KeyOverrides: []*v1.KeyOverride{{Key: key, Concurrency: limitProto(limit)}}},
+		UpdateMask:        &fieldmaskpb.FieldMask{Paths: []string{"key_overrides"}},
+		MergeKeyOverrides: true,
+	})
+}
+
+func (q Queues) update(ctx context.Context, name string, request *v1.UpdateQueueRequest) (Queue, error) {
+	request.Namespace, request.Queue = q.c.opts.namespace, name
 	var out Queue
 	err := q.c.do(ctx, "update queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.UpdateQueue(ctx, &v1.UpdateQueueRequest{
-			Namespace: q.c.opts.namespace, Queue: name, Config: config.proto(), UpdateMask: mask})
+		response, err := q.c.queues.UpdateQueue(ctx, request)
 		out = queueOf(response.GetQueue())
 		return err
 	})
@@ -318,6 +222,8 @@ func statsOf(s *v1.QueueStats) QueueStats {
 		FailRate:       s.GetFailRate(),
 		SyncMatchShare: s.GetSyncMatchShare(),
 		RateLimited:    s.GetRateLimited(),
+
+		ConcurrencyLimited: s.GetConcurrencyLimited(),
 	}
 }
 
@@ -363,7 +269,7 @@ func (q Queues) Resume(ctx context.Context, name string) (Queue, error) {
 	return out, err
 }
 
-// Purge removes all waiting tasks (ready, delayed or waiting for a retry) and,
+// Purge removes all waiting tasks (ready, delayed, held or waiting for a retry) and,
 // with includeDead, the dead ones. It returns their number. Tasks that workers
 // hold are not removed. If the call had to be retried, the number may not
 // include the tasks that the first attempt removed.
@@ -405,6 +311,8 @@ type Redrive struct {
 	// Limit is the maximum number of tasks. 0 means no limit. The tasks that have
 	// been dead longest are redriven.
 	Limit int64
+	// ToQueue moves the tasks to another queue. By default, they stay in theirs.
+	ToQueue string
 }
 
 // RedriveDead makes dead tasks ready again, with all their attempts, and
@@ -419,7 +327,7 @@ func (q Queues) RedriveDead(ctx context.Context, name string, which Redrive) (in
 	var final error
 	err := q.c.do(ctx, op, quote(name), func(ctx context.Context, _ bool) error {
 		response, err := q.c.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{
-			Namespace: q.c.opts.namespace, Queue: name, Ids: which.IDs, All: which.All, Limit: which.Limit})
+			Namespace: q.c.opts.namespace, Queue: name, Ids: which.IDs, All: which.All, Limit: which.Limit, ToQueue: which.ToQueue})
 		redriven = response.GetRedriven()
 		if which.Limit > 0 {
 			final, err = callError(ctx, op, quote(name), err), nil

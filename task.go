@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
@@ -32,7 +33,8 @@ type Task struct {
 	Delay time.Duration
 	// TTL drops the task if no worker has started it within this time.
 	TTL time.Duration
-	// MaxAttempts is the number of attempts after which the task becomes dead.
+	// MaxAttempts is the number of attempts after which the task becomes dead,
+	// or UnlimitedAttempts.
 	MaxAttempts int
 	// Retry determines the pause between attempts. nil selects the policy of
 	// the queue.
@@ -49,7 +51,30 @@ type Task struct {
 	// FairnessWeight is the share of the key relative to other keys. It is at
 	// least 0.001. The default is 1.
 	FairnessWeight float64
+
+	// Key is what the task works on, such as a customer, with at most 255 bytes.
+	// Tasks with the same key share the queue's KeyConcurrency. In an ordered
+	// queue, they run one at a time, in the order in which they were added.
+	Key string
+	// Unique merges the task with another one that does the same work. See
+	// KeepFirst, Replace, Debounce and RunAgain.
+	Unique Unique
+	// After holds the task until all of these are completed. There can be up to
+	// 1000, and they must have been added before. See Refs.
+	After []TaskRef
+	// BatchSize makes this the final task of a batch: it is held until so many
+	// members are completed. Add it before them. See also OpenBatch.
+	BatchSize int
+	// Batch makes the task a member of the batch with this final task.
+	Batch TaskRef
+	// IgnoreFailedDependencies lets the task run even if one that it waits for
+	// becomes dead, is cancelled or expires. Otherwise it becomes dead too.
+	IgnoreFailedDependencies bool
 }
+
+// UnlimitedAttempts is the MaxAttempts of a task that is retried until it
+// succeeds.
+const UnlimitedAttempts = api.UnlimitedAttempts
 
 // RetryPolicy determines how long a failed task waits for its next attempt. The
 // pause after attempt n is InitialBackoff * Multiplier^(n-1), but at most
@@ -62,6 +87,9 @@ type RetryPolicy struct {
 	Multiplier float64
 	// Jitter is 0 to 1. Use NoJitter for none.
 	Jitter float64
+	// NoBackoff makes a failed task ready again immediately. The other fields
+	// must then be zero.
+	NoBackoff bool
 }
 
 // NoJitter is the value of RetryPolicy.Jitter for pauses without a random part.
@@ -75,6 +103,7 @@ func (p *RetryPolicy) proto() *v1.RetryPolicy {
 		InitialBackoff: durationProto(p.InitialBackoff),
 		MaxBackoff:     durationProto(p.MaxBackoff),
 		Multiplier:     p.Multiplier,
+		NoBackoff:      p.NoBackoff,
 	}
 	if jitter := p.Jitter; jitter != 0 {
 		if jitter == NoJitter {
@@ -94,6 +123,7 @@ func retryPolicyOf(p *v1.RetryPolicy) *RetryPolicy {
 		MaxBackoff:     p.GetMaxBackoff().AsDuration(),
 		Multiplier:     p.GetMultiplier(),
 		Jitter:         p.GetJitter(),
+		NoBackoff:      p.GetNoBackoff(),
 	}
 	if p.Jitter != nil && p.GetJitter() == 0 {
 		out.Jitter = NoJitter
@@ -104,12 +134,19 @@ func retryPolicyOf(p *v1.RetryPolicy) *RetryPolicy {
 // AddResult is the result of adding a task.
 type AddResult struct {
 	// ID is the ID of the task. If the task had none, this is the generated
-	// one.
+	// one. After a merge, it is the ID of the other task.
 	ID string
 	// AlreadyAdded reports that the queue already had the task.
 	AlreadyAdded bool
+	// Merged reports that no task was added, because another one has the same
+	// unique value.
+	Merged bool
+	// Sequence grows with each task of a key, with gaps. It is 0 without a key.
+	Sequence uint64
 	// Err is the reason why this task was not added, or nil.
 	Err error
+
+	queue, key string // for Ref
 }
 
 // TaskState is the state of a task.
@@ -137,10 +174,14 @@ const (
 	// TaskExpired means that the task was dropped because its time to live
 	// ended.
 	TaskExpired
+	// TaskHeld means that the task is waiting for other tasks; see HoldReason.
+	TaskHeld
+	// TaskMoved means that the task was dead and has moved to another queue.
+	TaskMoved
 )
 
 var taskStateNames = [...]string{
-	"unknown", "delayed", "ready", "leased", "retrying", "dead", "completed", "cancelled", "expired",
+	"unknown", "delayed", "ready", "leased", "retrying", "dead", "completed", "cancelled", "expired", "held", "moved",
 }
 
 // String returns the state as one lower-case word.
@@ -189,6 +230,15 @@ type TaskInfo struct {
 	Priority       int
 	FairnessKey    string
 	FairnessWeight float64
+	// Key and Unique are the task's key and unique value. Sequence is as in
+	// AddResult.
+	Key, Unique string
+	Sequence    uint64
+	// HeldBy says what a held task is waiting for.
+	HeldBy HoldReason
+	// WaitingFor is the number of dependencies and batch members that have not
+	// ended, or OpenBatch.
+	WaitingFor int
 }
 
 func taskInfoOf(t *v1.Task) *TaskInfo {
@@ -213,6 +263,12 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Priority:       int(t.GetPriority()),
 		FairnessKey:    t.GetFairnessKey(),
 		FairnessWeight: float64(t.GetFairnessWeight()),
+
+		Key:        t.GetKey(),
+		Unique:     t.GetUnique(),
+		Sequence:   t.GetSequence(),
+		HeldBy:     holdReasons[t.GetHeldBy()],
+		WaitingFor: int(t.GetWaitingFor()),
 	}
 }
 

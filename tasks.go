@@ -12,10 +12,10 @@ func quote(s string) string { return fmt.Sprintf("%q", s) }
 
 // Get returns a task. Completed, cancelled and expired tasks are available for
 // 10 minutes after they were added. After that, the error is ErrTaskNotFound.
-func (c *Client) Get(ctx context.Context, queue, id string) (*TaskInfo, error) {
+func (c *Client) Get(ctx context.Context, queue, id string, opts ...FindOption) (*TaskInfo, error) {
 	var info *TaskInfo
 	err := c.do(ctx, "get task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
-		response, err := c.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id})
+		response, err := c.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
 		if err == nil {
 			info = taskInfoOf(response.GetTask())
 		}
@@ -27,10 +27,10 @@ func (c *Client) Get(ctx context.Context, queue, id string) (*TaskInfo, error) {
 // Cancel removes a task that has not been completed, whatever its state, and
 // returns this state. A worker that holds the task is notified when it extends
 // the lease or reports its result.
-func (c *Client) Cancel(ctx context.Context, queue, id string) (TaskState, error) {
+func (c *Client) Cancel(ctx context.Context, queue, id string, opts ...FindOption) (TaskState, error) {
 	var state TaskState
 	err := c.do(ctx, "cancel task", id+" of queue "+quote(queue), func(ctx context.Context, repeated bool) error {
-		response, err := c.tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id})
+		response, err := c.tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)})
 		if err == nil {
 			state = taskStateOf(response.GetState())
 		} else if repeated && Reason(err) == Reason(ErrTaskCancelled) {

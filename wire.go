@@ -136,6 +136,10 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 	if err := checkTask(t, id); err != nil {
 		return dst, err
 	}
+	ties, err := encodeTies(t)
+	if err != nil {
+		return dst, err
+	}
 	var retryPolicy *v1.RetryPolicy
 	retrySize := 0
 	if t.Retry != nil {
@@ -170,7 +174,7 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 	if t.Priority != 0 {
 		size += 1 + protowire.SizeVarint(uint64(t.Priority))
 	}
-	size += sizeBytes(len(t.FairnessKey))
+	size += sizeBytes(len(t.FairnessKey)) + sizeBytes(len(t.Key)) + len(ties)
 	weight := float32(t.FairnessWeight)
 	if weight != 0 {
 		size += 1 + protowire.SizeFixed32()
@@ -203,7 +207,6 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 	if retryPolicy != nil {
 		dst = protowire.AppendTag(dst, 8, protowire.BytesType)
 		dst = protowire.AppendVarint(dst, uint64(retrySize))
-		var err error
 		if dst, err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(dst, retryPolicy); err != nil {
 			return dst, reason.New(codes.InvalidArgument, reason.InvalidRetryPolicy, nil, "cannot encode the retry policy: %v", err)
 		}
@@ -221,7 +224,7 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 	if t.Delay > 0 {
 		dst = durationSpan(t.Delay).appendField(dst, 14)
 	}
-	return dst, nil
+	return append(appendString(dst, 15, t.Key), ties...), nil
 }
 
 func sizeHeader(name, value string) int {
@@ -240,6 +243,8 @@ func checkTask(t *Task, id string) error {
 		return reason.New(codes.InvalidArgument, reason.InvalidMaxAttempts, nil, "max attempts is %d; it must be between 1 and 1000", t.MaxAttempts)
 	case t.Priority < math.MinInt32 || t.Priority > math.MaxInt32:
 		return reason.New(codes.InvalidArgument, reason.InvalidPriority, nil, "the priority is %d; it must be between 1 and 5", t.Priority)
+	case !utf8.ValidString(t.Key):
+		return reason.New(codes.InvalidArgument, reason.InvalidKey, nil, "the key %q is not valid UTF-8", t.Key)
 	case !utf8.ValidString(t.FairnessKey):
 		return reason.New(codes.InvalidArgument, reason.InvalidFairness, nil, "the fairness key %q is not valid UTF-8", t.FairnessKey)
 	}
@@ -308,23 +313,36 @@ func (r *addResponse) decodeWire(data []byte) error {
 
 var errResultCount = errors.New("switchyard: the number of results in the server's answer does not match the request")
 
-// addOutcome is a result of AddTasksResponse, without the id, which the client
-// made.
+// addOutcome is a result of AddTasksResponse.
 type addOutcome struct {
-	alreadyAdded bool
-	err          error
+	alreadyAdded, merged bool
+	// id is set only after a merge. Otherwise it is the one that the client made.
+	id       string
+	sequence uint64
+	err      error
 }
 
 func (o *addOutcome) decode(data []byte) error {
-	return eachField(data, func(field protowire.Number, value uint64, bytes []byte) (err error) {
+	var id []byte
+	err := eachField(data, func(field protowire.Number, value uint64, bytes []byte) (err error) {
 		switch field {
+		case 1:
+			id = bytes
 		case 2:
 			o.alreadyAdded = value != 0
 		case 3:
 			o.err, err = decodeItemError(bytes)
+		case 4:
+			o.merged = value != 0
+		case 5:
+			o.sequence = value
 		}
 		return err
 	})
+	if o.merged {
+		o.id = string(id)
+	}
+	return err
 }
 
 // tokensRequest is a CompleteTasksRequest or ReleaseTasksRequest.

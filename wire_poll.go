@@ -97,6 +97,10 @@ func (j *Job) decode(data []byte) (leaseDeadline time.Time, err error) {
 			j.Priority = int(int32(value))
 		case 12:
 			j.FairnessKey = text(bytes)
+		case 14:
+			j.Key = text(bytes)
+		case 15:
+			j.Sequence = value
 		}
 		return err
 	})

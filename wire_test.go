@@ -38,6 +38,13 @@ func specOf(task Task, id string) *v1.TaskSpec {
 		TimeToLive: durationProto(task.TTL), MaxAttempts: int32(task.MaxAttempts),
 		Retry: task.Retry.proto(), LeaseTime: durationProto(task.LeaseTime),
 		Priority: int32(task.Priority), FairnessKey: task.FairnessKey, FairnessWeight: float32(task.FairnessWeight),
+		Key: task.Key, Unique: task.Unique.spec, BatchSize: int64(task.BatchSize), IgnoreFailedDependencies: task.IgnoreFailedDependencies,
+	}
+	for _, ref := range task.After {
+		spec.After = append(spec.After, ref.proto())
+	}
+	if task.Batch.ID != "" {
+		spec.Batch = task.Batch.proto()
 	}
 	if !task.RunAt.IsZero() {
 		spec.RunAt = timestamppb.New(task.RunAt)
@@ -74,6 +81,8 @@ func TestAddRequest_isWhatTheGeneratedCodeReads(t *testing.T) {
 	checkAddRequest(t,
 		Task{ID: "a", Kind: "k"},
 		Task{},
+		Task{Key: "ann", Unique: Debounce("v", time.Second, 0)}, Task{After: []TaskRef{{"a", "q", "k"}, {}}},
+		Task{Batch: TaskRef{ID: "b"}}, Task{BatchSize: OpenBatch}, Task{IgnoreFailedDependencies: true},
 		Task{
 			ID: NewID(), Kind: "welcome", Payload: []byte("payload"),
 			Headers: map[string]string{"a": "1", "b": "", "": "x"},
@@ -116,6 +125,8 @@ func TestAppendTask_refusesWhatWouldSpoilASharedRequest(t *testing.T) {
 		"name":     {Task{Kind: "k", Headers: map[string]string{"\xff": "a"}}, reason.InvalidHeader},
 		"attempts": {Task{Kind: "k", MaxAttempts: 1 << 40}, reason.InvalidMaxAttempts},
 		"priority": {Task{Kind: "k", Priority: 1 << 40}, reason.InvalidPriority},
+		"key":      {Task{Kind: "k", Key: "\xff"}, reason.InvalidKey},
+		"unique":   {Task{Kind: "k", Unique: Replace("\xff")}, reason.InvalidRequest},
 		"fairness": {Task{Kind: "k", FairnessKey: "\xff"}, reason.InvalidFairness},
 	} {
 		before := []byte("before")
@@ -134,7 +145,7 @@ func TestAddResponse_handsResultsToTheirCalls(t *testing.T) {
 		{Id: "1"},
 		{Id: "2", AlreadyAdded: true},
 		{Error: &v1.ItemError{Code: int32(codes.InvalidArgument), Reason: reason.InvalidKind, Message: "no"}},
-		{Id: "4"},
+		{Id: "4", Merged: true, Sequence: 7},
 	}}
 	data := marshal(t, response)
 	calls := []*addCall{newAddCall(1), newAddCall(2), newAddCall(0), newAddCall(1)}
@@ -149,6 +160,9 @@ func TestAddResponse_handsResultsToTheirCalls(t *testing.T) {
 	}
 	if o := calls[1].outcomes[1]; Reason(o.err) != reason.InvalidKind {
 		t.Errorf("third: %+v", o)
+	}
+	if r := calls[3].outcomes[0].result("q", &Task{}, "sent", 1); r.ID != "4" || !r.Merged || r.Sequence != 7 {
+		t.Errorf("fourth: %+v", r)
 	}
 	for _, calls := range [][]*addCall{{newAddCall(3)}, {newAddCall(5)}, {newAddCall(2), newAddCall(3)}, {}} {
 		if err := unmarshal(data, &addResponse{calls}); !errors.Is(err, errResultCount) {
@@ -168,6 +182,7 @@ func TestPollResponse_isWhatTheGeneratedCodeWrites(t *testing.T) {
 						Id: "id", Kind: "kind", Payload: bytes.Repeat([]byte("x"), size), Headers: map[string]string{"a": "1", "b": ""},
 						Attempt: 2, MaxAttempts: 25, AddedAt: timestamppb.New(now.Add(-time.Hour)),
 						LeaseDeadline: timestamppb.New(now.Add(30 * time.Second)), LeaseToken: []byte("token"), LastError: "oops", Priority: 2, FairnessKey: "acme",
+						Key: "ann", Sequence: 7,
 					},
 					{Kind: "bare", LeaseDeadline: timestamppb.New(now)},
 				},
@@ -184,7 +199,8 @@ func TestPollResponse_isWhatTheGeneratedCodeWrites(t *testing.T) {
 			job, want := &response.jobs[0], message.Tasks[0]
 			if job.ID != want.Id || job.Kind != want.Kind || !bytes.Equal(job.Payload, want.Payload) ||
 				len(job.Headers) != 2 || job.Headers["a"] != "1" || job.Attempt != 2 || job.MaxAttempts != 25 ||
-				!job.AddedAt.Equal(want.AddedAt.AsTime()) || string(job.token) != "token" || job.LastError != "oops" || job.Priority != 2 || job.FairnessKey != "acme" {
+				!job.AddedAt.Equal(want.AddedAt.AsTime()) || string(job.token) != "token" || job.LastError != "oops" || job.Priority != 2 || job.FairnessKey != "acme" ||
+				job.Key != "ann" || job.Sequence != 7 {
 				t.Errorf("job %+v, want %v", job, want)
 			}
 			if response.left[0] != 30*time.Second || response.left[1] != 0 {
@@ -256,7 +272,8 @@ func TestTaskStates_haveTheNumbersOfTheWire(t *testing.T) {
 		state := taskStateOf(v1.TaskState(number))
 		want := map[string]string{"TASK_STATE_UNSPECIFIED": "unknown", "TASK_STATE_DELAYED": "delayed", "TASK_STATE_READY": "ready",
 			"TASK_STATE_LEASED": "leased", "TASK_STATE_RETRYING": "retrying", "TASK_STATE_DEAD": "dead",
-			"TASK_STATE_COMPLETED": "completed", "TASK_STATE_CANCELLED": "cancelled", "TASK_STATE_EXPIRED": "expired"}[name]
+			"TASK_STATE_COMPLETED": "completed", "TASK_STATE_CANCELLED": "cancelled", "TASK_STATE_EXPIRED": "expired",
+			"TASK_STATE_HELD": "held", "TASK_STATE_MOVED": "moved"}[name]
 		if state.String() != want {
 			t.Errorf("%s is %q, want %q", name, state, want)
 		}

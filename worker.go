@@ -63,6 +63,14 @@ type WorkerOptions struct {
 	// Sticky makes the worker poll only the sticky queue with this name. See
 	// Client.AddSticky. To also process the normal queue, run a second worker.
 	Sticky string
+	// TasksPerKey speeds up ordered queues with few keys: the worker fetches up
+	// to so many consecutive tasks of a key at once, whatever Prefetch is. It runs
+	// them in order and completes them together. If one does not succeed, it
+	// releases the rest. The default is 1, the maximum 1000.
+	TasksPerKey int
+	// AcceptExpired lets a handler's success complete the task even if its lease
+	// has expired, unless the task has been delivered again since.
+	AcceptExpired bool
 }
 
 // TaskError is an error that concerns a task of a worker.
@@ -111,6 +119,7 @@ func (o *WorkerOptions) check() error {
 	}{
 		{"Concurrency", int64(o.Concurrency), 1},
 		{"LeaseTime", int64(o.LeaseTime), 0},
+		{"TasksPerKey", int64(o.TasksPerKey), 0},
 		{"Polls", int64(o.Polls), 1},
 		{"PollWait", int64(o.PollWait), 1},
 		{"MaxUnacknowledged", int64(o.MaxUnacknowledged), 1},
@@ -121,6 +130,9 @@ func (o *WorkerOptions) check() error {
 		if field.value < field.min {
 			return fmt.Errorf("switchyard: WorkerOptions.%s is %d; it must be at least %d", field.name, field.value, field.min)
 		}
+	}
+	if o.TasksPerKey > maxPollTasks {
+		return fmt.Errorf("switchyard: WorkerOptions.TasksPerKey is %d; it must be at most %d", o.TasksPerKey, maxPollTasks)
 	}
 	return nil
 }
@@ -136,7 +148,7 @@ type WorkerStats struct {
 	// Fetched is the number of fetched tasks.
 	Fetched int64
 	// Completed, Failed and Released count results that the server has
-	// acknowledged.
+	// acknowledged. Released includes snoozed tasks.
 	Completed, Failed, Released int64
 	// Panics is the number of panics in handlers. They also count as failures.
 	Panics int64

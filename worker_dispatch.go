@@ -294,6 +294,12 @@ func (d *dispatch) stop() {
 	d.room.Broadcast()
 }
 
+func (d *dispatch) stopped() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.stopping
+}
+
 // drain takes out all tasks that did not start.
 func (d *dispatch) drain() []*Job {
 	d.mu.Lock()

@@ -106,20 +106,30 @@ func (w *Worker) dueExtensions(now time.Time) []extension {
 	var due []extension
 	for i := range w.seats {
 		s := &w.seats[i]
-		s.mu.Lock()
-		if s.job != nil && !s.lost {
-			switch {
-			case !now.Before(s.job.deadline):
-				// Not known to the server's word, but to be reckoned with. The result
-				// is still offered to the server in the end.
-				s.cancel(ErrLeaseLost)
-			case !s.extending && !now.Before(s.extendAt):
-				s.extending = true
-				due = append(due, extension{s, s.job, s.job.lease})
+		due = s.appendIfDue(due, now)
+		if group := s.group.Load(); group != nil {
+			for _, g := range *group {
+				due = g.appendIfDue(due, now)
 			}
 		}
-		s.mu.Unlock()
 	}
+	return due
+}
+
+func (s *seat) appendIfDue(due []extension, now time.Time) []extension {
+	s.mu.Lock()
+	if s.job != nil && !s.lost {
+		switch {
+		case !now.Before(s.job.deadline):
+			// Not known to the server's word, but to be reckoned with. The result
+			// is still offered to the server in the end.
+			s.cancel(ErrLeaseLost)
+		case !s.extending && !now.Before(s.extendAt):
+			s.extending = true
+			due = append(due, extension{s, s.job, s.job.lease})
+		}
+	}
+	s.mu.Unlock()
 	return due
 }
 

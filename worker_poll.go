@@ -104,10 +104,11 @@ func (w *Worker) fetch(ctx context.Context, n int) ([]Job, error) {
 		Namespace: w.client.opts.namespace,
 		Queue:     w.queue,
 		Identity:  w.opts.Identity,
-		MaxTasks:  int32(n),
+		MaxTasks:  int32(max(n, w.opts.TasksPerKey)),
 		Wait:      durationpb.New(w.opts.PollWait),
 		LeaseTime: durationProto(w.opts.LeaseTime),
 
+		MaxTasksPerKey: int32(w.opts.TasksPerKey),
 		StickyWorker:   w.opts.Sticky,
 		QueueMustExist: w.seen.Load(),
 	}
@@ -129,6 +130,9 @@ func (w *Worker) fetch(ctx context.Context, n int) ([]Job, error) {
 			job.lease = max(response.left[i], time.Millisecond)
 		}
 		w.noteLease(job.lease)
+	}
+	if w.opts.TasksPerKey > 1 {
+		return linkGroups(response.jobs), nil
 	}
 	return response.jobs, nil
 }

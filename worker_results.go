@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -27,6 +29,7 @@ type ack struct {
 	token   []byte
 	job     *Job
 	failure *v1.FailTasksRequest_Failure // of a failed one
+	delay   time.Duration                // of a snoozed one
 }
 
 // results carries the endings of tasks to the server, in shared requests, while
@@ -81,10 +84,11 @@ func (r *results) init(w *Worker) {
 			running: &r.running,
 		}
 	}
-	setUp(&r.complete, "complete", r.callTokens(v1.TaskService_CompleteTasks_FullMethodName), ErrTaskAlreadyCompleted)
+	setUp(&r.complete, "complete", r.callComplete, ErrTaskAlreadyCompleted)
 	// Once failed or released, the token is one of an older attempt.
 	setUp(&r.fail, "fail", r.callFail, ErrLeaseLost, ErrTaskDead, ErrTaskMoved)
-	setUp(&r.releases, "release", r.callTokens(v1.TaskService_ReleaseTasks_FullMethodName), ErrLeaseLost)
+	setUp(&r.releases, "release", r.callRelease, ErrLeaseLost)
+	r.releases.share.send = r.sendReleases
 }
 
 // start readies r and returns the function that ends it, whatever is on its way.
@@ -119,11 +123,25 @@ func (r *results) failed(job *Job, err error) {
 	r.take(&r.fail, ack{token: job.token, job: job, failure: failure}, len(failure.Error), true)
 }
 
+// release also releases the rest of a group that has not started.
 func (r *results) release(job *Job) {
-	r.take(&r.releases, ack{token: job.token, job: job}, 0, false)
+	for ; job != nil; job = job.next {
+		r.snooze(job, 0)
+	}
+}
+
+func (r *results) snooze(job *Job, delay time.Duration) {
+	r.take(&r.releases, ack{token: job.token, job: job, delay: delay}, 0, delay > 0)
 }
 
 func (r *results) take(q *resultQueue, a ack, bytes int, wait bool) {
+	if r.admit(q, wait, a) {
+		q.share.submit(a, 1, len(a.token)+bytes, false)
+	}
+}
+
+// admit counts results as open. If the worker has stopped, it counts them as lost and returns false.
+func (r *results) admit(q *resultQueue, wait bool, acks ...ack) bool {
 	r.mu.Lock()
 	for wait && r.open >= r.worker.opts.MaxUnacknowledged && !r.closed {
 		r.waiters++
@@ -132,14 +150,15 @@ func (r *results) take(q *resultQueue, a ack, bytes int, wait bool) {
 	}
 	closed := r.closed
 	if !closed {
-		r.open++
+		r.open += len(acks)
 	}
 	r.mu.Unlock()
 	if closed {
-		r.lost(q, a, ErrWorkerStopped)
-		return
+		for _, a := range acks {
+			r.lost(q, a, ErrWorkerStopped)
+		}
 	}
-	q.share.submit(a, 1, len(a.token)+bytes, false)
+	return !closed
 }
 
 func (r *results) acknowledged(n int) {
@@ -269,13 +288,40 @@ func (r *results) lost(q *resultQueue, a ack, err error) {
 	r.worker.report(q.op, a.job, err)
 }
 
-// callTokens is the call of a method that takes nothing but lease tokens.
-func (r *results) callTokens(method string) func(context.Context, []ack) ([]error, error) {
-	return func(ctx context.Context, acks []ack) ([]error, error) {
-		response := itemsResponse{want: len(acks)}
-		err := r.worker.client.hot.Invoke(ctx, method, &tokensRequest{r.prefix, acks}, &response)
-		return response.errs, err
+// sendReleases sends a request for each delay, since a request has only one.
+func (r *results) sendReleases(acks []ack) {
+	byDelay := map[time.Duration][]ack{}
+	for _, a := range acks {
+		byDelay[a.delay] = append(byDelay[a.delay], a)
 	}
+	var requests sync.WaitGroup
+	for _, same := range byDelay {
+		requests.Go(func() { r.send(&r.releases, same) })
+	}
+	requests.Wait()
+}
+
+func (r *results) callRelease(ctx context.Context, acks []ack) ([]error, error) {
+	prefix := r.prefix
+	if delay := acks[0].delay; delay > 0 {
+		prefix = durationSpan(delay).appendField(slices.Clip(prefix), 4)
+	}
+	return r.callTokens(ctx, v1.TaskService_ReleaseTasks_FullMethodName, prefix, acks)
+}
+
+func (r *results) callComplete(ctx context.Context, acks []ack) ([]error, error) {
+	prefix := r.prefix
+	if r.worker.opts.AcceptExpired {
+		prefix = protowire.AppendVarint(protowire.AppendTag(slices.Clip(prefix), 4, protowire.VarintType), 1)
+	}
+	return r.callTokens(ctx, v1.TaskService_CompleteTasks_FullMethodName, prefix, acks)
+}
+
+// callTokens calls a method that takes lease tokens. prefix has the other fields of its request.
+func (r *results) callTokens(ctx context.Context, method string, prefix []byte, acks []ack) ([]error, error) {
+	response := itemsResponse{want: len(acks)}
+	err := r.worker.client.hot.Invoke(ctx, method, &tokensRequest{prefix, acks}, &response)
+	return response.errs, err
 }
 
 func (r *results) callFail(ctx context.Context, acks []ack) ([]error, error) {

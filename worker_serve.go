@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,6 +19,18 @@ type seat struct {
 	extending bool
 	// lost: the server said that the lease is gone.
 	lost bool
+	// group is set instead of job while the seat runs a group.
+	group atomic.Pointer[[]*groupSeat]
+}
+
+// vacate takes the job off the seat, and reports whether its lease is lost.
+func (s *seat) vacate() (lost bool) {
+	s.mu.Lock()
+	cancel, lost := s.cancel, s.lost
+	s.job, s.cancel = nil, nil
+	s.mu.Unlock()
+	cancel(context.Canceled)
+	return lost
 }
 
 // serve runs tasks, one after the other, until the worker stops. finished says
@@ -39,12 +52,16 @@ func (w *Worker) serve(s *seat, finished bool) {
 		if job == nil {
 			return
 		}
+		finished = true
+		if job.next != nil {
+			w.serveGroup(s, job)
+			continue
+		}
 		ctx := w.begin(s, job)
 		running = job
 		err := w.call(ctx, job)
 		running = nil
 		w.settle(s, job, err)
-		finished = true
 	}
 }
 
@@ -77,18 +94,15 @@ func (w *Worker) call(ctx context.Context, job *Job) (err error) {
 
 // settle frees the seat and sends the result on its way.
 func (w *Worker) settle(s *seat, job *Job, err error) {
-	s.mu.Lock()
-	cancel, lost := s.cancel, s.lost
-	s.job, s.cancel = nil, nil
-	s.mu.Unlock()
-	cancel(context.Canceled)
-	switch {
+	switch lost := s.vacate(); {
+	case err == nil && (!lost || w.opts.AcceptExpired):
+		w.results.completed(job)
 	case lost:
 		// Somebody else has the task, or it is gone.
-	case err == nil:
-		w.results.completed(job)
 	case errors.Is(err, ErrRelease), w.interrupted(err):
-		w.results.release(job)
+		var delay snoozeError
+		errors.As(err, &delay)
+		w.results.snooze(job, time.Duration(delay))
 	default:
 		w.log.attemptFailed(job, err)
 		w.results.failed(job, err)

@@ -1,0 +1,266 @@
+package switchyard
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+	"unsafe"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+// AddMany adds tasks to a queue. The results are in the order of the tasks.
+//
+// If some tasks were not added, the error is a *BatchError, and the results say
+// which ones and why. Results can also come with another error. A result that
+// has neither an ID nor an Err then means that the outcome is unknown.
+//
+// Many tasks are sent in several requests (see AddBatching), which succeed or
+// fail independently. AddMany is not a transaction.
+//
+// Tasks with keys, unique values or dependencies are added in the order of the
+// slice, so their requests are sent one at a time. An invalid task fails alone.
+// If one is refused for another reason, so are the later tasks of its key.
+func (c *Client) AddMany(ctx context.Context, queue string, tasks []Task) ([]AddResult, error) {
+	if len(tasks) == 0 {
+		return nil, nil
+	}
+	a, err := c.adder(queue)
+	if err != nil {
+		return nil, err
+	}
+	m := manyAdds{adder: a, queue: queue, tasks: tasks, results: make([]AddResult, len(tasks))}
+	fillIDs(tasks, m.results)
+	// What a quota has refused is in the results, whether that was single tasks or whole requests.
+	if err := m.run(ctx); err != nil && !overQuota(err) {
+		return m.finish(addError(ctx, queue, err))
+	}
+	return m.finish(nil)
+}
+
+// fillIDs gives each result its task's id, made where it is missing. The new
+// ones share one piece of memory.
+func fillIDs(tasks []Task, results []AddResult) {
+	missing := 0
+	for i := range tasks {
+		if results[i].ID = tasks[i].ID; tasks[i].ID == "" {
+			missing++
+		}
+	}
+	if missing == 0 {
+		return
+	}
+	text := make([]byte, missing*idLength)
+	now := time.Now().UnixNano()
+	for i := range results {
+		if results[i].ID != "" {
+			continue
+		}
+		id := text[:idLength:idLength]
+		text = text[idLength:]
+		putID((*[idLength]byte)(id), nextIDTime(&lastIDTime, now), rand.Uint64())
+		// Nothing writes to these bytes any more.
+		results[i].ID = unsafe.String(&id[0], idLength)
+	}
+}
+
+// manyAdds is one AddMany.
+type manyAdds struct {
+	adder   *adder
+	queue   string
+	tasks   []Task
+	results []AddResult
+	// known[i]: results[i] is final.
+	known []bool
+	// stopped has the keys of which a task was refused, with its error.
+	stopped map[string]error
+}
+
+// run sends all tasks, in requests of the allowed size, a few at once.
+func (m *manyAdds) run(ctx context.Context) error {
+	limits := m.adder.share.limits
+	m.known = make([]bool, len(m.tasks))
+	// Twice what is on its way, so that the next is encoded meanwhile.
+	window := make(chan struct{}, 2*limits.requests)
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	var first error
+	ctx, cancel := m.adder.client.bounded(ctx)
+	defer cancel()
+
+	send := func(call *addCall, items []int) {
+		if err := m.send(ctx, call, items); err != nil {
+			mu.Lock()
+			if first == nil || overQuota(first) {
+				first = err
+			}
+			mu.Unlock()
+		}
+	}
+	for next := 0; next < len(m.tasks); {
+		mu.Lock()
+		stop := first
+		mu.Unlock()
+		if stop != nil {
+			for ; next < len(m.tasks); next++ {
+				m.refuse(stop, next)
+			}
+			break
+		}
+		var call *addCall
+		var items []int
+		call, items, next = m.cut(next)
+		if len(items) == 0 {
+			call.recycle()
+			continue
+		}
+		if slices.ContainsFunc(items, func(i int) bool { return m.tasks[i].orderMatters() }) {
+			wg.Wait()
+			send(call, items)
+			m.stopKeys(items)
+			continue
+		}
+		if next == len(m.tasks) { // the last one needs no goroutine
+			send(call, items)
+			break
+		}
+		window <- struct{}{}
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			send(call, items)
+			<-window
+		}()
+	}
+	wg.Wait()
+	return first
+}
+
+// stopKeys keeps later tasks from overtaking those of items that the caller may want to add again.
+func (m *manyAdds) stopKeys(items []int) {
+	for _, i := range items {
+		if key, err := m.tasks[i].Key, m.results[i].Err; key != "" && err != nil && reason.From(err).Code() != codes.InvalidArgument {
+			if m.stopped == nil {
+				m.stopped = map[string]error{}
+			}
+			m.stopped[key] = err
+		}
+	}
+}
+
+// cut encodes tasks from next on until a request is full. Tasks that cannot be
+// encoded get their result at once.
+func (m *manyAdds) cut(next int) (call *addCall, items []int, after int) {
+	limits := m.adder.share.limits
+	call = newAddCall(0)
+	for ; next < len(m.tasks) && len(items) < limits.tasks && len(call.encoded) < limits.bytes; next++ {
+		if err := m.stopped[m.tasks[next].Key]; err != nil {
+			m.results[next].Err, m.known[next] = err, true
+		} else if m.encode(call, next) {
+			items = append(items, next)
+		}
+	}
+	return call, items, next
+}
+
+func (m *manyAdds) encode(call *addCall, i int) bool {
+	encoded, err := appendTask(call.encoded, &m.tasks[i], m.results[i].ID)
+	if err != nil {
+		m.results[i].Err, m.known[i] = err, true
+		return false
+	}
+	call.encoded = encoded
+	call.outcomes = append(call.outcomes, addOutcome{})
+	return true
+}
+
+// send sends the items of call, and again those that failed for a moment.
+func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
+	var err error
+	tries := m.adder.client.attempts(opAdd)
+	defer func() { tries.end(err) }()
+	var past pastTries
+	for try := 1; ; try++ {
+		err = m.adder.add(ctx, call)
+		if errors.Is(err, errAbandoned) {
+			err = ctx.Err()
+			return past.explain(err)
+		}
+		if err != nil {
+			if !m.adder.client.repeats(err, try) || !call.again(ctx, &tries, err) {
+				call.recycle()
+				if !past.unsure {
+					m.refuse(err, items...)
+				}
+				return past.explain(err)
+			}
+			past.note(err)
+			continue
+		}
+		again := items[:0:0]
+		for i, item := range items {
+			outcome := &call.outcomes[i]
+			result := &m.results[item]
+			*result = outcome.result(m.queue, &m.tasks[item], result.ID, try)
+			if overQuota(outcome.err) {
+				result.Err = past.explain(outcome.err)
+			}
+			m.known[item] = true
+			if m.adder.client.repeats(outcome.err, try) {
+				again, err = append(again, item), outcome.err
+			} else if outcome.err != nil && len(again) > 0 && m.tasks[item].refers() {
+				// What it waits for may be among those that have to be sent again.
+				again = append(again, item)
+			}
+		}
+		if len(again) == 0 || !call.again(ctx, &tries, err) {
+			call.recycle()
+			return nil
+		}
+		items = again
+		call.reset(0)
+		for _, item := range items {
+			past.note(m.results[item].Err)
+			if refusedForNow(m.results[item].Err) {
+				m.known[item] = false // the next try may add it without an answer
+			}
+			m.encode(call, item) // it was encoded before
+		}
+	}
+}
+
+// refuse makes err the result of items, if it says that its request had no effect.
+func (m *manyAdds) refuse(err error, items ...int) {
+	if overQuota(err) || refusedForNow(err) {
+		err = reason.From(err)
+		for _, item := range items {
+			m.results[item].Err, m.known[item] = err, true
+		}
+	}
+}
+
+// finish makes what AddMany returns.
+func (m *manyAdds) finish(err error) ([]AddResult, error) {
+	failed := BatchError{Total: len(m.results)}
+	for i := range m.results {
+		if m.known != nil && !m.known[i] {
+			m.results[i] = AddResult{}
+			continue
+		}
+		if itemErr := m.results[i].Err; itemErr != nil {
+			m.results[i].ID = ""
+			if failed.Failed++; failed.First == nil {
+				failed.First = itemErr
+			}
+		}
+	}
+	if err == nil && failed.Failed > 0 {
+		err = &failed
+	}
+	return m.results, err
+}

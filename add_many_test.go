@@ -1,0 +1,48 @@
+package switchyard
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// refusing returns a server that refuses the first tasks that it gets.
+func refusing(t *testing.T, errs ...error) *fakeServer {
+	var n atomic.Int64
+	return startFake(t, func(f *fakeServer) {
+		f.item = func(string) *v1.ItemError {
+			if i := int(n.Add(1)) - 1; i < len(errs) {
+				return reason.Item(errs[i])
+			}
+			return nil
+		}
+	})
+}
+
+func TestAddMany_retriesKeepTheOrderOfAKey(t *testing.T) {
+	f := refusing(t, ErrOverloaded, ErrOverloaded)
+	ids := addTasks(t, dialFake(t, f, WithAddBatching(AddBatching{MaxTasks: 2})), 20, func(task *Task) { task.Key = "ann" })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i, task := range f.queues["q"].order {
+		require.Equal(t, ids[i], task.spec.Id)
+	}
+}
+
+func TestAddMany_noTaskOvertakesARefusedOneOfItsKey(t *testing.T) {
+	client := dialFake(t, refusing(t, ErrQuotaExceeded), WithAddBatching(AddBatching{MaxTasks: 1}))
+	results, _ := client.AddMany(t.Context(), "q", []Task{{Kind: "k", Key: "ann"}, {Kind: "k", Key: "bob"}, {Kind: "k", Key: "ann"}})
+	require.NoError(t, results[1].Err)
+	require.Equal(t, TaskRef{ID: results[1].ID, Queue: "q", Key: "bob"}, results[1].Ref())
+	require.ErrorIs(t, results[2].Err, ErrQuotaExceeded)
+}
+
+func TestAddMany_aTaskIsRetriedWithItsDependency(t *testing.T) {
+	client, id := dialFake(t, refusing(t, ErrOverloaded, ErrTaskNotFound)), NewID()
+	_, err := client.AddMany(t.Context(), "q", []Task{{Kind: "k", ID: id}, {Kind: "k", After: []TaskRef{{ID: id}}}})
+	require.NoError(t, err)
+}

@@ -1,0 +1,207 @@
+package switchyard
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// QueueConfig has the settings of a queue, and defaults for its tasks. Zero
+// values select the defaults of the server.
+type QueueConfig struct {
+	// LeaseTime is the default lease time of tasks: 30 s unless set.
+	LeaseTime time.Duration
+	// MaxAttempts is the default number of attempts: 25 unless set. It can be
+	// UnlimitedAttempts.
+	MaxAttempts int
+	// Retry is the default retry policy. Unless set, the backoff starts at 1 s
+	// and doubles up to 1 h, and a quarter of it is random.
+	Retry *RetryPolicy
+	// TTL drops tasks that no worker has started within this time after they
+	// were added. By default, tasks do not expire.
+	TTL time.Duration
+	// Partitions is the number of partitions that accept new tasks, 1 to 4096.
+	// The default is 4 in a cluster and 1 on a single node, and is fixed when
+	// the queue is created.
+	Partitions int
+	// RateLimit is the maximum number of tasks that are delivered per second,
+	// with bursts of one second. 0 stops delivery, and nil means no limit.
+	// KeyRateLimit is the limit of each fairness key, multiplied by its weight.
+	RateLimit, KeyRateLimit *float64
+	// FairnessKeys overrides the settings of individual fairness keys, at most
+	// 1000.
+	FairnessKeys []FairnessKey
+	// Scaling adapts the number of partitions to the load. nil turns this off.
+	Scaling *Scaling
+
+	// Concurrency is the maximum number of tasks that all workers together hold
+	// at a time, such as Limit(10). KeyConcurrency is the same for each Task.Key.
+	// 0 stops delivery, and nil means no limit.
+	Concurrency, KeyConcurrency *int
+	// KeyOverrides replaces KeyConcurrency for at most 1000 keys.
+	KeyOverrides map[string]int
+	// Ordered delivers the tasks of each key one at a time, in the order in which
+	// they were added. It cannot be changed later.
+	Ordered bool
+	// SkipDead lets a key of an ordered queue continue after a dead task.
+	// Otherwise the key waits until that task is redriven or removed.
+	SkipDead bool
+
+	// DeadMaxAge and DeadMaxCount limit for how long and how many dead tasks are
+	// kept. By default, all are kept.
+	DeadMaxAge   time.Duration
+	DeadMaxCount int64
+	// DeadLetterQueue is the queue to which tasks move when they become dead.
+	DeadLetterQueue string
+	// MaxLength is the maximum number of waiting tasks. Further adds fail or, with
+	// DropOldest, displace the oldest tasks. By default, there is no limit.
+	MaxLength  int64
+	DropOldest bool
+}
+
+// Limit returns a pointer to n, for the limits of QueueConfig where 0 differs
+// from none.
+func Limit[N int | float64](n N) *N { return &n }
+
+// FairnessKey has the settings of a fairness key in a queue.
+type FairnessKey struct {
+	// Key is the fairness key. The empty key stands for tasks without one.
+	Key string
+	// Weight overrides the weight that is set on tasks, unless it is 0.
+	Weight float64
+	// RateLimit overrides KeyRateLimit of the queue. It is not multiplied by
+	// the weight.
+	RateLimit *float64
+}
+
+func (c QueueConfig) proto() *v1.QueueConfig {
+	return &v1.QueueConfig{
+		LeaseTime:   durationProto(c.LeaseTime),
+		MaxAttempts: int32(min(max(c.MaxAttempts, -1<<30), 1<<30)),
+		Retry:       c.Retry.proto(),
+		TimeToLive:  durationProto(c.TTL),
+		Partitions:  int32(min(max(c.Partitions, -1), 1<<30)),
+
+		RateLimit:    c.RateLimit,
+		KeyRateLimit: c.KeyRateLimit,
+		FairnessKeys: fairnessKeysProto(c.FairnessKeys),
+		Scaling:      c.Scaling.proto(),
+
+		Concurrency:    limitProto(c.Concurrency),
+		KeyConcurrency: limitProto(c.KeyConcurrency),
+		KeyOverrides:   overridesProto(c.KeyOverrides),
+		Ordered:        c.Ordered,
+		SkipDead:       c.SkipDead,
+
+		DeadMaxAge:      durationProto(c.DeadMaxAge),
+		DeadMaxCount:    c.DeadMaxCount,
+		DeadLetterQueue: c.DeadLetterQueue,
+		MaxLength:       c.MaxLength,
+		DropOldest:      c.DropOldest,
+	}
+}
+
+func limitProto(n *int) *int32 {
+	if n == nil {
+		return nil
+	}
+	limit := int32(min(max(*n, -1), 1<<30))
+	return &limit
+}
+
+func limitOf(n *int32) *int {
+	if n == nil {
+		return nil
+	}
+	return Limit(int(*n))
+}
+
+func overridesProto(limits map[string]int) []*v1.KeyOverride {
+	var out []*v1.KeyOverride
+	for _, key := range slices.Sorted(maps.Keys(limits)) {
+		out = append(out, &v1.KeyOverride{Key: key, Concurrency: limitProto(Limit(limits[key]))})
+	}
+	return out
+}
+
+func overridesOf(overrides []*v1.KeyOverride) map[string]int {
+	if len(overrides) == 0 {
+		return nil
+	}
+	out := make(map[string]int, len(overrides))
+	for _, o := range overrides {
+		out[o.GetKey()] = int(o.GetConcurrency())
+	}
+	return out
+}
+
+func fairnessKeysProto(keys []FairnessKey) []*v1.FairnessKey {
+	var out []*v1.FairnessKey
+	for _, k := range keys {
+		out = append(out, &v1.FairnessKey{Key: k.Key, Weight: k.Weight, RateLimit: k.RateLimit})
+	}
+	return out
+}
+
+func fairnessKeysOf(keys []*v1.FairnessKey) []FairnessKey {
+	var out []FairnessKey
+	for _, k := range keys {
+		out = append(out, FairnessKey{Key: k.GetKey(), Weight: k.GetWeight(), RateLimit: k.RateLimit})
+	}
+	return out
+}
+
+// Queue describes a queue.
+type Queue struct {
+	Namespace, Name      string
+	Config               QueueConfig
+	Paused               bool
+	CreatedAt, UpdatedAt time.Time
+	// WritePartitions is the number of partitions that accept new tasks.
+	// ReadPartitions is the number that are polled. It is higher while
+	// partitions that will be removed still have tasks.
+	WritePartitions, ReadPartitions int
+}
+
+func queueOf(q *v1.Queue) Queue {
+	config := q.GetConfig()
+	if config == nil {
+		config = &v1.QueueConfig{}
+	}
+	return Queue{
+		Namespace: q.GetNamespace(),
+		Name:      q.GetName(),
+		Config: QueueConfig{
+			LeaseTime:   config.GetLeaseTime().AsDuration(),
+			MaxAttempts: int(config.GetMaxAttempts()),
+			Retry:       retryPolicyOf(config.GetRetry()),
+			TTL:         config.GetTimeToLive().AsDuration(),
+			Partitions:  int(config.GetPartitions()),
+
+			RateLimit:    config.RateLimit,
+			KeyRateLimit: config.KeyRateLimit,
+			FairnessKeys: fairnessKeysOf(config.GetFairnessKeys()),
+			Scaling:      scalingOf(config.GetScaling()),
+
+			Concurrency:    limitOf(config.Concurrency),
+			KeyConcurrency: limitOf(config.KeyConcurrency),
+			KeyOverrides:   overridesOf(config.GetKeyOverrides()),
+			Ordered:        config.GetOrdered(),
+			SkipDead:       config.GetSkipDead(),
+
+			DeadMaxAge:      config.GetDeadMaxAge().AsDuration(),
+			DeadMaxCount:    config.GetDeadMaxCount(),
+			DeadLetterQueue: config.GetDeadLetterQueue(),
+			MaxLength:       config.GetMaxLength(),
+			DropOldest:      config.GetDropOldest(),
+		},
+		Paused:    q.GetPaused(),
+		CreatedAt: timeOf(q.GetCreatedAt()),
+		UpdatedAt: timeOf(q.GetUpdatedAt()),
+
+		WritePartitions: int(q.GetWritePartitions()),
+		ReadPartitions:  int(q.GetReadPartitions()),
+	}
+}

@@ -1,0 +1,101 @@
+package switchyard
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// With WorkerOptions.TasksPerKey, a poll can bring several tasks of one key: a group. Only its first job
+// waits for a handler, and the others follow wherever that one goes.
+
+// linkGroups returns the jobs that are the first of their key, or have none. The others are linked behind them.
+func linkGroups(jobs []Job) []Job {
+	heads := make([]Job, 0, len(jobs)) // It never grows, so pointers into it stay valid.
+	last := map[string]*Job{}
+	for i := range jobs {
+		job := &jobs[i]
+		if before := last[job.Key]; before != nil && job.Key != "" {
+			before.next = job
+		} else {
+			heads = append(heads, *job)
+			job = &heads[len(heads)-1]
+		}
+		last[job.Key] = job
+	}
+	return heads
+}
+
+// groupSeat holds a job from the start of its group to the end, so that its lease is extended all that time.
+type groupSeat struct {
+	seat
+	ctx context.Context
+}
+
+// leased reports whether the worker can still count on the lease.
+func (s *groupSeat) leased() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ctx.Err() == nil && leaseLeft(s.job.deadline, time.Now()) > 0
+}
+
+// serveGroup runs the jobs of a group in order, until one of them does not succeed or the worker stops.
+func (w *Worker) serveGroup(s *seat, head *Job) {
+	var group []*groupSeat
+	for head != nil {
+		job, g := head, &groupSeat{}
+		head, job.next = job.next, nil
+		g.ctx = w.begin(&g.seat, job)
+		group = append(group, g)
+	}
+	s.group.Store(&group)
+	defer s.group.Store(nil)
+
+	var succeeded int
+	var err error
+	// The handlers get a goroutine of their own, because they may end it.
+	var handlers sync.WaitGroup
+	handlers.Go(func() {
+		for _, g := range group {
+			if w.jobs.stopped() || !g.leased() {
+				return
+			}
+			err = errGoexit // in case the call does not return
+			if err = w.call(g.ctx, g.job); err != nil {
+				return
+			}
+			// Without its lease, this job may run again, and that has to be before the next one.
+			if succeeded++; !g.leased() {
+				return
+			}
+		}
+	})
+	handlers.Wait()
+
+	w.completeGroup(group[:succeeded])
+	for i, g := range group[succeeded:] {
+		if i > 0 || err == nil {
+			err = ErrRelease
+		}
+		w.settle(&g.seat, g.job, err)
+	}
+}
+
+// completeGroup completes jobs in a single request. Of two requests, only the second might arrive, and then
+// a task would be repeated after its successor.
+func (w *Worker) completeGroup(group []*groupSeat) {
+	var acks []ack
+	for _, g := range group {
+		job := g.job
+		if lost := g.vacate(); !lost || w.opts.AcceptExpired {
+			acks = append(acks, ack{token: job.token, job: job})
+		}
+	}
+	if r := &w.results; len(acks) > 0 && r.admit(&r.complete, true, acks...) {
+		r.running.Add(1)
+		go func() {
+			defer r.running.Done()
+			r.send(&r.complete, acks)
+		}()
+	}
+}
