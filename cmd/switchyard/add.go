@@ -31,7 +31,10 @@ type addFlags struct {
 	kind, id, runAt       string
 	headers               []string
 	delay, ttl, leaseTime time.Duration
-	maxAttempts           int
+	maxAttempts           int32
+	key                   string
+	unique                uniqueFlags
+	dependencies          dependencyFlags
 	priority              int
 	fairnessKey           string
 	fairnessWeight        float64
@@ -50,11 +53,14 @@ When the command returns, the tasks are durable.
 
 For a single task the command prints its ID. Many tasks are sent in batches, and
 a summary is printed at the end. Several batches are in flight at a time; use
---in-flight 1 to keep the order. An empty line becomes a task with an empty
-payload, but empty file names are skipped. Ctrl-C stops after the batches in
-flight.`,
+--in-flight 1 to keep the order, which is the default with --key or --unique. An
+empty line becomes a task with an empty payload, but empty file names are
+skipped. Ctrl-C stops after the batches in flight.`,
 		Example: `  switchyard add mails '{"to":"ann@example.com"}' --kind welcome --header tenant=acme
   switchyard add reports monthly --delay 2h --max-attempts 3
+  switchyard add ledger 'pay 20' --key account-7
+  switchyard add index doc-12 --unique doc-12 --debounce 30s
+  switchyard add publish film --after "encode/$(switchyard add encode film)"
   switchyard add lines - < access.log
   switchyard add thumbnails --files *.jpg
   find . -name '*.go' -print0 | switchyard add words --files - --null`,
@@ -78,6 +84,9 @@ flight.`,
 			if f.id != "" {
 				return usageOf(c, errors.New("--id is for a single task"))
 			}
+			if (f.key != "" || f.unique.value != "") && !c.Flags().Changed("in-flight") {
+				f.inFlight = 1
+			}
 			return a.addStream(c.Context(), queue, task, src, &f)
 		},
 	}
@@ -89,12 +98,15 @@ flight.`,
 	fs.DurationVar(&f.delay, "delay", 0, "wait this long before the task is ready")
 	fs.StringVar(&f.runAt, "run-at", "", "`TIME` at which the task is ready (RFC 3339: 2030-01-02T15:04:05Z)")
 	fs.DurationVar(&f.ttl, "ttl", 0, "drop the task if no worker starts it within this time (default: the queue's setting)")
-	fs.IntVar(&f.maxAttempts, "max-attempts", 0, "attempts before the task becomes dead (default: the queue's setting)")
+	fs.Var(numberOrWord{&f.maxAttempts, unlimitedAttempts}, "max-attempts", "attempts before the task becomes dead, or \"unlimited\" (default: the queue's setting)")
 	fs.DurationVar(&f.leaseTime, "lease-time", 0, "time without contact after which another worker gets the task (default: the queue's setting)")
 	fs.IntVar(&f.priority, "priority", 0, "1 (highest) to 5 (default: 3)")
 	fs.StringVar(&f.fairnessKey, "fairness-key", "", "`NAME` of the tenant or group; groups take turns")
 	fs.Float64Var(&f.fairnessWeight, "fairness-weight", 0, "relative share of the fairness key, at least 0.001 (default: 1)")
 	fs.StringVar(&f.id, "id", "", "the task's `UUID`; adding it again within 10 minutes has no effect (default: a new one)")
+	fs.StringVar(&f.key, "key", "", "`NAME` of what the task works on; the queue can limit or order the tasks of each key")
+	f.unique.add(c)
+	f.dependencies.add(c)
 	f.retry.add(c)
 	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
 	fs.IntVar(&f.batch, "batch", bulkadd.DefaultBatchItems, "maximum number of tasks per request")
@@ -105,8 +117,9 @@ flight.`,
 // task returns what all tasks of the call have in common.
 func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 	given := c.Flags().Changed
-	t := switchyard.Task{ID: f.id, Kind: f.kind, Delay: f.delay, TTL: f.ttl, LeaseTime: f.leaseTime, MaxAttempts: f.maxAttempts,
-		Priority: f.priority, FairnessKey: f.fairnessKey, FairnessWeight: f.fairnessWeight}
+	t := switchyard.Task{ID: f.id, Kind: f.kind, Delay: f.delay, TTL: f.ttl, LeaseTime: f.leaseTime, MaxAttempts: int(f.maxAttempts),
+		Priority: f.priority, FairnessKey: f.fairnessKey, FairnessWeight: f.fairnessWeight, Key: f.key}
+	f.dependencies.apply(&t)
 	for _, h := range f.headers {
 		name, value, ok := strings.Cut(h, "=")
 		if !ok || name == "" {
@@ -134,10 +147,12 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 	}{
 		{"kind", f.kind != "", "not be empty"},
 		{"id", f.id != "" || !given("id"), "not be empty"},
+		{"key", f.key != "" || !given("key"), "not be empty"},
+		{"member-of", t.Batch.ID != "" || !given("member-of"), "name a task"},
 		{"delay", f.delay >= 0, "not be negative"},
 		{"ttl", f.ttl > 0 || !given("ttl"), "be more than 0"},
 		{"lease-time", f.leaseTime > 0 || !given("lease-time"), "be more than 0"},
-		{"max-attempts", f.maxAttempts > 0 || !given("max-attempts"), "be more than 0"},
+		{"max-attempts", f.maxAttempts != 0 || !given("max-attempts"), "be more than 0"},
 		{"priority", f.priority >= 1 && f.priority <= 5 || !given("priority"), "be 1 to 5"},
 		{"fairness-weight", f.fairnessWeight >= 0.001 || !given("fairness-weight"), "be at least 0.001"},
 		{"batch", f.batch >= 1 && f.batch <= maxBatch, fmt.Sprintf("be 1 to %d", maxBatch)},
@@ -148,12 +163,13 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 		}
 	}
 	if p := f.retry.policy(c); p != nil {
-		t.Retry = &switchyard.RetryPolicy{InitialBackoff: f.retry.backoff, MaxBackoff: f.retry.maxBackoff, Multiplier: f.retry.multiplier, Jitter: f.retry.jitter}
+		t.Retry = &switchyard.RetryPolicy{InitialBackoff: f.retry.backoff, MaxBackoff: f.retry.maxBackoff, Multiplier: f.retry.multiplier, Jitter: f.retry.jitter, NoBackoff: p.NoBackoff}
 		if given("jitter") && f.retry.jitter == 0 {
 			t.Retry.Jitter = switchyard.NoJitter
 		}
 	}
-	return t, nil
+	err := f.unique.apply(c, &t)
+	return t, err
 }
 
 // source returns the stream that the arguments ask for, nil for one payload.
@@ -186,6 +202,9 @@ func (f *addFlags) source(a *app, args []string) (bulkadd.Source, error) {
 type addedView struct {
 	ID           string `json:"id"`
 	AlreadyAdded bool   `json:"already_added"`
+	Merged       bool   `json:"merged,omitempty"`
+	// Sequence is a string because it is too large for many JSON parsers.
+	Sequence uint64 `json:"sequence,omitempty,string"`
 }
 
 func (a *app) addOne(parent context.Context, queue string, task switchyard.Task) error {
@@ -204,9 +223,11 @@ func (a *app) addOne(parent context.Context, queue string, task switchyard.Task)
 		return err
 	}
 	if a.json() {
-		return a.printJSON(addedView{ID: result.ID, AlreadyAdded: result.AlreadyAdded})
+		return a.printJSON(addedView{ID: result.ID, AlreadyAdded: result.AlreadyAdded, Merged: result.Merged, Sequence: result.Sequence})
 	}
-	if result.AlreadyAdded {
+	if result.Merged {
+		fmt.Fprintln(a.stderr, "Merged with the task that has the same unique value.")
+	} else if result.AlreadyAdded {
 		fmt.Fprintln(a.stderr, "The queue already has this task; nothing was added.")
 	}
 	_, err = fmt.Fprintln(a.stdout, result.ID)
@@ -217,6 +238,7 @@ type addSummaryView struct {
 	Queue        string  `json:"queue"`
 	Added        int64   `json:"added"`
 	AlreadyAdded int64   `json:"already_added"`
+	Merged       int64   `json:"merged,omitempty"`
 	Refused      int64   `json:"refused"`
 	Unknown      int64   `json:"unknown"`
 	NotAdded     int64   `json:"not_added"`
@@ -271,8 +293,8 @@ func (a *app) addStream(parent context.Context, queue string, task switchyard.Ta
 		s.Unknown = 0 // the server has said that it did not take them
 	}
 	v := addSummaryView{
-		Queue: queue, Added: s.Added, AlreadyAdded: s.AlreadyAdded, Refused: s.Refused, Unknown: s.Unknown,
-		NotAdded: s.Read - s.Added - s.AlreadyAdded - s.Refused - s.Unknown,
+		Queue: queue, Added: s.Added, AlreadyAdded: s.AlreadyAdded, Merged: s.Merged, Refused: s.Refused, Unknown: s.Unknown,
+		NotAdded: s.Read - s.Added - s.AlreadyAdded - s.Merged - s.Refused - s.Unknown,
 		Complete: err == nil, Seconds: took.Seconds(), Rate: float64(s.Added) / took.Seconds(),
 	}
 	if printErr := a.printAddSummary(v, took); printErr != nil {
@@ -308,7 +330,7 @@ func addBatch(ctx context.Context, client *switchyard.Client, queue string, task
 	}
 	outcomes := make([]bulkadd.Outcome, len(results))
 	for i, r := range results {
-		outcomes[i] = bulkadd.Outcome{AlreadyAdded: r.AlreadyAdded, Err: r.Err}
+		outcomes[i] = bulkadd.Outcome{AlreadyAdded: r.AlreadyAdded, Merged: r.Merged, Err: r.Err}
 		if r.ID == "" && r.Err == nil {
 			outcomes[i].Err = err
 		}
@@ -325,7 +347,7 @@ func (a *app) printAddSummary(v addSummaryView, took time.Duration) error {
 		n    int64
 		what string
 	}{
-		{v.AlreadyAdded, "already added"}, {v.Refused, "rejected"},
+		{v.AlreadyAdded, "already added"}, {v.Merged, "merged"}, {v.Refused, "rejected"},
 		{v.Unknown, "sent but not acknowledged, so possibly added"}, {v.NotAdded, "read but not added"},
 	} {
 		if more.n > 0 {

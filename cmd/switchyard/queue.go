@@ -71,10 +71,10 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 				continue
 			}
 			if rows == 0 {
-				t.row("NAME", "READY", "DELAYED", "LEASED", "DEAD", "STATE")
+				t.row("NAME", "READY", "DELAYED", "LEASED", "DEAD", "HELD", "STATE")
 			}
 			rows++
-			t.row(e.GetQueue().GetName(), count(counts.Ready), count(counts.Delayed), count(counts.Leased), count(counts.Dead), queueState(e.GetQueue()))
+			t.row(e.GetQueue().GetName(), count(counts.Ready), count(counts.Delayed), count(counts.Leased), count(counts.Dead), count(counts.Held), queueState(e.GetQueue()))
 		}
 		if token = resp.GetNextPageToken(); token == "" {
 			break
@@ -135,6 +135,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	scalingSettingsFields(t, d.GetSettings().GetScaling())
 	t.field("Ready", count(n.GetReady()))
 	t.field("Delayed", count(n.GetDelayed()))
+	t.field("Held", count(n.GetHeld()))
 	t.field("Leased", count(n.GetLeased()))
 	t.field("Dead", count(n.GetDead()))
 	if age := s.GetBacklogAge().AsDuration(); age > 0 {
@@ -143,6 +144,9 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	t.field("Rates, last 30 s", fmt.Sprintf("added %s, delivered %s, completed %s, failed %s",
 		perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), perSecond(s.GetCompleteRate()), perSecond(s.GetFailRate())))
 	t.field("Sync matches", fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
+	if s.GetConcurrencyLimited() {
+		t.field("Concurrency limit", "reached; tasks are waiting")
+	}
 	if s.GetRateLimited() {
 		t.field("Rate limit", "reached; tasks are waiting")
 	}
@@ -200,7 +204,7 @@ func ageText(d *durationpb.Duration) string {
 // printPartitions prints the tree of a queue's partitions, each below its parent.
 func (a *app) printPartitions(all []*v1.PartitionDescription) error {
 	fmt.Fprintln(a.stdout)
-	t := a.newTable("PARTITION", "READY", "DELAYED", "LEASED", "DEAD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS")
+	t := a.newTable("PARTITION", "READY", "DELAYED", "LEASED", "DEAD", "HELD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS")
 	children := map[int32][]*v1.PartitionDescription{}
 	for _, p := range all {
 		parent := int32(-1)
@@ -213,7 +217,7 @@ func (a *app) printPartitions(all []*v1.PartitionDescription) error {
 	show = func(parent int32, indent string) {
 		for _, p := range children[parent] {
 			n, s := p.GetCounts(), p.GetStats()
-			row := []string{indent + count(p.GetPartition()), count(n.GetReady()), count(n.GetDelayed()), count(n.GetLeased()), count(n.GetDead())}
+			row := []string{indent + count(p.GetPartition()), count(n.GetReady()), count(n.GetDelayed()), count(n.GetLeased()), count(n.GetDead()), count(n.GetHeld())}
 			if p.GetLoaded() {
 				row = append(row, ageText(s.GetBacklogAge()), perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
 			} else {
@@ -243,11 +247,14 @@ func (a *app) configFields(t *table, own, c *v1.QueueConfig) {
 	if c.GetLeaseTime() != nil {
 		field("Lease time", c.GetLeaseTime().AsDuration().String(), own.GetLeaseTime() != nil)
 	}
-	if c.GetMaxAttempts() > 0 {
-		field("Max attempts", count(c.GetMaxAttempts()), own.GetMaxAttempts() > 0)
+	if c.GetMaxAttempts() != 0 {
+		field("Max attempts", attemptsText(c.GetMaxAttempts()), own.GetMaxAttempts() != 0)
 	}
 	if r := c.GetRetry(); r != nil {
 		var parts []string
+		if r.GetNoBackoff() {
+			parts = append(parts, "immediately")
+		}
 		if r.GetInitialBackoff() != nil {
 			parts = append(parts, "after "+r.GetInitialBackoff().AsDuration().String())
 		}
@@ -268,6 +275,7 @@ func (a *app) configFields(t *table, own, c *v1.QueueConfig) {
 		field("Time to live", "unlimited", false)
 	}
 	a.fairnessFields(t, own)
+	limitFields(t, own)
 }
 
 func viewTimeText(t *time.Time) string {
@@ -275,98 +283,6 @@ func viewTimeText(t *time.Time) string {
 		return ""
 	}
 	return t.Local().Format("2006-01-02 15:04:05")
-}
-
-// configFlags are the settings of a queue as flags.
-type configFlags struct {
-	leaseTime, ttl time.Duration
-	maxAttempts    int32
-	partitions     int32
-	retry          retryFlags
-	scaling        scalingFlags
-	fairness       fairnessFlags
-}
-
-func (f *configFlags) add(c *cobra.Command) {
-	c.Flags().DurationVar(&f.leaseTime, "lease-time", 0, "time without contact after which another worker gets the task (server's default: 30s)")
-	c.Flags().Int32Var(&f.maxAttempts, "max-attempts", 0, "attempts before a task becomes dead (server's default: 25)")
-	c.Flags().DurationVar(&f.ttl, "ttl", 0, "drop tasks that no worker starts within this time (server's default: never)")
-	c.Flags().Int32Var(&f.partitions, "partitions", 0, "number of partitions, 1 to 4096 (server's default: 1 on a single node, 4 in a cluster)")
-	f.retry.add(c)
-	f.scaling.add(c)
-	f.fairness.add(c)
-}
-
-// config returns the settings and the paths of those that were given.
-func (f *configFlags) config(c *cobra.Command) (*v1.QueueConfig, []string, error) {
-	cfg := &v1.QueueConfig{MaxAttempts: f.maxAttempts, Partitions: f.partitions}
-	var paths []string
-	given := func(flag, path string) bool {
-		if !c.Flags().Changed(flag) {
-			return false
-		}
-		paths = append(paths, path)
-		return true
-	}
-	given("max-attempts", "max_attempts")
-	given("partitions", "partitions")
-	if given("lease-time", "lease_time") {
-		cfg.LeaseTime = durationpb.New(f.leaseTime)
-	}
-	if given("ttl", "time_to_live") {
-		cfg.TimeToLive = durationpb.New(f.ttl)
-	}
-	given("backoff", "retry.initial_backoff")
-	given("max-backoff", "retry.max_backoff")
-	given("backoff-multiplier", "retry.multiplier")
-	given("jitter", "retry.jitter")
-	cfg.Retry = f.retry.policy(c)
-	more, err := f.scaling.config(c, cfg)
-	if err != nil {
-		return nil, nil, err
-	}
-	fair, err := f.fairness.config(c, cfg)
-	return cfg, append(append(paths, more...), fair...), err
-}
-
-// retryFlags are a retry policy as flags.
-type retryFlags struct {
-	backoff, maxBackoff time.Duration
-	multiplier, jitter  float64
-}
-
-func (f *retryFlags) add(c *cobra.Command) {
-	c.Flags().DurationVar(&f.backoff, "backoff", 0, "delay before the first retry (server's default: 1s)")
-	c.Flags().DurationVar(&f.maxBackoff, "max-backoff", 0, "longest delay before a retry (server's default: 1h)")
-	c.Flags().Float64Var(&f.multiplier, "backoff-multiplier", 0, "factor by which the delay grows with each retry (server's default: 2)")
-	c.Flags().Float64Var(&f.jitter, "jitter", 0, "random share of the delay, 0 to 1 (server's default: 0.25)")
-}
-
-// policy returns the policy, nil when none of its flags was given.
-func (f *retryFlags) policy(c *cobra.Command) *v1.RetryPolicy {
-	var p *v1.RetryPolicy
-	given := func(flag string) bool {
-		if !c.Flags().Changed(flag) {
-			return false
-		}
-		if p == nil {
-			p = &v1.RetryPolicy{}
-		}
-		return true
-	}
-	if given("backoff") {
-		p.InitialBackoff = durationpb.New(f.backoff)
-	}
-	if given("max-backoff") {
-		p.MaxBackoff = durationpb.New(f.maxBackoff)
-	}
-	if given("backoff-multiplier") {
-		p.Multiplier = f.multiplier
-	}
-	if given("jitter") {
-		p.Jitter = &f.jitter
-	}
-	return p
 }
 
 func newQueueCreateCommand(a *app) *cobra.Command {
@@ -377,7 +293,9 @@ func newQueueCreateCommand(a *app) *cobra.Command {
 		Long: `Create a queue. Settings that you omit use the server's defaults. Individual
 tasks can override them.`,
 		Example: `  switchyard queue create thumbnails
-  switchyard queue create mails --max-attempts 5 --backoff 10s --max-backoff 10m --ttl 24h`,
+  switchyard queue create mails --max-attempts 5 --backoff 10s --max-backoff 10m --ttl 24h
+  switchyard queue create exports --key-concurrency 2 --key-override acme=10
+  switchyard queue create ledger --ordered --max-attempts unlimited`,
 		Args: exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			cfg, _, err := flags.config(c)
@@ -400,7 +318,9 @@ func newQueueUpdateCommand(a *app) *cobra.Command {
 		Use:   "update QUEUE",
 		Short: "Change settings of a queue",
 		Long: `Change the given settings of a queue. A value of 0 restores the server's
-default. A new lease time or attempt limit also applies to existing tasks that
+default, except that it stops delivery as a rate limit or concurrency.
+
+A new lease time or attempt limit also applies to existing tasks that
 have none of their own. Waiting tasks that have reached the new limit become dead.`,
 		Example: "  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m",
 		Args:    exactArgs("QUEUE"),
@@ -422,7 +342,7 @@ have none of their own. Waiting tasks that have reached the new limit become dea
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 				resp, err := conn.queues.UpdateQueue(ctx, &v1.UpdateQueueRequest{
 					Namespace: a.namespace, Queue: args[0], Config: cfg, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths},
-					MergeFairnessKeys: len(cfg.FairnessKeys) > 0,
+					MergeFairnessKeys: len(cfg.FairnessKeys) > 0, MergeKeyOverrides: len(cfg.KeyOverrides) > 0,
 				})
 				return a.queueDone(resp.GetQueue(), err, "updated queue %s")
 			})

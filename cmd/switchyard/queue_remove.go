@@ -17,9 +17,9 @@ func newQueuePurgeCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
 		Short: "Remove all waiting tasks of a queue",
-		Long: `Remove all waiting tasks of a queue permanently: ready and delayed tasks, those
-that wait for a retry and, with --include-dead, dead ones. Tasks that workers
-hold are not removed. The command asks for confirmation; scripts need --yes.`,
+		Long: `Remove all waiting tasks of a queue permanently: ready, delayed and held tasks,
+those that wait for a retry and, with --include-dead, dead ones. Leased tasks
+are not removed. The command asks for confirmation; scripts need --yes.`,
 		Example: `  switchyard queue purge thumbnails
   switchyard queue purge thumbnails --include-dead --yes`,
 		Args: exactArgs("QUEUE"),
@@ -145,7 +145,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 				if shown == 0 {
 					t.row("ID", "KIND", "ATTEMPTS", "DEAD SINCE", "LAST ERROR")
 				}
-				t.row(task.GetId(), printable(task.GetKind(), 40), fmt.Sprintf("%d/%d", task.GetAttempt(), task.GetMaxAttempts()),
+				t.row(task.GetId(), printable(task.GetKind(), 40), fmt.Sprintf("%d/%s", task.GetAttempt(), attemptsText(task.GetMaxAttempts())),
 					viewTimeText(viewTime(task.GetDeadAt())), printable(task.GetLastError(), 100))
 			}
 			shown++
@@ -178,6 +178,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 func newQueueRedriveCommand(a *app) *cobra.Command {
 	var limit int64
 	var all bool
+	var to string
 	c := &cobra.Command{
 		Use:   "redrive QUEUE (ID... | --all)",
 		Short: "Make dead tasks ready again",
@@ -189,6 +190,7 @@ Without IDs and without --all, nothing is redriven, so a script can pass a list
 that may be empty.`,
 		Example: `  switchyard queue redrive thumbnails --all
   switchyard queue redrive thumbnails --all --limit 10
+  switchyard queue redrive thumbnails --all --to slow-thumbnails
   switchyard queue redrive thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -204,7 +206,7 @@ that may be empty.`,
 				fmt.Fprintln(a.stderr, "No IDs were given; --all redrives all dead tasks.")
 			}
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit})
+				resp, err := conn.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 				if err != nil {
 					a.warnIfCutShort(err, "redriven")
 					return err
@@ -212,11 +214,16 @@ that may be empty.`,
 				if a.json() {
 					return a.printJSON(map[string]int64{"redriven": resp.GetRedriven()})
 				}
-				_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again\n", plural(resp.GetRedriven(), "dead task"), args[0])
+				where := ""
+				if to != "" {
+					where = " in queue " + to
+				}
+				_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again%s\n", plural(resp.GetRedriven(), "dead task"), args[0], where)
 				return err
 			})
 		},
 	}
+	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c

@@ -26,6 +26,7 @@ func newTaskCommand(a *app) *cobra.Command {
 
 func newTaskGetCommand(a *app) *cobra.Command {
 	var payload bool
+	var key string
 	c := &cobra.Command{
 		Use:   "get QUEUE ID",
 		Short: "Show a task",
@@ -37,7 +38,7 @@ removed.`,
 		Args: exactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.namespace, Queue: args[0], Id: args[1]})
+				resp, err := conn.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.namespace, Queue: args[0], Id: args[1], Key: key})
 				if err != nil {
 					return err
 				}
@@ -55,14 +56,37 @@ removed.`,
 		},
 	}
 	c.Flags().BoolVar(&payload, "payload", false, "print only the payload; control characters are escaped on a terminal")
+	keyFlag(c, &key)
 	return c
+}
+
+func keyFlag(c *cobra.Command, key *string) {
+	c.Flags().StringVar(key, "key", "", "the task's `KEY`, which saves a search in all partitions")
+}
+
+// waitsFor says why a task is held, or returns "".
+func waitsFor(task *v1.Task) string {
+	switch task.GetHeldBy() {
+	case v1.HoldReason_HOLD_REASON_KEY_CONCURRENCY:
+		return "its key, which is at its concurrency limit"
+	case v1.HoldReason_HOLD_REASON_GROUP:
+		return "an earlier task of its key"
+	case v1.HoldReason_HOLD_REASON_RUN_AGAIN:
+		return "the task with the same unique value"
+	case v1.HoldReason_HOLD_REASON_DEPENDENCY:
+		if task.GetWaitingFor() < 0 {
+			return "its batch, which is still open"
+		}
+		return plural(task.GetWaitingFor(), "other task")
+	}
+	return ""
 }
 
 const hiddenPayload = `empty, or hidden because you lack the right "payloads"`
 
 // mayBeHidden reports whether the server may have left out the payload of an unfinished task. It does not say so.
 func (a *app) mayBeHidden(task *v1.Task) bool {
-	return (a.apiKey != "" || a.cert != "") && task.GetMaxAttempts() > 0 && len(task.GetPayload()) == 0 && len(task.GetHeaders()) == 0
+	return (a.apiKey != "" || a.cert != "") && task.GetMaxAttempts() != 0 && len(task.GetPayload()) == 0 && len(task.GetHeaders()) == 0
 }
 
 func (a *app) printTask(task *v1.Task) error {
@@ -73,8 +97,11 @@ func (a *app) printTask(task *v1.Task) error {
 	t.field("Namespace", v.Namespace)
 	t.field("Kind", printable(v.Kind, 255))
 	t.field("State", v.State)
+	t.field("Waits for", waitsFor(task))
+	t.field("Key", v.Key)
+	t.field("Unique", v.Unique)
 	if v.Attempt != nil {
-		t.field("Attempt", fmt.Sprintf("%d of %d", *v.Attempt, v.MaxAttempts))
+		t.field("Attempt", fmt.Sprintf("%d of %s", *v.Attempt, attemptsText(v.MaxAttempts)))
 	}
 	t.field("Added", viewTimeText(v.AddedAt))
 	t.field("Runs at", viewTimeText(v.RunAt))
@@ -101,7 +128,8 @@ func (a *app) printTask(task *v1.Task) error {
 }
 
 func newTaskCancelCommand(a *app) *cobra.Command {
-	return &cobra.Command{
+	var key string
+	c := &cobra.Command{
 		Use:   "cancel QUEUE ID",
 		Short: "Cancel a task",
 		Long: `Remove a task that has not finished, whatever its state. If a worker holds it,
@@ -110,7 +138,7 @@ the worker learns of the cancellation when it reports its result.`,
 		Args:    exactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: a.namespace, Queue: args[0], Id: args[1]})
+				resp, err := conn.tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: a.namespace, Queue: args[0], Id: args[1], Key: key})
 				if err != nil {
 					return err
 				}
@@ -122,4 +150,6 @@ the worker learns of the cancellation when it reports its result.`,
 			})
 		},
 	}
+	keyFlag(c, &key)
+	return c
 }

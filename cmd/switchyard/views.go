@@ -20,6 +20,7 @@ type countsView struct {
 	Delayed int64 `json:"delayed"`
 	Leased  int64 `json:"leased"`
 	Dead    int64 `json:"dead"`
+	Held    int64 `json:"held"`
 }
 
 type retryView struct {
@@ -27,6 +28,7 @@ type retryView struct {
 	MaxBackoff     *float64 `json:"max_backoff_seconds,omitempty"`
 	Multiplier     float64  `json:"multiplier,omitempty"`
 	Jitter         *float64 `json:"jitter,omitempty"`
+	NoBackoff      bool     `json:"no_backoff,omitempty"`
 }
 
 type configView struct {
@@ -40,6 +42,7 @@ type configView struct {
 	RateLimit    *float64          `json:"rate_limit,omitempty"`
 	KeyRateLimit *float64          `json:"key_rate_limit,omitempty"`
 	FairnessKeys []fairnessKeyView `json:"fairness_keys,omitempty"`
+	limitsView
 }
 
 type queueView struct {
@@ -63,6 +66,8 @@ type statsView struct {
 	FailRate       float64  `json:"fail_rate"`
 	SyncMatchShare float64  `json:"sync_match_share"`
 	RateLimited    bool     `json:"rate_limited,omitempty"`
+
+	ConcurrencyLimited bool `json:"concurrency_limited,omitempty"`
 }
 
 type pollerView struct {
@@ -118,6 +123,12 @@ type taskView struct {
 	Priority       int32   `json:"priority,omitempty"`
 	FairnessKey    string  `json:"fairness_key,omitempty"`
 	FairnessWeight float32 `json:"fairness_weight,omitempty"`
+
+	Key        string `json:"key,omitempty"`
+	Unique     string `json:"unique,omitempty"`
+	Sequence   uint64 `json:"sequence,omitempty,string"`
+	HeldBy     string `json:"held_by,omitempty"`
+	WaitingFor int64  `json:"waiting_for,omitempty"`
 }
 
 func viewTime(t *timestamppb.Timestamp) *time.Time {
@@ -137,7 +148,7 @@ func viewSeconds(d *durationpb.Duration) *float64 {
 }
 
 func viewCounts(c *v1.QueueCounts) countsView {
-	return countsView{Ready: c.GetReady(), Delayed: c.GetDelayed(), Leased: c.GetLeased(), Dead: c.GetDead()}
+	return countsView{Ready: c.GetReady(), Delayed: c.GetDelayed(), Leased: c.GetLeased(), Dead: c.GetDead(), Held: c.GetHeld()}
 }
 
 func viewQueue(q *v1.Queue) queueView {
@@ -164,6 +175,7 @@ func viewQueue(q *v1.Queue) queueView {
 	}
 	if c != nil {
 		v.Config.RateLimit, v.Config.KeyRateLimit = c.RateLimit, c.KeyRateLimit
+		v.Config.limitsView = viewLimits(c)
 	}
 	if r := c.GetRetry(); r != nil {
 		v.Config.Retry = &retryView{
@@ -171,6 +183,7 @@ func viewQueue(q *v1.Queue) queueView {
 			MaxBackoff:     viewSeconds(r.GetMaxBackoff()),
 			Multiplier:     r.GetMultiplier(),
 			Jitter:         r.Jitter,
+			NoBackoff:      r.GetNoBackoff(),
 		}
 	}
 	return v
@@ -185,6 +198,8 @@ func viewStats(s *v1.QueueStats) statsView {
 		FailRate:       s.GetFailRate(),
 		SyncMatchShare: s.GetSyncMatchShare(),
 		RateLimited:    s.GetRateLimited(),
+
+		ConcurrencyLimited: s.GetConcurrencyLimited(),
 	}
 }
 
@@ -230,6 +245,10 @@ func viewTask(t *v1.Task) taskView {
 		LeaseDeadline: viewTime(t.GetLeaseDeadline()), Worker: t.GetWorkerIdentity(),
 		LastError: t.GetLastError(), DeadAt: viewTime(t.GetDeadAt()), ExpiresAt: viewTime(t.GetExpiresAt()),
 		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
+		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
+	}
+	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {
+		v.HeldBy = strings.ToLower(strings.TrimPrefix(by.String(), "HOLD_REASON_"))
 	}
 	if t.GetMaxAttempts() == 0 {
 		return v // it has ended: only its end is known

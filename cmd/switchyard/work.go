@@ -25,6 +25,8 @@ type workFlags struct {
 	concurrency, deadExitCode           int
 	exitWhenEmpty, waitForRetries       bool
 	leaseTime, taskTimeout, stopTimeout time.Duration
+	tasksPerKey                         int
+	snooze                              time.Duration
 	progress                            bool
 }
 
@@ -35,10 +37,10 @@ func newWorkCommand(a *app) *cobra.Command {
 		Short: "Run a program for every task of a queue",
 		Long: fmt.Sprintf(`Run CMD once per task, several at a time. CMD reads the payload from standard
 input and gets these environment variables: SWITCHYARD_TASK_ID,
-SWITCHYARD_TASK_KIND, SWITCHYARD_TASK_ATTEMPT, SWITCHYARD_TASK_MAX_ATTEMPTS,
-SWITCHYARD_QUEUE, SWITCHYARD_NAMESPACE, SWITCHYARD_ADDRESS,
-SWITCHYARD_HEADER_NAME for each header, and SWITCHYARD_HEADERS with all headers
-as JSON.
+SWITCHYARD_TASK_KIND, SWITCHYARD_TASK_KEY, SWITCHYARD_TASK_ATTEMPT,
+SWITCHYARD_TASK_MAX_ATTEMPTS, SWITCHYARD_QUEUE, SWITCHYARD_NAMESPACE,
+SWITCHYARD_ADDRESS, SWITCHYARD_HEADER_NAME for each header, and
+SWITCHYARD_HEADERS with all headers as JSON.
 
 If CMD exits with 0, the task is completed. With %d (EX_DATAERR, see
 --dead-exit-code) the task becomes dead immediately. With any other code it is
@@ -94,6 +96,8 @@ attempts failed whose tasks still wait for a retry.`, taskcmd.DefaultDeadExitCod
 	fs.DurationVar(&f.taskTimeout, "task-timeout", 0, "stop a command that runs longer and fail the attempt (default: never)")
 	fs.DurationVar(&f.stopTimeout, "stop-timeout", 30*time.Second, "how long running commands may continue after Ctrl-C")
 	fs.IntVar(&f.deadExitCode, "dead-exit-code", taskcmd.DefaultDeadExitCode, "exit code that marks the task as dead without a retry; -1 for none")
+	fs.DurationVar(&f.snooze, "snooze", 0, "if CMD exits with 75 (EX_TEMPFAIL), run the task again after this time without counting the attempt")
+	fs.IntVar(&f.tasksPerKey, "tasks-per-key", 1, "in an ordered queue, fetch up to so many tasks of a key at once; they still run in order")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
 }
@@ -105,6 +109,10 @@ func (f *workFlags) check(c *cobra.Command) error {
 		return fmt.Errorf("--concurrency must be 1 to %d, not %d", maxConcurrency, f.concurrency)
 	case f.deadExitCode == 0 || f.deadExitCode < -1 || f.deadExitCode > 255:
 		return fmt.Errorf("--dead-exit-code must be 1 to 255, or -1 for none, not %d", f.deadExitCode)
+	case f.tasksPerKey < 1 || f.tasksPerKey > 1000:
+		return fmt.Errorf("--tasks-per-key must be 1 to 1000, not %d", f.tasksPerKey)
+	case given("snooze") && f.snooze <= 0:
+		return errors.New("--snooze must be more than 0")
 	case f.waitForRetries && !f.exitWhenEmpty:
 		return errors.New("--wait-for-retries needs --exit-when-empty")
 	case given("lease-time") && f.leaseTime <= 0, given("task-timeout") && f.taskTimeout <= 0, f.stopTimeout < 0:
@@ -137,7 +145,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 	defer guard.Close()
 
 	// All output goes through the progress line, which would otherwise end up in the middle of it.
-	h := &commandHandler{namespace: a.namespace, start: time.Now(), json: a.json()}
+	h := &commandHandler{namespace: a.namespace, start: time.Now(), json: a.json(), snooze: f.snooze}
 	p := a.newProgress(f.progress, time.Second, 200*time.Millisecond, func() string { return h.line(queue) })
 	h.stdout = p.relay(a.stdout)
 	h.runner = &taskcmd.Runner{
@@ -145,7 +153,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 		Stderr: p.relay(a.stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
 	}
 	worker := switchyard.NewWorker(client, queue, h, switchyard.WorkerOptions{
-		Concurrency: f.concurrency, LeaseTime: f.leaseTime,
+		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey,
 		StopTimeout:   max(f.stopTimeout, 1), // 0 would be the default
 		CancelTimeout: taskcmd.DefaultKillDelay + 5*time.Second,
 		OnError:       h.onError(p.beside(a.stderr)),

@@ -25,6 +25,7 @@ const (
 	outcomeFailed    = "failed"
 	outcomeDead      = "dead"
 	outcomeStopped   = "stopped"
+	outcomeSnoozed   = "snoozed"
 )
 
 // commandHandler runs the command for each task and counts what came of it.
@@ -33,6 +34,7 @@ type commandHandler struct {
 	namespace string
 	start     time.Time
 	json      bool
+	snooze    time.Duration // 0 if commands cannot snooze
 	stdout    io.Writer
 	lineMu    sync.Mutex
 	// stats are the worker's: what the server has acknowledged.
@@ -102,7 +104,7 @@ func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) er
 	}
 	start := time.Now()
 	err := h.runner.Run(ctx, taskcmd.Task{
-		ID: job.ID, Kind: job.Kind, Queue: job.Queue, Namespace: h.namespace,
+		ID: job.ID, Kind: job.Kind, Queue: job.Queue, Namespace: h.namespace, Key: job.Key,
 		Attempt: job.Attempt, MaxAttempts: job.MaxAttempts, Headers: job.Headers, Payload: job.Payload,
 	}, stdout)
 
@@ -119,7 +121,9 @@ func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) er
 		h.failed.Add(1)
 		h.dead.Add(1)
 		err = switchyard.NotRetryable(err)
-	case job.Attempt >= job.MaxAttempts:
+	case failure.Temporary && h.snooze > 0:
+		outcome, err = outcomeSnoozed, switchyard.Snooze(h.snooze)
+	case job.LastAttempt():
 		outcome = outcomeDead
 		h.failed.Add(1)
 		h.dead.Add(1)
@@ -137,6 +141,7 @@ func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) er
 type workedView struct {
 	ID              string  `json:"id"`
 	Kind            string  `json:"kind"`
+	Key             string  `json:"key,omitempty"`
 	Attempt         int     `json:"attempt"`
 	Outcome         string  `json:"outcome"`
 	Seconds         float64 `json:"seconds"`
@@ -147,7 +152,7 @@ type workedView struct {
 }
 
 func (h *commandHandler) writeLine(job *switchyard.Job, outcome string, took time.Duration, failure *taskcmd.Failure, output *cappedBuffer) {
-	v := workedView{ID: job.ID, Kind: job.Kind, Attempt: job.Attempt, Outcome: outcome, Seconds: took.Seconds(), OutputTruncated: output.cut}
+	v := workedView{ID: job.ID, Kind: job.Kind, Key: job.Key, Attempt: job.Attempt, Outcome: outcome, Seconds: took.Seconds(), OutputTruncated: output.cut}
 	if failure != nil {
 		v.Error = failure.Text
 	}
@@ -208,6 +213,7 @@ type workSummaryView struct {
 	Dead      int64   `json:"dead"`
 	Stopped   int64   `json:"stopped"`
 	Delayed   int64   `json:"delayed,omitempty"`
+	Held      int64   `json:"held,omitempty"`
 	Seconds   float64 `json:"seconds"`
 	Rate      float64 `json:"rate"`
 }
@@ -222,7 +228,7 @@ func (h *commandHandler) summary(a *app, queue string, left *v1.QueueCounts) err
 	}
 	v := workSummaryView{
 		Queue: queue, Completed: done, Failed: h.failed.Load(), Dead: h.dead.Load(), Stopped: h.stopped.Load(),
-		Delayed: left.GetDelayed(), Seconds: took.Seconds(), Rate: rate,
+		Delayed: left.GetDelayed(), Held: left.GetHeld(), Seconds: took.Seconds(), Rate: rate,
 	}
 	if h.json {
 		return writeJSONLine(a.stdout, map[string]workSummaryView{"summary": v})
@@ -239,6 +245,9 @@ func (h *commandHandler) summary(a *app, queue string, left *v1.QueueCounts) err
 	}
 	if v.Delayed > 0 {
 		text += fmt.Sprintf("; %s delayed or waiting for a retry", plural(v.Delayed, "task"))
+	}
+	if v.Held > 0 {
+		text += fmt.Sprintf("; %s waiting for a key or for other tasks", plural(v.Held, "task"))
 	}
 	// Standard output belongs to the commands.
 	_, err := fmt.Fprintln(a.stderr, text)

@@ -20,6 +20,9 @@ const (
 	// awayLimit is how long --exit-when-empty waits for a server that is away: long enough for a restart, but not for
 	// ever, because nobody may be there to restart it.
 	awayLimit = time.Minute
+	// heldLimit is how long --exit-when-empty waits if only held tasks are left. They become ready a moment after what they
+	// wait for has ended. But they may also wait for another queue or behind a dead task, which this worker cannot change.
+	heldLimit = 2 * time.Second
 )
 
 // queueWatch looks at the counts of the queue that is being processed.
@@ -42,6 +45,8 @@ func (w *queueWatch) explain(d *v1.DescribeQueueResponse) {
 		why = fmt.Sprintf("queue %s is paused; to resume it: switchyard queue resume %s", w.queue, w.queue)
 	case d.GetStats().GetRateLimited():
 		why = fmt.Sprintf("the tasks of queue %s are held back by its rate limit", w.queue)
+	case d.GetStats().GetConcurrencyLimited():
+		why = fmt.Sprintf("the tasks of queue %s are held back by its concurrency limit", w.queue)
 	}
 	if why != "" && why != w.told {
 		fmt.Fprintln(w.out, why)
@@ -71,7 +76,8 @@ func (w *queueWatch) counts(ctx context.Context) (*v1.QueueCounts, error) {
 func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()
-	answered := time.Now()
+	answered, active := time.Now(), time.Now()
+	var held int64
 	for last := (time.Time{}); ; {
 		// While a command runs, its task is leased: there is no need to ask for
 		// more than the progress line.
@@ -88,7 +94,11 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 			case codeOf(reason.From(err).Code()) != exitUnavailable, reason.Of(err) == reason.StorageFailed, time.Since(answered) > awayLimit:
 				return nil, err
 			}
-			if err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed() == 0) {
+			idle := err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed() == 0)
+			if !idle || n.GetHeld() != held {
+				active, held = time.Now(), n.GetHeld()
+			}
+			if idle && (held == 0 || last.Sub(active) >= heldLimit) {
 				return n, nil
 			}
 		}

@@ -19,6 +19,8 @@ const (
 type Outcome struct {
 	// AlreadyAdded: an earlier batch had it.
 	AlreadyAdded bool
+	// Merged: another task has its unique value.
+	Merged bool
 	// Err says why it was refused.
 	Err error
 }
@@ -39,7 +41,7 @@ type Adder struct {
 	// means the default.
 	InFlight int
 
-	added, already, refused, unknown, read atomic.Int64
+	added, already, merged, refused, unknown, read atomic.Int64
 
 	mu      sync.Mutex
 	changed *sync.Cond
@@ -56,13 +58,15 @@ type Summary struct {
 	// AlreadyAdded what an earlier batch had added, Refused what was refused,
 	// Unknown what was in batches that ended with an error.
 	Read, Added, AlreadyAdded, Refused, Unknown int64
+	// Merged counts the items whose unique value another task had.
+	Merged int64
 }
 
 // Summary returns the counts so far. It may be called at any time.
 func (a *Adder) Summary() Summary {
 	return Summary{
 		Added: a.added.Load(), AlreadyAdded: a.already.Load(), Refused: a.refused.Load(), Unknown: a.unknown.Load(),
-		Read: a.read.Load(),
+		Read: a.read.Load(), Merged: a.merged.Load(),
 	}
 }
 
@@ -183,6 +187,8 @@ func (a *Adder) drain(ctx context.Context) {
 				if a.OnRefused != nil {
 					a.OnRefused(batch[i], o.Err)
 				}
+			case o.Merged:
+				a.merged.Add(1)
 			case o.AlreadyAdded:
 				a.already.Add(1)
 			default:

@@ -20,6 +20,8 @@ const (
 	// DefaultDeadExitCode is EX_DATAERR of sysexits.h: the input is wrong, so
 	// the task must not be retried.
 	DefaultDeadExitCode = 65
+	// TempFailExitCode is EX_TEMPFAIL: the command asks to be run again later.
+	TempFailExitCode = 75
 	// DefaultKillDelay is the time between the request to end and the kill.
 	DefaultKillDelay = 5 * time.Second
 	// MaxErrorText is how much of a command's standard error is kept, in bytes.
@@ -61,6 +63,8 @@ type Failure struct {
 	Text string
 	// Permanent: it ended with DeadExitCode.
 	Permanent bool
+	// Temporary: it ended with TempFailExitCode.
+	Temporary bool
 }
 
 func (f *Failure) Error() string { return f.Text }
@@ -149,7 +153,8 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		text := exit.ProcessState.String() // "exit status 3", "signal: killed"
-		return &Failure{Text: withTail(text, tail), Permanent: r.DeadExitCode >= 0 && exit.ExitCode() == r.DeadExitCode}
+		return &Failure{Text: withTail(text, tail), Permanent: r.DeadExitCode >= 0 && exit.ExitCode() == r.DeadExitCode,
+			Temporary: exit.ExitCode() == TempFailExitCode}
 	}
 	if cmd.ProcessState != nil { // it ran: no room for its output, say
 		return &Failure{Text: withTail(fmt.Sprintf("copy the input or output of %s: %v", r.Args[0], err), tail)}
@@ -187,6 +192,7 @@ func withTail(text string, tail *tailWriter) string {
 // Task is what a command is told of a task.
 type Task struct {
 	ID, Kind, Queue, Namespace string
+	Key                        string
 	Attempt, MaxAttempts       int
 	Headers                    map[string]string
 	Payload                    []byte
@@ -199,6 +205,7 @@ func (t Task) environment() []string {
 	env := []string{
 		"SWITCHYARD_TASK_ID=" + clean(t.ID),
 		"SWITCHYARD_TASK_KIND=" + clean(t.Kind),
+		"SWITCHYARD_TASK_KEY=" + clean(t.Key),
 		fmt.Sprintf("SWITCHYARD_TASK_ATTEMPT=%d", t.Attempt),
 		fmt.Sprintf("SWITCHYARD_TASK_MAX_ATTEMPTS=%d", t.MaxAttempts),
 		"SWITCHYARD_QUEUE=" + clean(t.Queue),

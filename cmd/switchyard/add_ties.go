@@ -1,0 +1,93 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard"
+)
+
+// uniqueFlags are a task's unique value and its mode as flags.
+type uniqueFlags struct {
+	value, mode               string
+	window, debounce, maxWait time.Duration
+}
+
+func (f *uniqueFlags) add(c *cobra.Command) {
+	fs := c.Flags()
+	fs.StringVar(&f.value, "unique", "", "merge the task with one that has the same key and `VALUE`")
+	fs.StringVar(&f.mode, "unique-mode", "keep-first", "`MODE` of merging: "+uniqueModeNames)
+	fs.DurationVar(&f.window, "unique-for", 0, "keep only the first task within this time, even if it is completed")
+	fs.DurationVar(&f.debounce, "debounce", 0, "with --unique: replace the waiting task, and start it this long after the last add")
+	fs.DurationVar(&f.maxWait, "debounce-max", 0, "start a debounced task at the latest this long after the first add (default: no limit)")
+}
+
+const uniqueModeNames = "keep-first, until-started, replace or run-again"
+
+// uniqueModes lacks the modes that need a duration, because the flag for the duration selects those.
+var uniqueModes = map[string]func(string) switchyard.Unique{
+	"keep-first": switchyard.KeepFirst, "until-started": switchyard.KeepFirstUntilStarted,
+	"replace": switchyard.Replace, "run-again": switchyard.RunAgain,
+}
+
+func (f *uniqueFlags) apply(c *cobra.Command, t *switchyard.Task) error {
+	given := c.Flags().Changed
+	var modes []string
+	for _, flag := range []string{"unique-mode", "unique-for", "debounce"} {
+		if given(flag) {
+			modes = append(modes, flag)
+		}
+	}
+	switch {
+	case given("debounce-max") && !given("debounce"):
+		return errors.New("--debounce-max needs --debounce")
+	case len(modes) > 1:
+		return fmt.Errorf("use --%s or --%s, not both", modes[0], modes[1])
+	case len(modes) > 0 && !given("unique"):
+		return fmt.Errorf("--%s needs --unique VALUE", modes[0])
+	case uniqueModes[f.mode] == nil:
+		return fmt.Errorf("--unique-mode %q is not a mode; use %s, or the flag --debounce", f.mode, uniqueModeNames)
+	case given("unique-for"):
+		t.Unique = switchyard.KeepFirstFor(f.value, f.window)
+	case given("debounce"):
+		t.Unique = switchyard.Debounce(f.value, f.debounce, f.maxWait)
+	case given("unique"):
+		t.Unique = uniqueModes[f.mode](f.value)
+	}
+	return nil
+}
+
+// dependencyFlags say what a task waits for. They speak of members, because --batch is the size of requests.
+type dependencyFlags struct {
+	after        []string
+	memberOf     string
+	members      int32
+	ignoreFailed bool
+}
+
+func (f *dependencyFlags) add(c *cobra.Command) {
+	fs := c.Flags()
+	fs.StringArrayVar(&f.after, "after", nil, "hold the task until the task `[QUEUE/]ID` is completed; can be repeated")
+	fs.Var(numberOrWord{&f.members, "open"}, "members", `make this the final task of a batch with so many members; "open" to set the number later`)
+	fs.StringVar(&f.memberOf, "member-of", "", "make the task a member of the batch whose final task is `[QUEUE/]ID`")
+	fs.BoolVar(&f.ignoreFailed, "ignore-failed-dependencies", false, "run the task even if one that it waits for does not succeed")
+}
+
+func (f *dependencyFlags) apply(t *switchyard.Task) {
+	for _, text := range f.after {
+		t.After = append(t.After, parseRef(text))
+	}
+	t.Batch, t.BatchSize, t.IgnoreFailedDependencies = parseRef(f.memberOf), int(f.members), f.ignoreFailed
+}
+
+// parseRef reads [QUEUE/]ID. The server checks both parts.
+func parseRef(text string) switchyard.TaskRef {
+	if queue, id, ok := strings.Cut(text, "/"); ok {
+		return switchyard.TaskRef{Queue: queue, ID: id}
+	}
+	return switchyard.TaskRef{ID: text}
+}
