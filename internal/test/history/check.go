@@ -5,90 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 )
-
-// Kind names the rule that was broken.
-type Kind string
-
-const (
-	// Lost: acknowledged, then neither completed nor in the queue.
-	Lost Kind = "lost"
-	// UnderLease: delivered while another delivery's lease was alive.
-	UnderLease Kind = "delivered under a live lease"
-	// AfterComplete: delivered, or seen in the queue, after a completion was
-	// acknowledged.
-	AfterComplete Kind = "back after completion"
-	// AfterCancel: the same after a cancellation.
-	AfterCancel Kind = "back after cancellation"
-	// AfterRemoval: the same after the queue was purged or deleted.
-	AfterRemoval Kind = "back after removal"
-	// Early: delivered before the time that it was added for.
-	Early Kind = "too early"
-	// AfterDead: delivered after its last failure, and nobody had redriven it.
-	AfterDead Kind = "delivered though dead"
-	// CompletedTwice: two leases of one task were both completed.
-	CompletedTwice Kind = "completed twice"
-	// Invented: nobody added it, or nobody did what the server says was done.
-	Invented Kind = "invented"
-	// Changed: delivered with another content than it was added with.
-	Changed Kind = "content changed"
-	// BadLease: answers about a lease contradict each other.
-	BadLease Kind = "contradicting answers about a lease"
-	// Malformed: the record itself makes no sense; the recorder is at fault.
-	Malformed Kind = "malformed record"
-)
-
-// Violation is one broken rule.
-type Violation struct {
-	Kind Kind
-	Task string
-	// What tells what happened, with times relative to the history's start.
-	What string
-}
-
-func (v Violation) String() string { return fmt.Sprintf("task %s: %s: %s", v.Task, v.Kind, v.What) }
-
-// Options set how Check judges.
-type Options struct {
-	// ClockError is how far the server's clock, by which deadlines are told, may
-	// be from the records' clock. Deadlines are believed only that exactly.
-	ClockError time.Duration
-	// Repeats: nodes repeat requests by themselves when an answer is lost. Then "added already" and
-	// "completed already" may be about the request itself, so it may have had an effect.
-	Repeats bool
-	// WrongClocks: the servers' clocks were set wrong on purpose, so no time that they tell is
-	// believed. A lease is taken to last from when it was asked for, for as long as was asked.
-	WrongClocks bool
-}
-
-// Report is the verdict with numbers that tell whether the history was worth
-// checking.
-type Report struct {
-	Violations []Violation
-
-	// Tasks by what is known of them. Expired ones were acknowledged and went without a delivery, after their time to
-	// live.
-	Tasks, Acknowledged, Completed, Left, Expired int
-	// Deliveries, and those that were not the first of their task.
-	Deliveries, Redeliveries int
-	// Requests without an answer.
-	Unknown int
-}
-
-func (r Report) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%d tasks: %d acknowledged, %d completed, %d left, %d expired; %d deliveries (%d again); %d requests unanswered; %d violations",
-		r.Tasks, r.Acknowledged, r.Completed, r.Left, r.Expired, r.Deliveries, r.Redeliveries, r.Unknown, len(r.Violations))
-	for i, v := range r.Violations {
-		if i == 20 {
-			fmt.Fprintf(&b, "\n… and %d more", len(r.Violations)-i)
-			break
-		}
-		fmt.Fprintf(&b, "\n%s", v)
-	}
-	return b.String()
-}
 
 // lease is one delivery with all that was said under its token.
 type lease struct {
@@ -119,12 +36,20 @@ type checker struct {
 	report Report
 }
 
+func newChecker(options Options) *checker {
+	return &checker{Options: options, slack: int64(options.ClockError), origin: math.MaxInt64, whole: map[Op][]*Record{}}
+}
+
 // Check judges a complete history: after the last record nothing may be under
 // way, and every task that is still in the queue must have a Left record.
 // Records may come in any order. The records are not changed.
 func Check(records []Record, options Options) Report {
-	c := checker{Options: options, slack: int64(options.ClockError), origin: math.MaxInt64, whole: map[Op][]*Record{}}
+	c := newChecker(options)
 	tasks := c.group(records)
+	c.checkFires(tasks)
+	c.checkKeys(tasks)
+	c.checkUnique(tasks)
+	c.checkDependencies(tasks)
 	for _, t := range tasks {
 		// A deleted queue has forgotten the id, so the same task may have been added twice.
 		if !c.addedAnew(t) {

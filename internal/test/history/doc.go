@@ -16,5 +16,9 @@
 //   - a delivery after an acknowledged completion, or a task that was still in the queue after it;
 //   - a task that no client added, or whose contents have changed;
 //   - answers that contradict each other, such as two results for one lease, a completion with an
-//     outdated lease, or "already completed" without a completion.
+//     outdated lease, or "already completed" without a completion;
+//   - more leases than a key or the queue may have, or a task that overtook an earlier one of its group;
+//   - two tasks with one unique value, or an add that was merged with a task that no longer counted;
+//   - a task that did not wait for its dependencies;
+//   - a fire of a schedule, or a dead letter, that did not become exactly one task.
 package history

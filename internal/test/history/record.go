@@ -51,6 +51,8 @@ const (
 	// Already: the server said that the same had been done before: a repeated
 	// add, a repeated completion. This request had no effect.
 	Already Outcome = "already"
+	// Merged: no task was added, because the task Into has the same unique value.
+	Merged Outcome = "merged"
 	// Refused: the server said no. No effect.
 	Refused Outcome = "refused"
 	// Unknown: no answer. An effect at any time from Start on, also after End,
@@ -80,13 +82,29 @@ type Record struct {
 	// TimeToLive is for Add: a task that no worker has had for so long, in
 	// nanoseconds, may go. 0 means never.
 	TimeToLive int64 `json:"time_to_live,omitempty"`
-	// Dead marks a Fail after which the task is not retried, and a Purge of dead
-	// tasks too.
+	// Dead marks a Fail after which the task is not retried, a Purge of dead
+	// tasks too, and a Left task that is dead.
 	Dead bool `json:"dead,omitempty"`
 	// Sum is a checksum of the content, for Add and Deliver; 0 when not taken.
 	Sum uint32 `json:"sum,omitempty"`
 	// Note is for people: an error's reason, say.
 	Note string `json:"note,omitempty"`
+
+	// Position is the task's index in the request of an Add, or in the answer of a Deliver.
+	Position int `json:"position,omitempty"`
+	// Fire is for the Deliver of a task that a schedule has added.
+	Fire Fire `json:"fire,omitzero"`
+
+	// The other fields are for Add. Window is in nanoseconds; Into, After and Batch are ids of tasks.
+	Key             string   `json:"key,omitempty"`
+	Unique          string   `json:"unique,omitempty"`
+	Mode            Mode     `json:"mode,omitempty"`
+	Window          int64    `json:"window,omitempty"`
+	Into            string   `json:"into,omitempty"`
+	After           []string `json:"after,omitempty"`
+	Batch           string   `json:"batch,omitempty"`
+	BatchSize       int      `json:"batch_size,omitempty"`
+	IgnoresFailures bool     `json:"ignores_failures,omitempty"`
 }
 
 // maxLine bounds a line of a history file, in bytes.
@@ -109,6 +127,10 @@ func (r *Record) validate() error {
 	}
 	switch r.Outcome {
 	case OK, Refused, Unknown:
+	case Merged:
+		if r.Op != Add || r.Unique == "" {
+			return errors.New("only an add with a unique value can be merged")
+		}
 	case Already:
 		if r.Op != Add && r.Op != Complete {
 			return fmt.Errorf("%s cannot have happened already", r.Op)

@@ -107,7 +107,7 @@ func (c *checker) redriven(a, b *lease) bool {
 		a, b = b, a
 	}
 	// What was told of the failure may have been lost, so any redrive in between counts.
-	return c.redrivenBetween(a.Start, b.End) && find(a.ends, func(r *Record) bool { return r.Op == Fail && (r.Dead || r.Outcome == Unknown) }) != nil
+	return c.redrivenBetween(a.Start, b.End) && find(a.ends, (*Record).mayKill) != nil
 }
 
 // redrivenBetween tells whether dead tasks may have been made ready again between two moments.

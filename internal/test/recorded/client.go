@@ -31,6 +31,8 @@ type Client struct {
 	Recorder *history.Recorder
 	// Limit bounds every request; polls get it on top of their wait.
 	Limit time.Duration
+	// TasksPerKey is the max_tasks_per_key of polls.
+	TasksPerKey int
 
 	Tasks  switchyardv1.TaskServiceClient
 	Queues switchyardv1.QueueServiceClient
@@ -122,7 +124,11 @@ func (c *Client) Add(ctx context.Context, tasks []*switchyardv1.TaskSpec) (unkno
 		}
 		records[i] = history.Record{
 			Op: history.Add, Outcome: outcome, Client: c.Name, Task: task.Id, Start: start, End: end,
-			Sum: checksum(task.Kind, task.Payload), Note: note, TimeToLive: int64(task.TimeToLive.AsDuration()),
+			Sum: checksum(task.Kind, task.Payload), Note: note, TimeToLive: int64(task.TimeToLive.AsDuration()), Position: i,
+		}
+		noteTies(&records[i], task)
+		if err == nil && response.Results[i].Merged {
+			records[i].Outcome, records[i].Into = history.Merged, response.Results[i].Id
 		}
 		if task.RunAt != nil {
 			records[i].Deadline = task.RunAt.AsTime().UnixNano()
@@ -137,6 +143,7 @@ func (c *Client) Poll(ctx context.Context, most int, wait, lease time.Duration) 
 	ctx, cancel := context.WithTimeout(ctx, wait+c.Limit)
 	defer cancel()
 	request := &switchyardv1.PollTasksRequest{Queue: c.Queue, Identity: c.Name, MaxTasks: int32(most), Wait: durationpb.New(wait)}
+	request.MaxTasksPerKey = int32(c.TasksPerKey)
 	if lease > 0 {
 		request.LeaseTime = durationpb.New(lease)
 	}
@@ -151,7 +158,7 @@ func (c *Client) Poll(ctx context.Context, most int, wait, lease time.Duration) 
 		records[i] = history.Record{
 			Op: history.Deliver, Outcome: history.OK, Client: c.Name, Task: task.Id, Token: task.LeaseToken, Start: start, End: end,
 			Deadline: task.LeaseDeadline.AsTime().UnixNano(), Attempt: task.Attempt, Sum: checksum(task.Kind, task.Payload),
-			LeaseTime: int64(lease),
+			LeaseTime: int64(lease), Position: i, Fire: fireOf(task),
 		}
 	}
 	c.Recorder.Record(records...)
@@ -286,7 +293,7 @@ func (c *Client) RecordDead(ctx context.Context) (int, error) {
 		}
 		for _, task := range page.Tasks {
 			n++
-			c.Recorder.Record(history.Record{Op: history.Left, Outcome: history.OK, Client: c.Name, Task: task.Id, Start: at, End: at, Note: "dead"})
+			c.Recorder.Record(history.Record{Op: history.Left, Outcome: history.OK, Client: c.Name, Task: task.Id, Start: at, End: at, Dead: true, Note: "dead"})
 		}
 		if token = page.NextPageToken; token == "" {
 			return n, nil
