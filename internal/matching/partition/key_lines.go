@@ -9,18 +9,18 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Tasks leave the lines of their keys after a read of the store. One read is under way at a time, and serves many keys.
+// Tasks leave the lines of their keys after a read of the store. One round of reads is under way at a time.
 // A key takes part once the change that woke it is durable. Tasks that have changed since are read again.
 
 // lineReads is the state of these reads.
 type lineReads struct {
-	reading bool
-	from    uint64 // the newest durable batch when that read began
-	done    uint64 // how many have ended
-	inVain  int    // how many in a row have moved no task
+	reading int    // reads under way
+	from    uint64 // the newest durable batch when their round began
+	done    uint64 // rounds that have ended
+	inVain  int    // rounds since a slot was freed or a task left its line
 	// changed has the tasks whose last change a read may miss, with a batch that is no earlier than that change.
 	changed map[uint64]uint64
-	// runs wait for a read, or are part of the one under way; see key_runs.go.
+	// runs wait for a read, or are part of the round under way; see key_runs.go.
 	runs []groupRun
 	// askers are requests that wait until slots have been handed on.
 	askers []asker
@@ -32,15 +32,19 @@ type asker struct {
 }
 
 const (
-	// lineTasks bounds the tasks that one read asks for, and keyTasks those of one key.
+	// lineTasks bounds the tasks that one round asks for, and keyTasks those of one key.
 	lineTasks = 1024
 	keyTasks  = 256
-	// patience is for how many reads a request waits, in a partition where they never stop. It covers the writes that
+	// readKeys is how many keys share a read, unless a round would then have more than keyReads. In a cluster each key
+	// costs round trips, which must not all follow one another.
+	readKeys = 8
+	keyReads = 16
+	// patience is for how many rounds a request waits, in a partition where they never stop. It covers the writes that
 	// were under way when the request came, and a repetition.
 	patience = 8
 )
 
-// readLines asks for the fronts of some lines: first for runs, then for keys.
+// readLines asks for the fronts of some lines: of keys, or if that is nil, of the first runs.
 type readLines struct {
 	reads []rows.LineRead
 	keys  []*keygate.Key // only for the partition to look into
@@ -66,7 +70,7 @@ func viewLines(v rows.View, uid uint64, r readLines) (foundLines, error) {
 }
 
 func (c *Partition) linesBusy() bool {
-	return c.lines.reading || len(c.lines.runs) > 0 || c.keys.Queued() && !c.closing
+	return c.lines.reading > 0 || len(c.lines.runs) > 0 || c.keys.Queued() && !c.closing
 }
 
 // linesMoving reports whether a task may be about to get a free slot. A stream of adds to blocked groups causes
@@ -84,11 +88,11 @@ func (c *Partition) touchLine(seq uint64) {
 	}
 }
 
-// planLines asks for a read if keys or polls are waiting for one.
+// planLines begins a round if keys or polls are waiting for one.
 func (c *Partition) planLines() {
 	s := &c.lines
 	// Raising a limit can release a million tasks, faster than they can be written.
-	if !c.linesBusy() || s.reading || c.pendingBytes > c.limits.PendingBytes {
+	if !c.linesBusy() || s.reading > 0 || c.pendingBytes > c.limits.PendingBytes {
 		return
 	}
 	durable := c.durable
@@ -96,54 +100,71 @@ func (c *Partition) planLines() {
 	if c.inFlight+len(c.pending) == 0 {
 		durable = math.MaxUint64
 	}
-	r, tasks := readLines{bytes: c.limits.PollBytes}, 0
+	c.readKeyLines(durable)
+	runs, tasks := readLines{bytes: c.limits.PollBytes}, 0
 	for _, run := range s.runs {
 		if run.batch > durable || tasks >= lineTasks {
 			break
 		}
-		r.reads, tasks = append(r.reads, run.read(c.queue.SkipDead)), tasks+run.tasks
+		runs.reads, tasks = append(runs.reads, run.read(c.queue.SkipDead)), tasks+run.tasks
 	}
-	// Keys have a share of their own, so that runs cannot crowd them out.
-	for tasks = 0; tasks < lineTasks && !c.closing; {
+	// If all keys have turned out to need nothing, an empty read brings the turn in which those who waited are answered.
+	if tasks > 0 || !c.linesBusy() {
+		s.reading, c.reads = s.reading+1, append(c.reads, runs)
+	}
+	if s.reading > 0 {
+		s.from = c.durable
+		maps.DeleteFunc(s.changed, func(_, batch uint64) bool { return batch <= durable })
+	}
+}
+
+// readKeyLines asks for the lines of the keys whose changes are durable.
+func (c *Partition) readKeyLines(durable uint64) {
+	var all readLines
+	for tasks := 0; tasks < lineTasks && !c.closing; {
 		k, read := c.keys.Next(durable)
 		if k == nil {
 			break
 		}
 		read.Tasks, read.SkipDead = min(read.Tasks, keyTasks), c.queue.SkipDead
-		r.reads, r.keys, tasks = append(r.reads, read), append(r.keys, k), tasks+read.Tasks
+		all.reads, all.keys, tasks = append(all.reads, read), append(all.keys, k), tasks+read.Tasks
 	}
-	maps.DeleteFunc(s.changed, func(_, batch uint64) bool { return batch <= durable })
-	// If all keys have turned out to need nothing, an empty read brings the turn in which those who waited are answered.
-	if len(r.reads) > 0 || !c.linesBusy() {
-		s.reading, s.from, c.reads = true, c.durable, append(c.reads, r)
+	n := len(all.keys)
+	// Behind a full round, there may be keys that have waited all along.
+	if n == lineTasks {
+		c.lines.inVain = 0
 	}
+	reads := min((n+readKeys-1)/readKeys, keyReads)
+	for i := range reads {
+		from, to := i*n/reads, (i+1)*n/reads
+		c.reads = append(c.reads, readLines{all.reads[from:to], all.keys[from:to], 1 + c.limits.PollBytes/reads})
+	}
+	c.lines.reading = reads
 }
 
 func (c *Partition) gotLines(r foundLines) {
 	if !c.ended() {
 		return
 	}
-	s, held := &c.lines, c.m.Counts.Held
-	runs := min(len(r.reads)-len(r.keys), len(r.lines))
-	for i, line := range r.lines[:runs] {
-		c.finishRun(s.runs[i], line)
+	s := &c.lines
+	if r.keys == nil {
+		for i, line := range r.lines {
+			c.finishRun(s.runs[i], line)
+		}
+		s.runs = slices.Delete(s.runs, 0, len(r.lines))
 	}
-	s.runs = slices.Delete(s.runs, 0, runs)
 	for i, k := range r.keys {
-		current := runs+i < len(r.lines) && c.advanceLine(k, r.lines[runs+i], func(t *rows.InLine) bool { return c.admit(k, t) })
+		current := i < len(r.lines) && c.advanceLine(k, r.lines[i], func(t *rows.InLine) bool { return c.admit(k, t) })
 		if again := c.keys.Done(k); again || !current {
 			c.keys.Wake(k, c.batches)
 		}
 	}
-	s.reading = false
-	s.done++
-	switch {
-	case !c.linesBusy():
-		s.inVain, s.changed = 0, nil
-	case c.m.Counts.Held < held:
-		s.inVain = 0
-	case len(r.keys) < lineTasks: // behind a full read, there may be keys that have waited all along
+	if s.reading--; s.reading == 0 {
+		s.done++
 		s.inVain++
+	}
+	if !c.linesBusy() {
+		s.inVain, s.changed = 0, nil
 	}
 }
 
@@ -164,6 +185,7 @@ func (c *Partition) advanceLine(k *keygate.Key, line []rows.InLine, take func(*r
 			// Whatever ends the wait of this task wakes the key.
 			break
 		}
+		c.lines.inVain = 0
 	}
 	return true
 }

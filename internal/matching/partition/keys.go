@@ -77,12 +77,12 @@ func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bo
 // joinGroup gives a task its place in its group. A redriven task returns to the place that it had.
 func (c *Partition) joinGroup(b *Batch, t taskRef) {
 	if k := c.keyOf(t.ties); k != nil && k.Ordered() {
-		c.putInLine(b, k, t, rows.GroupPlace(t.seq))
+		c.putInLine(b, k, t, rows.GroupPlace(t.seq), false)
 	}
 }
 
-func (c *Partition) putInLine(b *Batch, k *keygate.Key, t taskRef, place rows.Location) {
-	b.PutInLine(c.m.UID, k.Name, place.Position(t.seq), t.id)
+func (c *Partition) putInLine(b *Batch, k *keygate.Key, t taskRef, place rows.Location, untried bool) {
+	b.PutInLine(c.m.UID, k.Name, place.Position(t.seq), t.id, untried)
 	c.keys.Joined(k, place)
 }
 
@@ -167,7 +167,7 @@ func (c *Partition) holdForKey(b *Batch, t *task, ref taskRef) {
 			_, fairKey, weight := rows.BodyShare(t.body)
 			place.Pass = k.NextPass(lane, fairKey, rows.PassIncrement(c.ready.rates.weightOf(fairKey, weight)), c.m.NextSeq)
 		}
-		c.putInLine(b, k, ref, place)
+		c.putInLine(b, k, ref, place, t.dueAt >= 0 && t.attempt == 0)
 	}
 	c.hold(b, t.seq, &rows.Held{Reasons: rows.HeldByKey, At: t.dueAt, Attempt: t.attempt, LastError: t.lastError, Place: place})
 	c.keys.Change(k).Lane(lane).Waiting++

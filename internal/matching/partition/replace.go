@@ -85,7 +85,7 @@ func (c *Partition) currentBody(seq uint64, read []byte) []byte {
 func (c *Partition) trimReplaced() {
 	if len(c.unique.replaced) > 0 && !c.win.reading {
 		seen := c.durable
-		if c.lines.reading {
+		if c.lines.reading > 0 {
 			seen = c.lines.from
 		}
 		maps.DeleteFunc(c.unique.replaced, func(seq uint64, r replacedBody) bool { return r.batch <= seen && c.fetching[seq] == nil })

@@ -47,7 +47,7 @@ func (c *checker) keyed(t *Body, loc Location, seq uint64) {
 	place, inLine, waiting := c.placeOf(t.Ties, seq)
 	key := appendLineKey(nil, c.UID, t.Ties.Key, place)
 	// A dead task has lost its place if it was skipped.
-	if inLine && !bytes.Equal(c.get(SpaceLines, key), t.ID[:]) && c.get(SpaceDead, c.seqKey(seq)) == nil {
+	if inLine && !bytes.HasPrefix(c.get(SpaceLines, key), t.ID[:]) && c.get(SpaceDead, c.seqKey(seq)) == nil {
 		c.report(fmt.Sprintf("task %v is missing from the line of its key", t.ID), "rebuild the index")
 		c.set(SpaceLines, key, bytes.Clone(t.ID[:]))
 	}
@@ -61,7 +61,7 @@ func (c *checker) keyed(t *Body, loc Location, seq uint64) {
 // line checks that a place in a line belongs to a task. One that does not would block its key forever.
 func (c *checker) line(key, value []byte) {
 	name, p, ok := parseLineKey(key)
-	if !ok || len(value) != len(routing.TaskID{}) {
+	if !ok || len(value) < len(routing.TaskID{}) {
 		c.discard("the row cannot be read")
 		return
 	}

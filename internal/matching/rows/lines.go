@@ -29,14 +29,18 @@ func parseLineKey(b []byte) (key []byte, p Position, ok bool) {
 	return key, p, !r.Bad && len(r.Rest) == 0
 }
 
-// PutInLine gives a task a place in the line of its key.
-func (b *Batch) PutInLine(uid uint64, key string, p Position, id routing.TaskID) {
+// PutInLine gives a task a place in the line of its key. untried promises that, as long as it has this place, the task
+// is HeldByKey and no worker has had it. That saves reading its state.
+func (b *Batch) PutInLine(uid uint64, key string, p Position, id routing.TaskID, untried bool) {
 	k := b.Op(OpPut, SpaceLines)
 	b.Args = appendLineKey(b.Args, uid, key, p)
 	b.EndKey(k)
 	// Check needs the id, because a body in the backlog cannot be found by its sequence number.
 	v := b.BeginValue()
 	b.Args = append(b.Args, id[:]...)
+	if untried {
+		b.Args = append(b.Args, 1)
+	}
 	b.EndValue(v)
 }
 
@@ -76,11 +80,14 @@ func (r LineRead) Read(v View, uid uint64, budget *int) (tasks []InLine, err err
 	from := appendLineKey(make([]byte, 0, 2*(len(r.Key)+26)), uid, r.Key, Position{Priority: r.Lane, Pass: r.Low})
 	to := appendLineKey(from[len(from):], uid, r.Key, Position{Priority: r.Lane + 1})
 	var bad error
-	err = v.Scan(SpaceLines, from, to, false, func(key, _ []byte) bool {
+	err = v.Scan(SpaceLines, from, to, false, func(key, value []byte) bool {
 		t := InLine{StoredTask: StoredTask{Seq: LastSeq(key)}}
 		if head := r.Head; head != 0 {
 			r.Head = 0
 			return t.Seq == head
+		}
+		if _, p, ok := parseLineKey(key); ok && len(value) > len(t.ID) {
+			t.Held = Held{Reasons: HeldByKey, Place: Location{Priority: p.Priority, Pass: p.Pass}}
 		}
 		if bad = t.read(v, uid); t.Body != nil {
 			r.Tasks--
@@ -93,17 +100,19 @@ func (r LineRead) Read(v View, uid uint64, budget *int) (tasks []InLine, err err
 }
 
 func (t *InLine) read(v View, uid uint64) error {
-	key := appendSeqKey(make([]byte, 0, 16), uid, t.Seq)
-	row, held, err := v.Get(SpaceHeld, key)
-	if err != nil {
-		return err
-	}
-	if !held {
-		_, t.Dead, err = v.Get(SpaceDead, key)
-		return err
-	}
-	if err := t.Held.decode(row); err != nil || t.Held.Reasons != HeldByKey {
-		return err
+	if t.Held.Reasons == 0 {
+		key := appendSeqKey(make([]byte, 0, 16), uid, t.Seq)
+		row, held, err := v.Get(SpaceHeld, key)
+		if err != nil {
+			return err
+		}
+		if !held {
+			_, t.Dead, err = v.Get(SpaceDead, key)
+			return err
+		}
+		if err := t.Held.decode(row); err != nil || t.Held.Reasons != HeldByKey {
+			return err
+		}
 	}
 	t.State, t.Loc, t.ErrorSize = StoredHeld, deferred, len(t.Held.LastError)
 	body, err := t.readBody(v, uid)
