@@ -118,7 +118,7 @@ process: ## Process tests: kill -9, torn log, full disk, vanished workers
 deep: ## The long forms of explorations, simulations and crash tests
 	@scripts/test.sh -count=1 -timeout 0 ./internal/matching/keyhome ./internal/shard ./internal/shard/engine/raftengine ./internal/shard/engine/wal \
 		./internal/shard/storage ./internal/shard/storage/transferrpc ./internal/measure/simulate/balance ./internal/test/crashtest ./internal/matching/delivery ./examples -deep
-	@scripts/test.sh -count=1 -timeout 0 -run TestKeys_underLoad ./internal/matching -deep
+	@scripts/test.sh -count=1 -timeout 0 -run 'TestKeys_underLoad|TestSchedules_fireOnce' ./internal/matching -deep
 
 # Faults, in long: make chaos SEED=7 RUNS=10 SCENARIO="kill stale". SCENARIO=store is the store in one
 # process, for DURATION; the others are clusters of real processes (go run ./internal/test/faults -h). All of
@@ -149,12 +149,16 @@ mutants: ## Put known faults back, one at a time: the scenarios must catch each 
 model: ## Random programs over all features of a queue against a small model, on one node and on three, 5 minutes each
 	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -model.time 5m
 
+.PHONY: schedules
+schedules: ## 10,000 schedules on real processes, a kill every minute, each fire once: make schedules DURATION=1h
+	$(GO) run ./internal/test/faults -seed $(SEED) -schedules 10000 -time $(DURATION)
+
 .PHONY: attacks
 attacks: ## Hostile clients against a real process: its resident memory must stay within the budget
 	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks
 
 .PHONY: verify
-verify: deep attacks chaos model mutants ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep attacks chaos model mutants schedules ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME

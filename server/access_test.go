@@ -134,6 +134,9 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 			"the right":                  {with[need.Right], codes.OK},
 		} {
 			if c.key == otherQueue && need.Scope == access.ToNamespace {
+				if method == v1.ScheduleService_ListSchedules_FullMethodName {
+					continue // It depends on whether the request names the queue; see TestSchedules_needRights.
+				}
 				c.want = codes.OK // it lists only that queue
 			}
 			for protocol, call := range map[string]func(context.Context) (codes.Code, bool){

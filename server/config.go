@@ -146,6 +146,8 @@ type MatchingConfig struct {
 	// kept in memory. The rest stays in the store.
 	WindowTasks int `yaml:"window_tasks"`
 	WindowBytes int `yaml:"window_bytes"`
+	// ScheduleBytes limits the schedules of a queue, which are all in memory.
+	ScheduleBytes int `yaml:"schedule_bytes"`
 	// PendingCalls and PendingBytes limit the calls and writes that are queued
 	// for a partition.
 	PendingCalls int `yaml:"pending_calls"`
@@ -203,6 +205,7 @@ func DefaultConfig() Config {
 			WaitingPolls:  10_000,
 			WindowTasks:   8192,
 			WindowBytes:   16 << 20,
+			ScheduleBytes: 32 << 20,
 			PendingCalls:  10_000,
 			PendingBytes:  32 << 20,
 			PollBytes:     3_500_000,
@@ -301,6 +304,7 @@ func (c Config) validateRanges() error {
 		between("matching.waiting_polls", c.Matching.WaitingPolls, 1, 10_000_000),
 		between("matching.window_tasks", c.Matching.WindowTasks, 16, 10_000_000),
 		between("matching.window_bytes", c.Matching.WindowBytes, 1<<16, 1<<34),
+		between("matching.schedule_bytes", c.Matching.ScheduleBytes, 1<<10, 1<<30),
 		between("matching.pending_calls", c.Matching.PendingCalls, 1, 10_000_000),
 		between("matching.pending_bytes", c.Matching.PendingBytes, 1<<16, 1<<34),
 		between("matching.poll_bytes", c.Matching.PollBytes, 1<<10, 1<<30),

@@ -27,6 +27,7 @@ type noBackend struct {
 	v1.UnimplementedTaskServiceServer
 	v1.UnimplementedQueueServiceServer
 	v1.UnimplementedCallServiceServer
+	v1.UnimplementedScheduleServiceServer
 }
 
 // unconnected returns a server whose handlers are called directly. They turn panics into INTERNAL errors.
@@ -82,7 +83,7 @@ func FuzzPortHTTP(f *testing.F) {
 
 // apiMethods returns the methods of the frontend under their full names.
 func apiMethods() (all []grpc.MethodDesc) {
-	for _, service := range []grpc.ServiceDesc{v1.TaskService_ServiceDesc, v1.QueueService_ServiceDesc, v1.CallService_ServiceDesc, v1.NamespaceService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{v1.TaskService_ServiceDesc, v1.QueueService_ServiceDesc, v1.CallService_ServiceDesc, v1.NamespaceService_ServiceDesc, v1.ScheduleService_ServiceDesc} {
 		for _, m := range service.Methods {
 			all = append(all, grpc.MethodDesc{MethodName: "/" + service.ServiceName + "/" + m.MethodName, Handler: m.Handler})
 		}

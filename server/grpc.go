@@ -99,6 +99,7 @@ func registerAPI(s grpc.ServiceRegistrar, f *frontend.Frontend, gate gate, logge
 	v1.RegisterTaskServiceServer(r, f)
 	v1.RegisterQueueServiceServer(r, f)
 	v1.RegisterCallServiceServer(r, f)
+	v1.RegisterScheduleServiceServer(r, f)
 	v1.RegisterNamespaceServiceServer(r, f)
 	return r
 }

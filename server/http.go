@@ -75,6 +75,9 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 	if err := v1.RegisterQueueServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
 		return nil, err
 	}
+	if err := v1.RegisterScheduleServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
+		return nil, err
+	}
 	if err := v1.RegisterNamespaceServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
 		return nil, err
 	}

@@ -315,6 +315,7 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer) (err 
 	}
 	o := matchingOptions(n.config, n.logger, reg)
 	o.Router, o.Peers, o.Owns, o.Quota = n.router, n.peers, n.peers.Owns, n.quotas.QueueQuota
+	o.AdmitTasks = n.quotas.AdmitTasks
 	if !n.config.has(RoleMatching) {
 		q, err := queues.New(queues.Options{
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,

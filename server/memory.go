@@ -99,7 +99,8 @@ func isHealth(method string) bool { return strings.HasPrefix(method, "/grpc.heal
 func ofFrontend(method string) bool {
 	service, _, _ := strings.Cut(method[1:], "/")
 	return service == v1.TaskService_ServiceDesc.ServiceName || service == v1.QueueService_ServiceDesc.ServiceName ||
-		service == v1.CallService_ServiceDesc.ServiceName || service == v1.NamespaceService_ServiceDesc.ServiceName
+		service == v1.CallService_ServiceDesc.ServiceName || service == v1.NamespaceService_ServiceDesc.ServiceName ||
+		service == v1.ScheduleService_ServiceDesc.ServiceName
 }
 
 const (
@@ -117,6 +118,11 @@ func responseBytes(method string, l *api.Limits) int {
 		return l.PayloadBytes
 	case v1.QueueService_ListDeadTasks_FullMethodName, v1.QueueService_RedriveDeadTasks_FullMethodName:
 		return 2*api.PageBytes + l.PayloadBytes
+	case v1.ScheduleService_GetSchedule_FullMethodName, v1.ScheduleService_PauseSchedule_FullMethodName,
+		v1.ScheduleService_ResumeSchedule_FullMethodName, v1.ScheduleService_RunSchedule_FullMethodName:
+		return 2 * l.PayloadBytes // stored and decoded
+	case v1.ScheduleService_ListSchedules_FullMethodName:
+		return 2 * (api.PageBytes + l.PayloadBytes)
 	case v1.QueueService_ListQueues_FullMethodName:
 		return 2*api.PageBytes + fanOutBytes
 	case v1.QueueService_DescribeQueue_FullMethodName:

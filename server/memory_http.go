@@ -86,6 +86,11 @@ var readers = []struct{ verb, pattern, method string }{
 	{"POST", "/*/queues/*:pause", v1.QueueService_PauseQueue_FullMethodName},
 	{"POST", "/*/queues/*:resume", v1.QueueService_ResumeQueue_FullMethodName},
 	{"POST", "/*/queues/*:purge", v1.QueueService_PurgeQueue_FullMethodName},
+	{"GET", "/*/schedules", v1.ScheduleService_ListSchedules_FullMethodName},
+	{"GET", "/*/queues/*/schedules/*", v1.ScheduleService_GetSchedule_FullMethodName},
+	{"POST", "/*/queues/*/schedules/*:pause", v1.ScheduleService_PauseSchedule_FullMethodName},
+	{"POST", "/*/queues/*/schedules/*:resume", v1.ScheduleService_ResumeSchedule_FullMethodName},
+	{"POST", "/*/queues/*/schedules/*:run", v1.ScheduleService_RunSchedule_FullMethodName},
 	{"GET", "/*/queues/*/dead", v1.QueueService_ListDeadTasks_FullMethodName},
 	{"POST", "/*/queues/*/dead:redrive", v1.QueueService_RedriveDeadTasks_FullMethodName},
 	{"POST", "/*/queues/*/pollers:end", v1.QueueService_EndWorkerPolls_FullMethodName},
@@ -108,7 +113,8 @@ func readerAt(r *http.Request) string {
 
 func isLargeRead(response proto.Message) bool {
 	switch response.(type) {
-	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse, *v1.DescribeQueueResponse, *v1.ListNamespacesResponse:
+	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse, *v1.DescribeQueueResponse, *v1.ListNamespacesResponse,
+		*v1.GetScheduleResponse, *v1.ListSchedulesResponse:
 		return proto.Size(response) > budget.Small
 	}
 	return false

@@ -87,6 +87,7 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	}
 	o := matchingOptions(c, logger, reg)
 	o.Router, o.Quota = r, quotas.QueueQuota
+	o.AdmitTasks = quotas.AdmitTasks
 	o.Partitions = max(o.Partitions, 1)
 	queues, err := matching.New(o)
 	if err != nil {
@@ -143,6 +144,7 @@ func matchingOptions(c Config, logger *slog.Logger, reg prometheus.Registerer) m
 			WaitingPolls: c.Matching.WaitingPolls,
 			WindowTasks:  c.Matching.WindowTasks,
 			WindowBytes:  c.Matching.WindowBytes,
+			CronBytes:    c.Matching.ScheduleBytes,
 			PendingCalls: c.Matching.PendingCalls,
 			PendingBytes: c.Matching.PendingBytes,
 			PollBytes:    c.Matching.PollBytes,

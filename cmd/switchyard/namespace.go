@@ -41,6 +41,7 @@ var quotaHelp = [quota.Resources]string{
 	quota.Queues:        "at most `N` queues",
 	quota.Partitions:    "at most `N` partitions in each queue",
 	quota.StickyQueues:  "at most `N` sticky queues beside each queue",
+	quota.Schedules:     "at most `N` schedules in each queue",
 	quota.Tasks:         "at most `N` stored tasks, including dead ones",
 	quota.Bytes:         "total `SIZE` of stored tasks, such as 10GiB",
 	quota.Adds:          "at most `N` added tasks and calls per second",

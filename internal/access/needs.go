@@ -52,6 +52,15 @@ var Needs = map[string]Need{
 	v1.QueueService_RedriveDeadTasks_FullMethodName: {Manage, ToQueue},
 	v1.QueueService_EndWorkerPolls_FullMethodName:   {Manage, ToQueue},
 
+	// The frontend also asks for Add to put a schedule, and for Read on the queue if a list names one.
+	v1.ScheduleService_PutSchedule_FullMethodName:    {Manage, ToQueue},
+	v1.ScheduleService_GetSchedule_FullMethodName:    {Read, ToQueue},
+	v1.ScheduleService_ListSchedules_FullMethodName:  {Read, ToNamespace},
+	v1.ScheduleService_PauseSchedule_FullMethodName:  {Manage, ToQueue},
+	v1.ScheduleService_ResumeSchedule_FullMethodName: {Manage, ToQueue},
+	v1.ScheduleService_RunSchedule_FullMethodName:    {Manage, ToQueue},
+	v1.ScheduleService_DeleteSchedule_FullMethodName: {Manage, ToQueue},
+
 	// No right within a namespace is enough to change its quotas.
 	v1.NamespaceService_CreateNamespace_FullMethodName:   {Admin, ToCluster},
 	v1.NamespaceService_UpdateNamespace_FullMethodName:   {Admin, ToCluster},

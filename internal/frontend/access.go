@@ -56,6 +56,13 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 		namespace = DefaultNamespace
 	}
 	need := needs[m]
+	switch {
+	case m == mListSchedules && queue != "":
+		need.Scope = access.ToQueue
+	case m == mPutSchedule && req.(*v1.PutScheduleRequest).GetSpec() != nil && id.May(need.Right, namespace, queue):
+		// Whoever writes a schedule chooses what workers run, as a producer does.
+		need.Right = access.Add
+	}
 	if need.Scope == access.ToCluster && id.Has(need.Right) ||
 		need.Scope == access.ToNamespace && id.MaySome(need.Right, namespace) || need.Scope == access.ToQueue && id.May(need.Right, namespace, queue) {
 		return id, mayMove(id, namespace, queue, req)
@@ -97,12 +104,24 @@ func hide(id *access.Identity, req, resp any) {
 		if !id.May(access.Read, req.(*v1.DescribeNamespaceRequest).GetNamespace(), "") {
 			resp.Usage = nil
 		}
+	case interface{ GetSchedule() *v1.Schedule }:
+		hideTemplates(id, resp.GetSchedule())
+	case *v1.ListSchedulesResponse:
+		hideTemplates(id, resp.GetSchedules()...)
 	case *v1.GetTaskResponse:
 		r := req.(*v1.GetTaskRequest)
 		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTask())
 	case *v1.ListDeadTasksResponse:
 		r := req.(*v1.ListDeadTasksRequest)
 		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTasks()...)
+	}
+}
+
+func hideTemplates(id *access.Identity, schedules ...*v1.Schedule) {
+	for _, s := range schedules {
+		if t := s.GetSpec().GetTask(); t != nil && !id.May(access.Payloads, s.GetNamespace(), s.GetQueue()) {
+			t.Payload, t.PayloadFormat, t.Headers = nil, nil, nil
+		}
 	}
 }
 

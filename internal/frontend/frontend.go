@@ -50,6 +50,7 @@ type Frontend struct {
 	v1.UnimplementedTaskServiceServer
 	v1.UnimplementedQueueServiceServer
 	v1.UnimplementedCallServiceServer
+	v1.UnimplementedScheduleServiceServer
 	v1.UnimplementedNamespaceServiceServer
 
 	namespaces v1.NamespaceServiceServer
@@ -246,7 +247,7 @@ func serve[Req, Resp any](ctx context.Context, f *Frontend, m method, req *Req,
 	if err := check(); err != nil {
 		return nil, err
 	}
-	if m == mListQueues {
+	if m == mListQueues || m == mListSchedules {
 		ctx = access.WithViewer(ctx, c.identity)
 	}
 	resp, err = backend(ctx, req)

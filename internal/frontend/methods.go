@@ -26,6 +26,13 @@ const (
 	mRedriveDeadTasks
 	mEndWorkerPolls
 	mCall
+	mPutSchedule
+	mGetSchedule
+	mListSchedules
+	mPauseSchedule
+	mResumeSchedule
+	mRunSchedule
+	mDeleteSchedule
 	mCreateNamespace
 	mUpdateNamespace
 	mDescribeNamespace
@@ -39,5 +46,6 @@ var methodNames = [methodCount]string{
 	"PollCalls", "AnswerCalls", "GetTask", "CancelTask",
 	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
+	"PutSchedule", "GetSchedule", "ListSchedules", "PauseSchedule", "ResumeSchedule", "RunSchedule", "DeleteSchedule",
 	"CreateNamespace", "UpdateNamespace", "DescribeNamespace", "ListNamespaces", "DeleteNamespace",
 }

@@ -39,6 +39,9 @@ type Options struct {
 	AutoCreateQueues bool
 	// Quota limits queues and their partitions; nil for no limit.
 	Quota queues.Quota
+	// AdmitTasks charges a namespace for the tasks of schedules, and returns how many of the first ones its quotas
+	// allow; nil allows all.
+	AdmitTasks func(ctx context.Context, namespace string, sizes []int64) int
 	// Partitions is how many a new queue has that does not say. Default 4.
 	Partitions int
 	// Peers finds the owners of partitions; nil when all are in this process.

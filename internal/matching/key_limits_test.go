@@ -25,7 +25,7 @@ import (
 )
 
 var (
-	deep    = flag.Bool("deep", false, "run a million tasks over 100,000 keys, on disk")
+	deep    = flag.Bool("deep", false, "run a million tasks over 100,000 keys, on disk, and 10,000 schedules for an hour")
 	keyLoad = flag.Int("key-load", 300, "tasks in each load of TestKeys_underLoad")
 	keyPoll = flag.Int("key-poll", 1, "tasks that each of its polls asks for")
 )

@@ -19,6 +19,8 @@ type metrics struct {
 	polls      *prometheus.GaugeVec
 	batchOps   prometheus.Histogram
 	batchBytes prometheus.Histogram
+	fires      *prometheus.CounterVec
+	fireDelay  prometheus.Histogram
 	partitions prometheus.Gauge
 	loads      prometheus.Counter
 	panics     *prometheus.CounterVec
@@ -50,6 +52,10 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 			Help: "Rows written or deleted per write.", Buckets: prometheus.ExponentialBuckets(1, 4, 9)}),
 		batchBytes: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_bytes",
 			Help: "Bytes per write.", Buckets: prometheus.ExponentialBuckets(256, 4, 9)}),
+		fires: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_schedule_events_total",
+			Help: "Events of schedules: fired, skipped or replaced (overlaps), missed (one or more fires dropped), postponed (by a quota or a failed lookup)."}, []string{"event"}),
+		fireDelay: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_schedule_delay_seconds",
+			Help: "How late schedules fire, beyond their jitter.", Buckets: prometheus.ExponentialBuckets(0.01, 4, 9)}),
 		partitions: prometheus.NewGauge(prometheus.GaugeOpts{Name: "switchyard_matching_loaded_partitions",
 			Help: "Partitions in memory."}),
 		loads: prometheus.NewCounter(prometheus.CounterOpts{Name: "switchyard_matching_partition_loads_total",
@@ -75,7 +81,7 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 	if r == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.events, m.polls, m.batchOps, m.batchBytes, m.partitions, m.loads, m.panics, m.forwards, m.forces, m.scale, m.scales, m.noRoom, m.messages, m.stuck} {
+	for _, c := range []prometheus.Collector{m.events, m.polls, m.batchOps, m.batchBytes, m.fires, m.fireDelay, m.partitions, m.loads, m.panics, m.forwards, m.forces, m.scale, m.scales, m.noRoom, m.messages, m.stuck} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}

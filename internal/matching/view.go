@@ -59,12 +59,5 @@ func (e *Engine) read(ctx context.Context, o *runner, request any) (answer any, 
 
 // viewStored returns what fn finds in the rows of a partition, without its owner, or the zero value if it has no rows.
 func viewStored[T any](ctx context.Context, e *Engine, id routing.Partition, fn func(v *storage.View, uid uint64) (T, error)) (T, error) {
-	found, err := queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (none T, err error) {
-		m, err := queues.ViewMeta(v, id)
-		if err != nil || m == nil {
-			return none, err
-		}
-		return fn(v, m.UID)
-	})
-	return found, e.StoreError(err)
+	return queues.ViewStored(ctx, e.Queues, id, fn)
 }

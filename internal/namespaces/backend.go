@@ -113,6 +113,24 @@ func (b *backend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.Ad
 	return resp, nil
 }
 
+// AdmitTasks charges a namespace for tasks of these sizes that the server itself is about to add. It returns how many
+// of the first ones the quotas allow.
+func (s *Service) AdmitTasks(ctx context.Context, namespace string, sizes []int64) int {
+	t := s.tenant(namespace)
+	if t == nil {
+		return len(sizes)
+	}
+	taken, refusal, err := t.take(ctx, nil, quota.Demand{Sizes: sizes})
+	if err != nil {
+		return 0
+	}
+	if refusal != nil {
+		t.refused[refusal.Resource].Add(1)
+	}
+	t.release(taken, quota.Amounts{quota.Tasks: taken[quota.Tasks], quota.Bytes: taken[quota.Bytes]})
+	return int(taken[quota.Tasks])
+}
+
 // add adds tasks that were admitted. If the request fails, they count, because they may have been stored.
 func (b *backend) add(ctx context.Context, t *tenant, req *v1.AddTasksRequest, taken quota.Amounts, sizes []int64) (*v1.AddTasksResponse, error) {
 	stored := quota.Amounts{quota.Tasks: taken[quota.Tasks], quota.Bytes: taken[quota.Bytes]}

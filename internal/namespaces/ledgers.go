@@ -23,7 +23,7 @@ import (
 const fnReport = "namespace.report"
 
 // reportVersion changes with the list of resources.
-const reportVersion = 2
+const reportVersion = 3
 
 const (
 	// countTime bounds a count of a namespace's tasks.

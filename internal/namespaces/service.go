@@ -259,6 +259,9 @@ func (s *Service) DescribeNamespace(ctx context.Context, req *v1.DescribeNamespa
 	if err == nil {
 		err = s.count(ctx, n.Name, &g.Usage)
 	}
+	if err == nil {
+		g.Usage[quota.Schedules], err = s.queues.MostSchedules(ctx, n.Name)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ const (
 	Queues       Resource = iota
 	Partitions            // of one queue
 	StickyQueues          // of one queue
+	Schedules             // of one queue
 	Tasks
 	Bytes
 	Adds
@@ -22,7 +23,7 @@ const (
 )
 
 var names = [Resources]string{
-	"queues", "partitions_per_queue", "sticky_queues_per_queue", "tasks", "bytes",
+	"queues", "partitions_per_queue", "sticky_queues_per_queue", "schedules_per_queue", "tasks", "bytes",
 	"adds_per_second", "polls_per_second", "connections", "in_flight_adds", "in_flight_polls",
 }
 

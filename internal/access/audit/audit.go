@@ -161,6 +161,11 @@ func summary(request any, allowed bool) string {
 	if !ok {
 		return ""
 	}
+	if put, ok := m.(*v1.PutScheduleRequest); ok && allowed && put.GetSpec().GetTask() != nil {
+		// The loop below leaves out only the payloads at the top level.
+		put = proto.CloneOf(put)
+		put.Spec.Task, m = &v1.TaskSpec{Kind: put.Spec.Task.GetKind()}, put
+	}
 	shown := m.ProtoReflect().New()
 	for field, value := range m.ProtoReflect().Range {
 		switch {

@@ -32,6 +32,7 @@ func (c *Partition) dueAt() int64 {
 	}
 	at := c.errandsDueAt()
 	at = min(at, c.delaysDueAt())
+	at = min(at, c.crons.dueAt())
 	return at
 }
 

@@ -37,6 +37,7 @@
 //	Drop                      closes the partition for good, unless it has tasks
 //	Offer                     a child has tasks and no poll: true if a poll was sent to it
 //	CancelWorker              ends the waiting polls of a worker
+//	EditCron                  creates, changes or deletes a schedule
 //	TakeAllowance             a root grants another partition a part of the queue's limit
 //	ReturnAllowance           a partition returns what it does not use of it
 //	CollectSlots, GrantSlots  the root takes back and hands out parts of the queue's concurrency limit
@@ -56,6 +57,7 @@
 //	the result of Read        of a read, or ReadFailed
 //	PollReturned              of ForwardPoll and PollChild
 //	OfferReturned             of OfferTasks
+//	CronsFired                of FireCrons
 //	ForwardCancelled          of CancelForwarded
 //	AllowanceAnswered         of AskAllowance
 //	AllowanceReturned         of RecallAllowance

@@ -27,6 +27,8 @@ type Limits struct {
 	PendingBytes int
 	// PollBytes bounds the bodies that one poll returns, unless the first one alone is larger. Default 4 MiB.
 	PollBytes int
+	// CronBytes bounds the schedules of a queue, which its root keeps in memory. Default 32 MiB.
+	CronBytes int
 	// RecentIDs is how many of the latest task ids are kept in memory, so that a repeated add is recognised without
 	// reading the store. Default 131,072.
 	RecentIDs int
@@ -57,6 +59,7 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.PendingCalls, 10_000)
 	def(&l.PendingBytes, 32<<20)
 	def(&l.PollBytes, 4<<20)
+	def(&l.CronBytes, 32<<20)
 	def(&l.RecentIDs, 131_072)
 	def(&l.Pollers, 1000)
 	def(&l.FairnessKeys, 10_000)

@@ -43,6 +43,7 @@ type Partition struct {
 
 	win    window
 	passes passBook
+	crons  cronTable
 	// lowAfter is how many more fresh tasks may leave the backlog before the low marks are computed anew.
 	lowAfter int
 	durable  uint64 // the highest number of a batch that is known to be durable, and with it all earlier ones
@@ -135,6 +136,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.delays.init(0, c.limits.ScheduleWindow, from.ScheduleEmpty)
 	c.pauses.init(rows.OwnTime, c.limits.ScheduleWindow, from.ScheduleEmpty)
 	c.ids.init(c.limits.RecentIDs, from.LastID)
+	c.crons.load(from.Crons)
 	c.leases.init()
 	c.expiry.at = from.FirstExpiry
 	c.unique.lapses = from.Lapses

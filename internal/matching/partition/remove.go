@@ -156,8 +156,8 @@ func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.
 	if t := c.m.Counts.Tasks(); t > 0 && !d.Force {
 		d.Tasks = t
-	} else if d.Retire && c.mayHaveWindows() || !d.Force && c.sending("") {
-		d.Tasks = 1 // Windows and messages are not counted.
+	} else if d.Retire && c.mayHaveWindows() || !d.Force && (c.sending("") || len(c.crons.byName) > 0) {
+		d.Tasks = 1 // Windows, messages and schedules are not counted.
 	} else {
 		c.close()
 		c.dropped = true

@@ -34,6 +34,7 @@ import (
 //	WORKER completes TASK, WORKER releases TASK, WORKER extends TASK
 //	WORKER fails TASK [for-good]
 //	cancel TASK
+//	cron NAME [every=TIME]                                  puts a schedule, or deletes it
 //	move TASK                                               to another queue
 //	alarm                                                   shows the stored alarm and lanes
 //	redrive                                                 all dead tasks
@@ -224,6 +225,8 @@ func (s *script) step(t *testing.T, line string) {
 		s.leave[first]()
 	case second == "completes", second == "fails", second == "releases", second == "extends":
 		s.settle(first, second, a)
+	case first == "cron":
+		s.cron(r, second, a.duration(a.value["every"]))
 	case first == "cancel":
 		s.cancel(r, second)
 	case first == "move":
@@ -479,6 +482,7 @@ var spaces = []struct {
 	name  string
 }{
 	{rows.SpaceIDs, "ids"}, {rows.SpaceBacklog, "backlog"}, {rows.SpaceDeferred, "deferred"}, {rows.SpaceLeases, "leases"},
+	{rows.SpaceCrons, "crons"}, {rows.SpaceFires, "fires"},
 	{rows.SpaceSchedule, "schedule"}, {rows.SpaceDead, "dead"}, {rows.SpaceHeld, "held"},
 }
 
@@ -538,6 +542,9 @@ func (c *changes) note(what string, space shard.Space, key []byte) {
 	if space == rows.SpaceIDs {
 		name = c.s.names[routing.TaskID(key[8:]).String()]
 	}
+	if space == rows.SpaceCrons || space == rows.SpaceFires {
+		name = string(key[8:])
+	}
 	c.rows[space] = append(c.rows[space], what+name)
 }
 
@@ -560,6 +567,8 @@ func (s *script) message(w *partitiontest.Work) string {
 	switch m := w.What.(type) {
 	case partition.ForwardPoll:
 		return up + m.P.Identity + "'s poll, in case you have a task"
+	case partition.FireCrons:
+		return roundText(m)
 	case partition.CancelForwarded:
 		return up + "give " + m.P.Identity + "'s poll back"
 	case partition.ShareSlots:

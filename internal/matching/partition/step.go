@@ -60,6 +60,9 @@ func (c *Partition) Step(ev any) {
 	case OfferReturned:
 		c.offerEnded(ev)
 		return
+	case CronsFired:
+		c.cronsFired(ev)
+		return
 	case ForwardCancelled:
 		c.ended()
 		return
@@ -119,6 +122,8 @@ func (c *Partition) handle(ev any) {
 		c.takeAllowance(ev)
 	case *ReturnAllowance:
 		c.returnAllowance(ev)
+	case *EditCron:
+		c.editCron(ev)
 	case *CancelWorker:
 		c.cancelWorker(ev)
 	case CancelPoll:
@@ -199,6 +204,7 @@ func (c *Partition) Ready(w *Work) {
 func (c *Partition) tick() {
 	c.noteNow()
 	c.resumeAskers()
+	c.fireCrons()
 	c.startExpiry()
 	c.expireLeases()
 	c.promote()
@@ -243,7 +249,7 @@ func (c *Partition) wake() time.Duration {
 	if c.failure != nil {
 		return time.Duration(sweepEvery)
 	}
-	w := min(c.nextSweep-c.now, c.alarmWake())
+	w := min(c.nextSweep-c.now, c.alarmWake(), c.cronWake())
 	if !c.expiry.busy {
 		w = min(w, max(c.expiry.at-c.early(), 0))
 	}

@@ -259,6 +259,9 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 		return nil, err
 	}
 	if !req.GetForce() && !row.GetDeleting() {
+		if err := q.checkNoSchedules(ctx, routing.Root(req.GetNamespace(), req.GetQueue())); err != nil {
+			return nil, err
+		}
 		counts, err := q.countTasks(ctx, row)
 		if err != nil {
 			return nil, err

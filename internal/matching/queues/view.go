@@ -49,6 +49,22 @@ func (q *Queues) StoredMeta(ctx context.Context, id routing.Partition) (m rows.M
 	return *found, true, nil
 }
 
+// ViewStored returns what fn finds in the rows of a partition, without its owner, or the zero value if it has no rows.
+func ViewStored[T any](ctx context.Context, q *Queues, id routing.Partition, fn func(v *storage.View, uid uint64) (T, error)) (T, error) {
+	if q.router == nil {
+		var none T
+		return none, errNoStore
+	}
+	found, err := ViewRows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (none T, err error) {
+		m, err := ViewMeta(v, id)
+		if err != nil || m == nil {
+			return none, err
+		}
+		return fn(v, m.UID)
+	})
+	return found, q.StoreError(err)
+}
+
 // ViewMeta reads a partition's meta row; nil when there is none.
 func ViewMeta(v rows.View, id routing.Partition) (*rows.Meta, error) {
 	row, ok, err := v.Get(rows.SpaceMeta, []byte(id.Key()))

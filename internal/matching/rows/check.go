@@ -97,6 +97,8 @@ var steps = []struct {
 	{"keys", SpaceKeys, (*checker).key},
 	{"ended", SpaceEnded, (*checker).bookkeeping},
 	{"passes", SpacePasses, (*checker).bookkeeping},
+	{"crons", SpaceCrons, (*checker).cronSpec},
+	{"fires", SpaceFires, (*checker).cronState},
 	{"clock", SpaceClock, (*checker).bookkeeping},
 	{"expiry", SpaceExpiry, (*checker).bookkeeping},
 	{"outbox", SpaceOutbox, (*checker).outbox},

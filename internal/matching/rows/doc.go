@@ -19,6 +19,8 @@
 //	ids       uid task-id                 sequence number by task id; how the task ended
 //	ended     uid time nonce              ids of the tasks that one write ended
 //	passes    uid priority fairness-key   how far a fairness key has advanced
+//	crons     uid name                    the spec of a schedule, see Cron
+//	fires     uid name                    its state: next and last fire
 //	clock     uid                         the partition's own time, see TimeNote
 //	expiry    uid, time, seq              the id of a task whose time to live ends then, see ExpiredTasks
 //	outbox    uid kind lane number        a message to another partition, or the ticket of its lane

@@ -2,6 +2,7 @@ package rows
 
 import (
 	"encoding/binary"
+	"math"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
@@ -19,6 +20,7 @@ type Loaded struct {
 	Time   TimeNote
 	Limit  Allowances
 	Duties Duties
+	Crons  []*Cron
 	// FirstExpiry is when the next time to live ends, in unix nanoseconds; see ExpiredTasks.
 	FirstExpiry int64
 	// ScheduleEmpty says that no task waits for a time, which saves the partition its first read of the schedule.
@@ -70,6 +72,9 @@ func Load(v View, m Meta) (Loaded, error) {
 		return l, err
 	}
 	if l.Time, err = readTime(v, uid); err != nil {
+		return l, err
+	}
+	if l.Crons, err = ReadCrons(v, uid, "", math.MaxInt, math.MaxInt); err != nil {
 		return l, err
 	}
 	if l.Limit, err = readAllowances(v, uid); err != nil {

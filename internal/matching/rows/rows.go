@@ -30,6 +30,8 @@ const (
 	SpaceOutbox   keyspace.Space = 0x33
 	SpaceReceipts keyspace.Space = 0x34
 	SpaceAlarms   keyspace.Space = 0x35
+	SpaceCrons    keyspace.Space = 0x3b
+	SpaceFires    keyspace.Space = 0x3c
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
@@ -38,6 +40,7 @@ var PartitionSpaces = []keyspace.Space{
 	SpaceBacklog, SpaceDeferred, SpaceSchedule, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
 	SpaceExpiry, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses, SpaceLines,
 	SpaceOutbox, SpaceReceipts, SpaceAlarms,
+	SpaceCrons, SpaceFires,
 }
 
 // Every value that is more than a number starts with the version of its format. A row is written in the lowest

@@ -55,6 +55,7 @@ var Switchyard = Rules{
 		"internal/matching/rows":      4,
 		"internal/matching/unique":    4,
 		"internal/matching/routing":   4,
+		"internal/matching/schedules": 4,
 		"internal/matching/scaling":   4,
 		"internal/matching/depth":     4,
 		"internal/matching/alarm":     4,
@@ -113,6 +114,7 @@ var Switchyard = Rules{
 		"internal/test/hostile": 1,
 		// Clients whose requests are recorded, for tests that judge histories.
 		"internal/test/recorded": 1,
+		"internal/test/fires":    1,
 		// Whole replica sets in one process, for tests and measurements.
 		"internal/test/localsets": 3,
 		// Only tests of the whole store, with faults in its network and disks.
@@ -150,15 +152,16 @@ var Switchyard = Rules{
 		"internal/matching": {
 			"internal/matching/keyhome", "internal/matching/slots",
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
-			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique",
+			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique", "internal/matching/schedules",
 			"internal/matching/alarm", "internal/matching/delivery",
 		},
 		"internal/matching/unique":    {"internal/matching/rows"},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/alarm":     {"internal/matching/routing", "internal/matching/rows"},
+		"internal/matching/schedules": {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
-		"internal/matching/queues":    {"internal/matching/keyhome", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
+		"internal/matching/queues":    {"internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/keygate":   {"internal/matching/rows"},
 		"internal/matching/partition": {"internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/keyhome", "internal/matching/allowance", "internal/matching/routing"},

@@ -42,9 +42,10 @@ func main() {
 	flag.StringVar(&o.page, "page", "", "a page whose table of figures is replaced, such as docs/reliability.md")
 	flag.BoolVar(&o.keep, "keep", false, "keep the directories of all runs")
 	flag.BoolVar(&o.verbose, "v", false, "print what is done")
+	flag.IntVar(&o.schedules, "schedules", 0, "instead of scenarios, let so many schedules fire every minute for -time, with a kill every minute")
 	mutants := flag.Bool("mutants", false, "put known faults back, one at a time, and tell whether they are caught; with an argument only those whose names begin so")
 	flag.Parse()
-	if *mutants || needMounts(flag.Args()) {
+	if *mutants || o.schedules == 0 && needMounts(flag.Args()) {
 		code, done, err := withMounts()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -59,6 +60,8 @@ func main() {
 	do := o.run
 	if *mutants {
 		do = o.catch
+	} else if o.schedules > 0 {
+		do = o.fire
 	}
 	right, err := do(ctx, os.Stdout, flag.Args())
 	if err != nil {
@@ -81,6 +84,7 @@ func needMounts(wanted []string) bool {
 type options struct {
 	seed            uint64
 	runs, beside    int
+	schedules       int
 	lasts           time.Duration
 	soon            time.Duration // after healing every acknowledged task must have been delivered
 	dir             string

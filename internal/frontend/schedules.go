@@ -1,0 +1,161 @@
+package frontend
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
+)
+
+const (
+	maxCronBytes = 1024
+	maxNextFires = 100
+	maxInterval  = 10 * 365 * 24 * time.Hour
+	// These three bound the tasks that one schedule adds when it catches up.
+	maxMissed = 1000
+	maxGrace  = time.Hour
+	maxJitter = 24 * time.Hour
+	// lastYear keeps times well within the range of unix nanoseconds.
+	lastYear = 2200
+)
+
+// PutSchedule implements v1.ScheduleServiceServer.
+func (f *Frontend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
+	return serve(ctx, f, mPutSchedule, req, f.backend.PutSchedule, func() error {
+		l := f.limits.Load()
+		return cmp.Or(l.schedule(&req.Namespace, req.Queue, req.Name), checkTimes(req.Spec), checkPolicies(req.Spec), l.checkTemplate(req.Spec))
+	})
+}
+
+// GetSchedule implements v1.ScheduleServiceServer.
+func (f *Frontend) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
+	return serve(ctx, f, mGetSchedule, req, f.backend.GetSchedule, func() error {
+		if req.NextFires = cmp.Or(req.NextFires, api.DefaultNextFires); req.NextFires < 0 || req.NextFires > maxNextFires {
+			return tooLarge(reason.InvalidLimit, "next_fires", maxNextFires, "next_fires is %d; it must be between 1 and %d", req.NextFires, maxNextFires)
+		}
+		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
+	})
+}
+
+// ListSchedules implements v1.ScheduleServiceServer.
+func (f *Frontend) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
+	return serve(ctx, f, mListSchedules, req, f.backend.ListSchedules, func() error {
+		l := f.limits.Load()
+		err := l.namespace(&req.Namespace)
+		if req.Queue != "" {
+			err = l.address(&req.Namespace, req.Queue)
+		}
+		return cmp.Or(err, l.page(&req.PageSize, req.PageToken))
+	})
+}
+
+// RunSchedule implements v1.ScheduleServiceServer.
+func (f *Frontend) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error) {
+	return serve(ctx, f, mRunSchedule, req, f.backend.RunSchedule, func() error {
+		if req.TaskId == "" {
+			req.TaskId = uuid.Must(uuid.NewV7()).String()
+		}
+		return cmp.Or(f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name), checkID("task_id", &req.TaskId))
+	})
+}
+
+// PauseSchedule implements v1.ScheduleServiceServer.
+func (f *Frontend) PauseSchedule(ctx context.Context, req *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error) {
+	return serve(ctx, f, mPauseSchedule, req, f.backend.PauseSchedule, func() error {
+		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
+	})
+}
+
+// ResumeSchedule implements v1.ScheduleServiceServer.
+func (f *Frontend) ResumeSchedule(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error) {
+	return serve(ctx, f, mResumeSchedule, req, f.backend.ResumeSchedule, func() error {
+		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
+	})
+}
+
+// DeleteSchedule implements v1.ScheduleServiceServer.
+func (f *Frontend) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
+	return serve(ctx, f, mDeleteSchedule, req, f.backend.DeleteSchedule, func() error {
+		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
+	})
+}
+
+// schedule checks the three names that identify a schedule.
+func (l *limits) schedule(namespace *string, queue, name string) error {
+	return cmp.Or(l.address(namespace, queue), l.checkName(reason.InvalidSchedule, "name", name))
+}
+
+// checkTimes checks the fields that say when a schedule fires.
+func checkTimes(s *v1.ScheduleSpec) error {
+	switch {
+	case (s.GetCron() == "") == (s.GetEvery() == nil):
+		return invalid(reason.InvalidSchedule, "cron", "a schedule needs exactly one of cron and every")
+	case s.Every != nil && s.TimeZone != "":
+		return invalid(reason.InvalidSchedule, "time_zone", "an interval does not follow a time zone; use cron for times of day")
+	case len(s.Cron) > maxCronBytes:
+		return tooLarge(reason.InvalidSchedule, "cron", maxCronBytes, "cron has %d bytes, but at most %d are allowed", len(s.Cron), maxCronBytes)
+	case s.StartAt != nil && s.EndAt != nil && s.EndAt.AsTime().Before(s.StartAt.AsTime()):
+		// An end in the past is fine: a program that declares the schedule must still start after it.
+		return invalid(reason.InvalidSchedule, "end_at", "end_at is before start_at")
+	case s.Cron != "":
+		if err := schedules.CheckCron(s.Cron, time.Now()); err != nil {
+			return invalid(reason.InvalidSchedule, "cron", "cron %q is not valid: %v", shorten(s.Cron), err)
+		}
+		if _, err := schedules.Zone(s.TimeZone); err != nil {
+			return invalid(reason.InvalidSchedule, "time_zone", "%v; use an IANA name such as Europe/Berlin", err)
+		}
+	}
+	return cmp.Or(checkPeriod("every", s.Every, time.Second, maxInterval), checkDate("start_at", s.StartAt), checkDate("end_at", s.EndAt))
+}
+
+func checkPolicies(s *v1.ScheduleSpec) error {
+	switch n := s.GetMaxMissed(); {
+	case v1.ScheduleSpec_Missed_name[int32(s.GetMissed())] == "":
+		return invalid(reason.InvalidSchedule, "missed", "missed is %d, which does not exist", s.Missed)
+	case v1.ScheduleSpec_Overlap_name[int32(s.GetOverlap())] == "":
+		return invalid(reason.InvalidSchedule, "overlap", "overlap is %d, which does not exist", s.Overlap)
+	case n < 0 || n > maxMissed:
+		return tooLarge(reason.InvalidSchedule, "max_missed", maxMissed, "max_missed is %d; it must be between 1 and %d, or 0 for the default", n, maxMissed)
+	case n != 0 && s.Missed != v1.ScheduleSpec_MISSED_ALL:
+		return invalid(reason.InvalidSchedule, "max_missed", "max_missed applies only if missed is \"all\"")
+	}
+	return cmp.Or(checkPeriod("jitter", s.GetJitter(), 0, maxJitter), checkPeriod("grace", s.GetGrace(), time.Second, maxGrace))
+}
+
+// checkTemplate checks the task now, because nobody would hear of a refusal when the schedule fires.
+func (l *limits) checkTemplate(s *v1.ScheduleSpec) error {
+	switch t := s.GetTask(); {
+	case t == nil:
+		return invalid(reason.InvalidSchedule, "task", "the schedule has no task")
+	case t.Id != "" || t.RunAt != nil || t.Delay != nil:
+		return invalid(reason.InvalidSchedule, "task", "the task of a schedule gets its id and its time from each fire; remove id, run_at and delay")
+	case len(t.After) > 0 || t.Batch != nil || t.BatchSize != 0:
+		return invalid(reason.InvalidSchedule, "task", "the task of a schedule cannot have dependencies or a batch; let its handler add such tasks")
+	case t.Unique != nil && s.Overlap > v1.ScheduleSpec_OVERLAP_ALLOW:
+		// A merged task has no id of its own, so the next fire could not find it.
+		return invalid(reason.InvalidSchedule, "overlap", "both overlap and the task's unique value say what happens to a second task; use one of them")
+	}
+	return l.checkTask(s.Task, time.Now())
+}
+
+func checkPeriod(field string, d *durationpb.Duration, low, high time.Duration) error {
+	if d == nil {
+		return nil
+	}
+	return checkDuration(reason.InvalidSchedule, field, d, low, high)
+}
+
+func checkDate(field string, at *timestamppb.Timestamp) error {
+	if at != nil && (!at.IsValid() || at.Seconds < 0 || at.AsTime().Year() > lastYear) {
+		return invalid(reason.InvalidSchedule, field, "%s must be a time in the years 1970 to %d", field, lastYear)
+	}
+	return nil
+}

@@ -1,0 +1,235 @@
+package partition
+
+import (
+	"container/heap"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// The schedules of a queue, which its root keeps.
+//
+// The partition knows only when each one is due. What a fire does depends on other partitions and on quotas, so the
+// runner works it out, in rounds: FireCrons goes out, and CronsFired comes back. That step changes nothing. The new
+// state of a schedule and its task then go into one batch, the task by way of the outbox. So after a crash either both
+// are there, or the next owner finds the schedule still due: each fire happens once.
+
+const (
+	// roundCrons and roundBytes bound a round.
+	roundCrons = 1000
+	roundBytes = 1 << 20
+	// roundPause follows a round that left schedules undecided. Rate quotas refill within this time.
+	roundPause = int64(time.Second)
+	// cronOverhead is about the memory of a schedule without its name and spec.
+	cronOverhead = 320
+)
+
+// Reasons to refuse an EditCron.
+var (
+	// ErrCronQuota says that there are EditCron.Quota schedules already.
+	ErrCronQuota = errors.New("matching: too many schedules")
+	// ErrCronBytes says that the schedules would exceed Limits.CronBytes.
+	ErrCronBytes = errors.New("matching: schedules too large")
+)
+
+// EditCron creates, changes or deletes a schedule.
+type EditCron struct {
+	Request
+	Name string
+	// Edit returns what replaces the schedule; nil stands for none. It runs in the partition's turn, so it must be pure.
+	Edit func(old *rows.Cron, now int64) *rows.Cron
+	// Quota is the number of schedules at which no more are created; negative for no limit.
+	Quota    int64
+	Old, New *rows.Cron // results
+}
+
+// FireCrons asks the runner what to do about schedules that are due at Now. It ends with CronsFired.
+type FireCrons struct {
+	Due []*rows.Cron
+	Now int64
+}
+
+// CronsFired has the decisions. Schedules without one stay due.
+type CronsFired struct{ Fires []CronFire }
+
+// CronFire replaces the state of a schedule, and sends messages to its queue.
+type CronFire struct {
+	Old, New    *rows.Cron
+	Cancel, Add *rows.Message // nil for none
+}
+
+type cronEntry struct {
+	*rows.Cron
+	pos int
+}
+
+type cronsByDue struct{}
+
+func (cronsByDue) before(a, b *cronEntry) bool { return a.Due < b.Due }
+func (cronsByDue) moved(e *cronEntry, pos int) { e.pos = pos }
+
+// cronTable has all schedules in memory.
+type cronTable struct {
+	byName  map[string]*cronEntry
+	byDue   heapOf[*cronEntry, cronsByDue]
+	bytes   int
+	planned int64 // the latest PlannedAt
+	round   int   // schedules in the round that is under way
+	retryAt int64 // monotonic clock
+}
+
+func cronSize(s *rows.Cron) int {
+	if s == nil {
+		return 0
+	}
+	return cronOverhead + len(s.Name) + len(s.Spec)
+}
+
+func (t *cronTable) get(name string) *rows.Cron {
+	if e := t.byName[name]; e != nil {
+		return e.Cron
+	}
+	return nil
+}
+
+// replace does in memory what rows.Batch.ReplaceCron does in the store.
+func (t *cronTable) replace(old, s *rows.Cron) {
+	t.bytes += cronSize(s) - cronSize(old)
+	if old != nil {
+		heap.Remove(&t.byDue, t.byName[old.Name].pos)
+		delete(t.byName, old.Name)
+	}
+	if s == nil {
+		return
+	}
+	if t.byName == nil {
+		t.byName = map[string]*cronEntry{}
+	}
+	e := &cronEntry{Cron: s}
+	t.byName[s.Name] = e
+	heap.Push(&t.byDue, e)
+	t.planned = max(t.planned, s.PlannedAt)
+}
+
+func (t *cronTable) load(all []*rows.Cron) {
+	for _, s := range all {
+		t.replace(nil, s)
+	}
+}
+
+func (t *cronTable) dueAt() int64 {
+	if len(t.byDue) == 0 {
+		return rows.Never
+	}
+	return t.byDue[0].Due
+}
+
+// due returns one round of schedules, the most overdue first.
+func (t *cronTable) due(now int64) (round []*rows.Cron) {
+	for size := 0; t.dueAt() <= now && len(round) < roundCrons && size < roundBytes; {
+		s := heap.Pop(&t.byDue).(*cronEntry).Cron
+		round, size = append(round, s), size+cronSize(s)
+	}
+	// They stay in the heap until they have fired, or a batch in between would store an alarm that is too late.
+	for _, s := range round {
+		heap.Push(&t.byDue, t.byName[s.Name])
+	}
+	return round
+}
+
+// noticeReset makes the schedules due that were planned by a clock far ahead of now, so that a round plans them anew.
+func (t *cronTable) noticeReset(now int64) {
+	if t.planned <= now+rows.ClockReset {
+		return
+	}
+	t.planned = 0
+	for _, e := range t.byDue {
+		if s := *e.Cron; s.PlannedAhead(now) {
+			s.Due, e.Cron = now, &s
+		} else {
+			t.planned = max(t.planned, s.PlannedAt)
+		}
+	}
+	heap.Init(&t.byDue)
+}
+
+func (c *Partition) editCron(r *EditCron) {
+	r.Old = c.crons.get(r.Name)
+	r.New = r.Edit(r.Old, c.wall)
+	// Only growth is refused, so that schedules can still be managed after a limit was lowered.
+	switch growth := cronSize(r.New) - cronSize(r.Old); {
+	case c.dropped:
+		c.answerNow(r, ErrDropped)
+	case growth > 0 && r.Old == nil && r.Quota >= 0 && int64(len(c.crons.byName)) >= r.Quota:
+		c.answerNow(r, ErrCronQuota)
+	case growth > 0 && c.crons.bytes+growth > c.limits.CronBytes:
+		c.answerNow(r, ErrCronBytes)
+	default:
+		if r.New != r.Old {
+			c.replaceCron(c.open(), r.Old, r.New)
+		}
+		c.answerOnceDurable(r)
+	}
+}
+
+func (c *Partition) replaceCron(b *Batch, old, s *rows.Cron) {
+	b.ReplaceCron(c.m.UID, old, s)
+	c.crons.replace(old, s)
+}
+
+// mayFire reports whether a round may begin. It waits until the tasks of the last one have arrived. That bounds the
+// outbox while the queue is full, and it means that a previous task which cannot be found has ended.
+func (c *Partition) mayFire() bool {
+	return len(c.crons.byDue) > 0 && c.crons.round == 0 && !c.closing && !c.sending(c.id.Queue)
+}
+
+func (c *Partition) fireCrons() {
+	t := &c.crons
+	if !c.mayFire() || c.now < t.retryAt {
+		return
+	}
+	t.noticeReset(c.wall)
+	if due := t.due(c.wall); len(due) > 0 {
+		t.round = len(due)
+		c.fwd.forwards = append(c.fwd.forwards, FireCrons{due, c.wall})
+	}
+}
+
+// cronWake returns the time until fireCrons has something to do, if only the time holds it back.
+func (c *Partition) cronWake() int64 {
+	if !c.mayFire() {
+		return math.MaxInt64
+	}
+	return max(min(c.crons.dueAt()-c.wall, int64(maxSleep)), c.crons.retryAt-c.now, 0)
+}
+
+func (c *Partition) cronsFired(r CronsFired) {
+	if !c.ended() || c.closing {
+		return
+	}
+	if len(r.Fires) < c.crons.round {
+		c.crons.retryAt = c.now + roundPause
+	}
+	c.crons.round = 0
+	b, lane := c.open(), rows.TaskLane(c.id.Queue)
+	var adds []*rows.Message
+	for _, f := range r.Fires {
+		// The schedule was changed or deleted during the round. If it is still due, the next round has it.
+		if c.crons.get(f.Old.Name) != f.Old {
+			continue
+		}
+		c.replaceCron(b, f.Old, f.New)
+		if f.Cancel != nil {
+			c.post(b, lane, f.Cancel)
+		}
+		if f.Add != nil {
+			adds = append(adds, f.Add)
+		}
+	}
+	// In a full queue, a cancellation behind an add would wait for the very room that it makes.
+	for _, m := range adds {
+		c.post(b, lane, m)
+	}
+}

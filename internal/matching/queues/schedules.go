@@ -1,0 +1,226 @@
+package queues
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// The calls of ScheduleService. Changes go to the owner of the queue's root. Reads go to the store, so that looking at
+// schedules loads no partition.
+
+// ScheduleNotFound is the error for a schedule that does not exist.
+func ScheduleNotFound(queue, name string) error {
+	return reason.New(codes.NotFound, reason.ScheduleNotFound, map[string]string{"queue": queue, "schedule": name}, "queue %q has no schedule %q", queue, name)
+}
+
+type scheduleAddress interface {
+	GetNamespace() string
+	GetQueue() string
+	GetName() string
+}
+
+// changeSchedule may send a change more than once, which is safe because all of them are idempotent.
+func (q *Queues) changeSchedule(ctx context.Context, at scheduleAddress, req *v1.ChangeScheduleRequest) (resp *v1.ChangeScheduleResponse, err error) {
+	req.Namespace, req.Queue, req.Name = at.GetNamespace(), at.GetQueue(), at.GetName()
+	unsure := false
+	err = q.callOwner(ctx, routing.Root(req.Namespace, req.Queue), func(peer v1.MatchingServiceServer) (err error) {
+		resp, err = peer.ChangeSchedule(ctx, req)
+		if unsure && req.GetDelete() && reason.Of(err) == reason.ScheduleNotFound {
+			return nil // The earlier try got through.
+		}
+		unsure = unsure || reason.Of(err) == reason.OutcomeUnknown
+		return err
+	})
+	return resp, err
+}
+
+// PutSchedule creates or updates a schedule; see ScheduleService.
+func (q *Queues) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
+	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Put{Put: req.GetSpec()}})
+	return &v1.PutScheduleResponse{Schedule: resp.GetSchedule()}, err
+}
+
+// PauseSchedule stops a schedule from firing; see ScheduleService.
+func (q *Queues) PauseSchedule(ctx context.Context, req *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error) {
+	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Paused{Paused: true}})
+	return &v1.PauseScheduleResponse{Schedule: resp.GetSchedule()}, err
+}
+
+// ResumeSchedule lets a schedule fire again; see ScheduleService.
+func (q *Queues) ResumeSchedule(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error) {
+	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Paused{Paused: false}})
+	return &v1.ResumeScheduleResponse{Schedule: resp.GetSchedule()}, err
+}
+
+// DeleteSchedule deletes a schedule; see ScheduleService.
+func (q *Queues) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
+	_, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Delete{Delete: true}})
+	return &v1.DeleteScheduleResponse{}, err
+}
+
+// RunSchedule requests an extra fire; see ScheduleService.
+func (q *Queues) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error) {
+	root := routing.Root(req.GetNamespace(), req.GetQueue())
+	c, err := q.getCron(ctx, root, req.GetName())
+	if err != nil {
+		return nil, err
+	}
+	// The fire checks this again. Checking here too tells the caller, who would otherwise wait for the task in vain.
+	if c.RunTask.String() != req.GetTaskId() && schedules.Open(c).SkipsOverlap() {
+		if overlaps, err := q.Overlaps(ctx, root, c); err != nil || overlaps {
+			return nil, cmp.Or[error](err, reason.New(codes.FailedPrecondition, reason.ScheduleOverlap, map[string]string{"task": c.LastTask.String()},
+				"schedule %q skips overlaps, and its task %s has not ended; wait for that task or cancel it", c.Name, c.LastTask))
+		}
+	}
+	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Run{Run: req.GetTaskId()}})
+	return &v1.RunScheduleResponse{TaskId: resp.GetTaskId()}, err
+}
+
+// Overlaps reports whether the last task of a schedule is still waiting or running.
+func (q *Queues) Overlaps(ctx context.Context, root routing.Partition, c *rows.Cron) (bool, error) {
+	resp, err := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: root.Namespace, Queue: root.Queue, Id: c.LastTask.String(), Key: c.LastKey})
+	if reason.Of(err) == reason.TaskNotFound {
+		return false, nil // It ended so long ago that its id is forgotten.
+	}
+	switch resp.GetTask().GetState() {
+	case v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_HELD, v1.TaskState_TASK_STATE_READY,
+		v1.TaskState_TASK_STATE_LEASED, v1.TaskState_TASK_STATE_RETRYING:
+		return true, nil
+	}
+	return false, err
+}
+
+// GetSchedule returns a schedule; see ScheduleService.
+func (q *Queues) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
+	root := routing.Root(req.GetNamespace(), req.GetQueue())
+	c, err := q.getCron(ctx, root, req.GetName())
+	if err != nil {
+		return nil, err
+	}
+	return &v1.GetScheduleResponse{Schedule: schedules.Describe(c, root, int(req.GetNextFires()))}, nil
+}
+
+func (q *Queues) getCron(ctx context.Context, root routing.Partition, name string) (*rows.Cron, error) {
+	found, err := q.readCrons(ctx, root, name, 1, 0)
+	if err != nil {
+		return nil, err
+	}
+	if len(found) == 0 || found[0].Name != name {
+		_, err := q.GetRow(ctx, root.Namespace, root.Queue)
+		return nil, cmp.Or(err, ScheduleNotFound(root.Queue, name))
+	}
+	return found[0], nil
+}
+
+func (q *Queues) readCrons(ctx context.Context, root routing.Partition, from string, limit, size int) ([]*rows.Cron, error) {
+	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Cron, error) {
+		return rows.ReadCrons(v, uid, from, limit, size)
+	})
+}
+
+func (q *Queues) countCrons(ctx context.Context, root routing.Partition) (int64, error) {
+	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) (int64, error) { return rows.CountCrons(v, uid) })
+}
+
+// pageQueues bounds the queues that one page of schedules covers, because each of them costs a read.
+const pageQueues = 1000
+
+// ListSchedules lists the schedules of a queue or a namespace; see ScheduleService.
+func (q *Queues) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
+	list := "schedules of " + req.GetNamespace() + "/" + req.GetQueue()
+	at, err := readPageToken(req.GetPageToken(), list)
+	if err != nil {
+		return nil, err
+	}
+	firstQueue, firstName, _ := strings.Cut(string(at), "\x00")
+	names := []string{req.GetQueue()}
+	if req.GetQueue() == "" {
+		names, err = q.visibleQueues(ctx, req.GetNamespace(), firstQueue, pageQueues+1)
+	} else {
+		_, err = q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp := &v1.ListSchedulesResponse{}
+	room, size := int(req.GetPageSize()), api.PageBytes
+	for i, queue := range names {
+		if i == pageQueues {
+			resp.NextPageToken = pageToken(list, []byte(queue))
+			break
+		}
+		if queue != firstQueue {
+			firstName = ""
+		}
+		root := routing.Root(req.GetNamespace(), queue)
+		found, err := q.readCrons(ctx, root, firstName, room, size)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range found {
+			resp.Schedules = append(resp.Schedules, schedules.Describe(c, root, 1))
+			if room, size = room-1, size-len(c.Spec); room <= 0 || size <= 0 {
+				// With a NUL appended, the name sorts right after this one.
+				resp.NextPageToken = pageToken(list, []byte(queue+"\x00"+c.Name+"\x00"))
+				return resp, nil
+			}
+		}
+	}
+	return resp, nil
+}
+
+// visibleQueues returns the names of up to limit queues that the caller may read, beginning at from.
+func (q *Queues) visibleQueues(ctx context.Context, namespace, from string, limit int) ([]string, error) {
+	if q.router == nil {
+		return nil, errNoStore
+	}
+	viewer := access.Viewer(ctx)
+	names, err := ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (names []string, err error) {
+		err = v.Scan(rows.SpaceQueues, queueKey(namespace, from), append([]byte(namespace), 1), false, func(key, _ []byte) bool {
+			if name := string(key[len(namespace)+1:]); viewer.May(access.Read, namespace, name) {
+				names = append(names, name)
+			}
+			return len(names) < limit
+		})
+		return names, err
+	})
+	return names, q.StoreError(err)
+}
+
+// MostSchedules returns the number of schedules of the queue that has the most. It reads a row for each, so it is not a
+// part of Usage, which is counted all the time.
+func (q *Queues) MostSchedules(ctx context.Context, namespace string) (most int64, err error) {
+	names, err := q.visibleQueues(ctx, namespace, "", math.MaxInt)
+	for _, queue := range names {
+		n, err := q.countCrons(ctx, routing.Root(namespace, queue))
+		if err != nil {
+			return 0, err
+		}
+		most = max(most, n)
+	}
+	return most, err
+}
+
+// checkNoSchedules protects a queue that looks unused only because it is between two fires.
+func (q *Queues) checkNoSchedules(ctx context.Context, root routing.Partition) error {
+	n, err := q.countCrons(ctx, root)
+	if err != nil || n == 0 {
+		return err
+	}
+	return reason.New(codes.FailedPrecondition, reason.QueueNotEmpty, map[string]string{"queue": root.Queue},
+		"queue %q still has schedules; delete them first, or delete the queue with force", root.Queue)
+}

@@ -1,0 +1,165 @@
+package matching
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
+	"github.com/switchyard-dev/switchyard/internal/quota"
+)
+
+// This file connects the rules in package schedules with the root that stores them; see partition/crons.go.
+
+// ChangeSchedule implements v1.MatchingServiceServer.
+func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleRequest) (*v1.ChangeScheduleResponse, error) {
+	root, put := routing.Root(req.GetNamespace(), req.GetQueue()), req.GetPut() != nil
+	if put && e.router.NoRoom(e.BucketOf(root)) {
+		return nil, queues.ErrNoRoom(root.Queue)
+	}
+	edit, err := editOf(req)
+	if err != nil {
+		return nil, err
+	}
+	r := &partition.EditCron{Name: req.GetName(), Edit: edit, Quota: quota.Unlimited}
+	var refuse func() error
+	if e.options.Quota != nil {
+		r.Quota, refuse = e.options.Quota(root.Namespace, quota.Schedules)
+	}
+	expect(r)
+	err = e.retryUnloaded(ctx, root, put, func(o *runner) error {
+		if err := o.do(ctx, r); err != nil || r.New != r.Old {
+			return err
+		}
+		// Without a write, nothing has shown that this node still owns the root.
+		return e.confirm(ctx, o)
+	})
+	switch {
+	case err == partition.ErrCronQuota:
+		return nil, refuse()
+	case err == partition.ErrCronBytes:
+		return nil, reason.New(codes.FailedPrecondition, reason.TooManySchedules, map[string]string{"queue": root.Queue},
+			"the schedules of queue %q would exceed %d bytes; use smaller payloads or more queues, or raise matching.schedule_bytes", root.Queue, e.options.Limits.CronBytes)
+	case err != nil:
+		return nil, err
+	case r.New != nil:
+		return &v1.ChangeScheduleResponse{Schedule: schedules.Describe(r.New, root, api.DefaultNextFires), TaskId: r.New.RunTask.String()}, nil
+	case r.Old == nil:
+		return nil, queues.ScheduleNotFound(root.Queue, r.Name)
+	}
+	return &v1.ChangeScheduleResponse{}, nil
+}
+
+func editOf(req *v1.ChangeScheduleRequest) (func(old *rows.Cron, now int64) *rows.Cron, error) {
+	switch c := req.GetChange().(type) {
+	case *v1.ChangeScheduleRequest_Put:
+		// The same spec must have the same bytes, whatever the order of its headers.
+		spec, err := proto.MarshalOptions{Deterministic: true}.Marshal(c.Put)
+		if err == nil && schedules.Open(&rows.Cron{Spec: spec}).Err == nil {
+			return func(old *rows.Cron, now int64) *rows.Cron { return schedules.Put(old, req.GetName(), spec, now) }, nil
+		}
+	case *v1.ChangeScheduleRequest_Paused:
+		return func(old *rows.Cron, now int64) *rows.Cron { return schedules.SetPaused(old, c.Paused, now) }, nil
+	case *v1.ChangeScheduleRequest_Run:
+		id, err := queues.ParseUUID(c.Run)
+		return func(old *rows.Cron, now int64) *rows.Cron { return schedules.RequestRun(old, id, now) }, err
+	case *v1.ChangeScheduleRequest_Delete:
+		return func(*rows.Cron, int64) *rows.Cron { return nil }, nil
+	}
+	return nil, reason.New(codes.InvalidArgument, reason.InvalidSchedule, nil,
+		"the node that owns the queue does not understand this schedule; check that all nodes have the same version and time zones")
+}
+
+// overlapTime bounds the search for the previous tasks of one round. Schedules that it does not reach stay due.
+const overlapTime = 5 * time.Second
+
+// fireCrons decides one round.
+func (o *runner) fireCrons(r partition.FireCrons) {
+	e := o.engine
+	// The search may lead to this very partition, so it has to end when that is to be unloaded.
+	ctx, cancel := context.WithTimeout(o.offers, overlapTime)
+	defer cancel()
+	fires := make([]partition.CronFire, len(r.Due))
+	var g errgroup.Group
+	g.SetLimit(fanOut)
+	for i, old := range r.Due {
+		s := schedules.Open(old)
+		if s.Err != nil {
+			e.log.Error("pausing a schedule that cannot be read; put it again and resume it", "queue", o.id.String(), "schedule", s.Name, "err", s.Err)
+		}
+		fire := func(overlaps bool) {
+			replaced, add := s.Fire(r.Now, routing.TaskID(uuid.Must(uuid.NewV7())), overlaps)
+			fires[i] = partition.CronFire{Old: old, New: s.Row(), Cancel: replaced, Add: add}
+		}
+		if !s.MindsOverlap() {
+			fire(false)
+			continue
+		}
+		g.Go(func() (err error) {
+			defer e.Catch(&err)
+			overlaps, err := e.Overlaps(ctx, o.id, old)
+			if err == nil {
+				fire(overlaps)
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		e.log.Debug("cannot tell whether the previous task of a schedule has ended", "queue", o.id.String(), "err", err)
+	}
+	fires = o.withinQuotas(slices.DeleteFunc(fires, func(f partition.CronFire) bool { return f.Old == nil }))
+	e.metrics.fired(r, fires)
+	o.internal(partition.CronsFired{Fires: fires})
+}
+
+// withinQuotas removes the fires whose tasks the namespace cannot take now. They pass no frontend, so without this a
+// schedule would be a way around all quotas.
+func (o *runner) withinQuotas(fires []partition.CronFire) []partition.CronFire {
+	var sizes []int64
+	for _, f := range fires {
+		if f.Add != nil {
+			sizes = append(sizes, int64(len(f.Add.Body)))
+		}
+	}
+	admit := o.engine.options.AdmitTasks
+	if admit == nil || len(sizes) == 0 {
+		return fires
+	}
+	room := admit(o.offers, o.id.Namespace, sizes)
+	return slices.DeleteFunc(fires, func(f partition.CronFire) bool {
+		if f.Add == nil {
+			return false
+		}
+		room--
+		return room < 0
+	})
+}
+
+// fired counts the decisions of a round. The few that a change or a crash then voids are counted again with the next.
+func (m *metrics) fired(r partition.FireCrons, fires []partition.CronFire) {
+	count := func(event string, happened bool) {
+		if happened {
+			m.fires.WithLabelValues(event).Inc()
+		}
+	}
+	for _, f := range fires {
+		count("fired", f.New.Fired != f.Old.Fired)
+		count("skipped", f.New.Skipped != f.Old.Skipped)
+		count("replaced", f.Cancel != nil)
+		count("missed", f.New.LastMissed != f.Old.LastMissed)
+		m.fireDelay.Observe(timeSince(r.Now, f.Old.Due).Seconds())
+	}
+	m.fires.WithLabelValues("postponed").Add(float64(len(r.Due) - len(fires)))
+}

@@ -1,0 +1,210 @@
+package schedules
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+const (
+	// defaultGrace covers the replacement of a node that has died, so that this alone misses no fire.
+	defaultGrace     = time.Minute
+	defaultMaxMissed = 100
+)
+
+// Schedule is a decoded copy of a stored schedule. Its methods change only the copy.
+type Schedule struct {
+	rows.Cron
+	// Err says why the spec cannot be used: it is damaged, or this node lacks its time zone. Such a schedule has no fire
+	// times, but it can still be listed, replaced and deleted.
+	Err   error
+	spec  *v1.ScheduleSpec
+	times times
+}
+
+// Open decodes a schedule.
+func Open(c *rows.Cron) *Schedule {
+	s := &Schedule{Cron: *c, spec: &v1.ScheduleSpec{}}
+	if s.Err = proto.Unmarshal(c.Spec, s.spec); s.Err == nil {
+		s.times, s.Err = timesOf(s.spec, c.CreatedAt)
+	}
+	if s.Err != nil {
+		s.spec, s.times = nil, times{}
+	}
+	return s
+}
+
+// Row returns the schedule to store.
+func (s *Schedule) Row() *rows.Cron {
+	c := s.Cron
+	c.Due = min(s.jittered(), cmp.Or(s.RunAt, rows.Never))
+	return &c
+}
+
+// jittered returns when the next fire is to happen. A hash stands in for chance, so that all owners agree on it.
+func (s *Schedule) jittered() int64 {
+	most := int64(s.spec.GetJitter().AsDuration())
+	if most <= 0 || s.Next > rows.Never-most {
+		return s.Next
+	}
+	return s.Next + int64(xxhash.Sum64(fmt.Append(nil, s.Name, s.CreatedAt, s.Next))%uint64(most))
+}
+
+// plan starts over with the first fire time after now.
+func (s *Schedule) plan(now int64) {
+	// An owner whose clock is a little behind must not repeat the last fire.
+	if !s.PlannedAhead(now) {
+		now = max(now, s.PlannedAt)
+	}
+	if s.Next, s.PlannedAt = rows.Never, now; !s.Paused {
+		s.Next = s.times.after(now)
+	}
+}
+
+// Put returns the schedule with an encoded spec, or old itself if it has that spec. old may be nil.
+func Put(old *rows.Cron, name string, spec []byte, now int64) *rows.Cron {
+	c := rows.Cron{Name: name, Spec: spec, CronState: rows.CronState{CreatedAt: now}}
+	if old != nil {
+		if bytes.Equal(old.Spec, spec) {
+			return old
+		}
+		c.CronState = old.CronState
+	}
+	s := Open(&c)
+	// A new payload must not cost a fire that is overdue, or that is waiting for its jitter.
+	if old == nil || !proto.Equal(timing(Open(old).spec), timing(s.spec)) {
+		s.plan(now)
+	}
+	return s.Row()
+}
+
+// timing returns the fields that determine the fire times.
+func timing(s *v1.ScheduleSpec) *v1.ScheduleSpec {
+	return &v1.ScheduleSpec{Cron: s.GetCron(), TimeZone: s.GetTimeZone(), Every: s.GetEvery(), StartAt: s.GetStartAt(), EndAt: s.GetEndAt()}
+}
+
+// SetPaused returns the paused or resumed schedule, or old itself if there is nothing to change. old may be nil.
+func SetPaused(old *rows.Cron, paused bool, now int64) *rows.Cron {
+	if old == nil || old.Paused == paused {
+		return old
+	}
+	s := Open(old)
+	s.Paused = paused
+	s.plan(now)
+	return s.Row()
+}
+
+// RequestRun returns the schedule with an extra fire, or old itself if that has one waiting or has seen this request.
+// old may be nil.
+func RequestRun(old *rows.Cron, task routing.TaskID, now int64) *rows.Cron {
+	if old == nil || old.RunAt != 0 || old.RunTask == task {
+		return old
+	}
+	s := Open(old)
+	s.RunTask, s.RunAt = task, now
+	return s.Row()
+}
+
+// catchUp drops the fires that the policy for missed ones does not keep.
+func (s *Schedule) catchUp(now int64) {
+	oldest := now - int64(cmp.Or(s.spec.GetGrace().AsDuration(), defaultGrace)+s.spec.GetJitter().AsDuration())
+	first := s.Next
+	if first >= oldest {
+		return
+	}
+	switch s.spec.GetMissed() {
+	case v1.ScheduleSpec_MISSED_SKIP:
+		s.Next = s.times.after(oldest - 1)
+	case v1.ScheduleSpec_MISSED_ALL:
+		s.Next = s.times.keepLast(int(cmp.Or(s.spec.GetMaxMissed(), defaultMaxMissed)), first, now)
+	default:
+		s.Next = s.times.keepLast(1, first, now)
+	}
+	if s.Next != first {
+		s.LastMissed = now
+	}
+}
+
+// SkipsOverlap reports whether the next fire depends on whether LastTask has ended.
+func (s *Schedule) SkipsOverlap() bool {
+	return s.Fired > 0 && s.spec.GetOverlap() == v1.ScheduleSpec_OVERLAP_SKIP
+}
+
+// MindsOverlap reports whether Fire has to be told if LastTask has ended.
+func (s *Schedule) MindsOverlap() bool {
+	return s.SkipsOverlap() || s.Fired > 0 && s.spec.GetOverlap() == v1.ScheduleSpec_OVERLAP_REPLACE
+}
+
+// Fire advances a schedule by at most one fire, and returns the messages for its queue, if any. id is a new
+// task id. overlaps says that MindsOverlap holds and LastTask is still waiting or running.
+func (s *Schedule) Fire(now int64, id routing.TaskID, overlaps bool) (cancel, add *rows.Message) {
+	if s.Err != nil {
+		// It would stay due for ever, and slow down the rounds of all others.
+		s.Paused, s.RunAt = true, 0
+	}
+	if s.Paused || s.PlannedAhead(now) {
+		s.plan(now)
+	}
+	s.PlannedAt = max(s.PlannedAt, now)
+	s.catchUp(now)
+	var at int64
+	switch {
+	case s.RunAt != 0:
+		at, id, s.RunAt = s.RunAt, s.RunTask, 0
+	case s.jittered() <= now:
+		at, s.Next = s.Next, s.times.after(s.Next)
+	default:
+		return nil, nil
+	}
+	if overlaps {
+		if s.SkipsOverlap() {
+			s.Skipped++
+			return nil, nil
+		}
+		cancel = message(rows.MessageCancel, s.LastTask, &v1.TaskSpec{Key: s.LastKey})
+	}
+	task := &v1.TaskSpec{Headers: map[string]string{}}
+	proto.Merge(task, s.spec.GetTask())
+	task.Headers[api.HeaderSchedule] = s.Name
+	task.Headers[api.HeaderFireTime] = time.Unix(0, at).UTC().Format(time.RFC3339Nano)
+	s.LastFire, s.LastTask, s.LastKey = at, id, task.GetKey()
+	s.Fired++
+	return cancel, message(rows.MessageAdd, id, task)
+}
+
+func message(kind rows.MessageKind, id routing.TaskID, task *v1.TaskSpec) *rows.Message {
+	body, _ := proto.Marshal(task) // Only invalid UTF-8 fails, and decoding has ruled that out.
+	return &rows.Message{Kind: kind, ID: id, Body: body}
+}
+
+// Describe returns a schedule of the given root as users see it, with up to fires of its next fire times.
+func Describe(c *rows.Cron, root routing.Partition, fires int) *v1.Schedule {
+	stamp := func(at int64) *timestamppb.Timestamp {
+		if at == 0 {
+			return nil
+		}
+		return timestamppb.New(time.Unix(0, at))
+	}
+	s := Open(c)
+	d := &v1.Schedule{
+		Namespace: root.Namespace, Queue: root.Queue, Name: s.Name, Spec: s.spec, Paused: s.Paused, CreatedAt: stamp(s.CreatedAt),
+		LastFireAt: stamp(s.LastFire), Fired: s.Fired, Skipped: s.Skipped, LastMissedAt: stamp(s.LastMissed),
+	}
+	if s.Fired > 0 {
+		d.LastTaskId = s.LastTask.String()
+	}
+	for at := s.Next; at != rows.Never && len(d.NextFires) < fires; at = s.times.after(at) {
+		d.NextFires = append(d.NextFires, stamp(at))
+	}
+	return d
+}
