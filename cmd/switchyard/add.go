@@ -42,8 +42,10 @@ type addFlags struct {
 	batch, inFlight       int
 }
 
-func newAddCommand(a *app) *cobra.Command {
-	var f addFlags
+func newAddCommand(a *app) *cobra.Command { return new(addFlags).command(a) }
+
+// command returns the add command, whose flags set f.
+func (f *addFlags) command(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add QUEUE {PAYLOAD | - | --files {FILE... | -}}",
 		Short: "Add tasks to a queue",
@@ -87,7 +89,7 @@ skipped. Ctrl-C stops after the batches in flight.`,
 			if (f.key != "" || f.unique.value != "") && !c.Flags().Changed("in-flight") {
 				f.inFlight = 1
 			}
-			return a.addStream(c.Context(), queue, task, src, &f)
+			return a.addStream(c.Context(), queue, task, src, f)
 		},
 	}
 	fs := c.Flags()
