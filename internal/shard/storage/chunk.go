@@ -15,12 +15,19 @@ import (
 //	0, key           the row has been deleted
 //	1, key, value    the row exists
 //
+// Unless the chunk is fresh, a row may be preceded by what it replaces, which saves the destination a lookup:
+//
+//	2                nothing
+//	3, hash          a row with this rowHash (8 bytes)
+//
 // Keys and values are preceded by their lengths and are those of the engine, the key without its
 // bucket. A key occurs only once in a chunk. A fresh chunk has only rows that exist, in the
 // order of their keys, and they come after all that the destination has of the bucket.
 const (
-	rowGone  = 0
-	rowThere = 1
+	rowGone         = 0
+	rowThere        = 1
+	replacesNothing = 2
+	replacesRow     = 3
 )
 
 // rowHash is what a row adds to the sum of its bucket: XXH64 over the key, without its bucket, and
@@ -61,6 +68,15 @@ func (c *chunkMaker) there(key, value []byte) (hash uint64) {
 func (c *chunkMaker) takeBack(hash uint64) {
 	c.given.Rows--
 	c.given.Sum -= hash
+}
+
+// replaces tells the destination what it has for the key of the next row.
+func (c *chunkMaker) replaces(old sentRow) {
+	if old.there {
+		c.b = binary.BigEndian.AppendUint64(append(c.b, replacesRow), old.hash)
+	} else {
+		c.b = append(c.b, replacesNothing)
+	}
 }
 
 func (c *chunkMaker) gone(key []byte) {
@@ -132,6 +148,20 @@ func (t *bucketTable) progress(b shard.BucketID, r shard.Row) {
 	t.rows[b] = r
 }
 
+// replaced reads what the next row of a chunk replaces, if the chunk says so.
+func (d *decoder) replaced(fresh bool) (old sentRow, known bool) {
+	if fresh {
+		return old, true
+	}
+	if len(d.b) == 0 || d.b[0] != replacesNothing && d.b[0] != replacesRow {
+		return old, false
+	}
+	if old.there = d.byte() == replacesRow; old.there {
+		old.hash = d.fixed64()
+	}
+	return old, true
+}
+
 // chunkRow reads the next row of a chunk.
 func (d *decoder) chunkRow(fresh bool) (kind byte, key, value []byte) {
 	kind = d.byte()
@@ -152,6 +182,7 @@ func readable(chunk []byte) bool {
 	in := decoder{b: chunk}
 	fresh := in.flag()
 	for len(in.b) > 0 && !in.bad {
+		in.replaced(fresh)
 		in.chunkRow(fresh)
 	}
 	return !in.bad
@@ -161,23 +192,23 @@ func readable(chunk []byte) bool {
 func takeRows(tx *Tx, b shard.BucketID, in *decoder, fresh bool, taken *shard.Progress) error {
 	key := binary.BigEndian.AppendUint32(nil, uint32(b))
 	for len(in.b) > 0 {
+		old, known := in.replaced(fresh)
 		kind, name, value := in.chunkRow(fresh)
 		if in.bad {
 			return errUnreadable
 		}
 		key = append(key[:prefixLen-1], name...)
-		// A row that is replaced must leave the number and the sum before its successor enters
-		// them. Rows of a fresh chunk replace nothing, and are spared the lookup: that is nearly
-		// all of the copying.
-		if !fresh {
-			old, ok, err := tx.tx.Get(key)
+		if !known {
+			stored, ok, err := tx.tx.Get(key)
 			if err != nil {
 				return err
 			}
-			if ok {
-				taken.Rows--
-				taken.Sum -= rowHash(name, old)
-			}
+			old = sentRow{hash: rowHash(name, stored), there: ok}
+		}
+		// A row that is replaced must leave the number and the sum before its successor enters them.
+		if old.there {
+			taken.Rows--
+			taken.Sum -= old.hash
 		}
 		if kind == rowGone {
 			copy(tx.tx.Delete(len(key)), key)

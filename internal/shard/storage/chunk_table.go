@@ -13,7 +13,8 @@ import (
 // stay within its bucket, and the two replica sets need not have the same engine.
 const (
 	// tableBytes is roughly the size of a fresh chunk. The destination's other commands wait while one is logged.
-	tableBytes = 1 << 20
+	// It is a little less than 1 MiB, so that a chunk fits a pooled buffer of gRPC and a table two messages of Raft.
+	tableBytes = 992 << 10
 	// Chunks of minTableBytes to maxTableBytes become tables. A larger one is a single row.
 	minTableBytes = tableBytes / 4
 	maxTableBytes = 4 * tableBytes
@@ -28,8 +29,7 @@ func (s *Storage) chunkCommand(b shard.BucketID, transfer, seq uint64, chunk []b
 	}
 	in := decoder{b: chunk}
 	maker, can := s.eng.(engine.TableMaker)
-	// Only a fresh chunk is sorted and replaces no rows. Any other needs a lookup of each key to keep the bucket's
-	// count and sum right.
+	// Only a fresh chunk is sorted and replaces no rows.
 	if fresh := in.flag(); !can || !fresh || len(chunk) < minTableBytes || len(chunk) > maxTableBytes {
 		return engine.Command{Function: fnChunk, Args: chunkArgs(b, transfer, seq, chunk)}, nil
 	}

@@ -255,6 +255,9 @@ func (m *move) before(k string, copied bucketReader) (row sentRow, sent bool, er
 	if row, sent = m.sent[k]; sent {
 		return row, true, nil
 	}
+	if row.hash, row.there = m.hashes.get(k); row.there {
+		return row, false, nil
+	}
 	value, had, err := copied.get(k)
 	if row.there = had; had {
 		row.hash = rowHash([]byte(k), value)

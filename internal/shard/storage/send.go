@@ -25,6 +25,9 @@ const (
 	smallRound   = 64
 	maxRounds    = 30
 	hopelessKeys = 20_000
+	// The destination looks up what the first spotChecks rows of a round replace, so that its sum shows if those
+	// are lost. It is told for the others: a lookup may wait for the disk, and all of its commands wait meanwhile.
+	spotChecks = 16
 	// messageTime limits a message with all its repetitions. While rows are copied, a move survives
 	// that long without an answer from the destination.
 	messageTime = 10 * time.Second
@@ -67,6 +70,8 @@ type move struct {
 	phase   string
 	// lastError is why the last message had to be sent again, or empty.
 	lastError string
+	// hashes has what copy has sent.
+	hashes rowHashes
 	// sent has the keys that rounds have sent, with what the destination has of each; sentBytes is
 	// roughly the memory that this takes.
 	sent      map[string]sentRow
@@ -251,7 +256,7 @@ func (sd *send) prepare(ctx context.Context) error {
 // copy sends all rows as of one moment. What is written afterwards is captured, and sent by rounds.
 func (sd *send) copy(ctx context.Context) error {
 	// The view is kept until the move has ended: rounds look up in it what the destination
-	// has of a key.
+	// has of a key that is not among the hashes.
 	view, err := sd.s.hold(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
@@ -259,6 +264,7 @@ func (sd *send) copy(ctx context.Context) error {
 	sd.copied = view
 	moves := slices.Clone(sd.moves)
 	return sd.stream(ctx, messageTime, func(ctx context.Context, give func(*move, *chunkMaker) error) error {
+		room := maxRowHashes
 		for _, m := range moves {
 			// Most buckets are small or empty, so the first chunk begins without a buffer.
 			c := newChunk(&m.given, true, 0)
@@ -271,7 +277,10 @@ func (sd *send) copy(ctx context.Context) error {
 					}
 					c = newChunk(&m.given, true, tableBytes+4096)
 				}
-				c.there(key, value)
+				if hash := c.there(key, value); room > 0 {
+					m.hashes.put(key, hash)
+					room--
+				}
 				return true
 			})
 			if err = errors.Join(err, stop); err != nil {

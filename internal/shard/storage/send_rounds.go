@@ -97,6 +97,7 @@ func (sd *send) deltaOf(m *move, d dirty, now bucketReader, give func(*move, *ch
 		return err
 	}
 	c := newChunk(&m.given, false, 0)
+	checks := spotChecks
 	for _, k := range keys {
 		// What was sent before decides how the sum changes, and whether a deletion has to be
 		// sent at all.
@@ -129,6 +130,11 @@ func (sd *send) deltaOf(m *move, d dirty, now bucketReader, give func(*move, *ch
 		// way, so that the two can be compared.
 		if before.there {
 			c.takeBack(before.hash)
+		}
+		if checks > 0 {
+			checks--
+		} else {
+			c.replaces(before)
 		}
 		row := sentRow{there: has}
 		if has {

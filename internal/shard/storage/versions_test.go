@@ -84,7 +84,8 @@ func TestReceive_aChunkThatCannotBeReadIsRefusedAndNotLogged(t *testing.T) {
 	c := newCluster(t, 4, false, "a", "b")
 	b := c.set("b")
 	req := c.set("a").message(v1.TransferKind_TRANSFER_KIND_CHUNK, "b")
-	for _, chunk := range [][]byte{nil, {2}, {0, 2, 1, 'k'}, {1, rowGone, 1, 'k'}, {0, rowThere, 1, 'k', 3, 0, 0, 0}} {
+	for _, chunk := range [][]byte{nil, {2}, {0, 4, 1, 'k'}, {0, replacesNothing}, {0, replacesRow, rowGone, 1, 'k'},
+		{1, replacesNothing, rowThere, 1, 'k', 4, 0, 0, 0, 0}, {1, rowGone, 1, 'k'}, {0, rowThere, 1, 'k', 3, 0, 0, 0}} {
 		req.Items = []*v1.TransferRequest_Item{{Bucket: 2, Transfer: 1, Rows: chunk}}
 		resp, err := b.Receive(testContext(t), req)
 		if err != nil {
