@@ -237,6 +237,19 @@ func (w window) quantile(p float64) time.Duration {
 	return w.took[min(len(w.took)-1, int(p*float64(len(w.took))))]
 }
 
+// slowestDuring returns how long the slowest call took that was under way at some time between two moments.
+func (l *load) slowestDuring(from, to time.Time) (slowest time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	first, last := from.Sub(l.start), to.Sub(l.start)
+	for _, s := range l.calls {
+		if s.ended >= first && s.began <= last {
+			slowest = max(slowest, s.ended-s.began)
+		}
+	}
+	return slowest
+}
+
 // firstAfter returns when the first call ended well that began after a moment.
 func (l *load) firstAfter(at time.Time) (time.Time, bool) {
 	l.mu.Lock()

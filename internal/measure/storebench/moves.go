@@ -122,8 +122,9 @@ func (o *moves) open(ctx context.Context, in setup, members, mib int) (_ *bench,
 	if err != nil {
 		return nil, err
 	}
+	began := time.Now()
 	if err = fill(ctx, b.router, bucket, bucket, b.rows, o.rowBytes); err == nil {
-		fmt.Fprintf(os.Stderr, "  members %d, %d MiB: filled\n", members, mib)
+		fmt.Fprintf(os.Stderr, "  members %d, %d MiB: filled in %v\n", members, mib, time.Since(began).Round(time.Second))
 		b.writes, b.reads = b.use(bucket, b.rows)
 		err = sleep(ctx, time.Second) // connections, caches
 	}
@@ -221,6 +222,7 @@ func (b *bench) settle(ctx context.Context) error {
 type moved struct {
 	writes, reads       window
 	took                time.Duration
+	handOver            time.Duration // the slowest write between the first refusal and the end of the move
 	waited, tries, most int
 	own, others         float64       // processors used meanwhile
 	cpu                 time.Duration // of this process, until the source has deleted its rows
@@ -233,8 +235,8 @@ func (m moved) stall() time.Duration { return m.reads.quantile(1) }
 // afterMove is how long compactions get to finish before anything is measured.
 const afterMove = time.Second
 
-const sizesHead = `| members | bucket | slowest write: median (worst) | usual p99.9 (slowest) | ratio | slowest read | usual p99.9 (slowest) | ratio | longest without a write | copied | processor time | written | tries per waiting call | failed calls |
-|---|---|---|---|---|---|---|---|---|---|---|---|---|---|
+const sizesHead = `| members | bucket | slowest write: median (worst) | usual p99.9 (slowest) | ratio | p99 of writes (usual) | slowest write at the hand-over | slowest read | usual p99.9 (slowest) | ratio | longest without a write | copied | processor time | written | tries per waiting call | failed calls |
+|---|---|---|---|---|---|---|---|---|---|---|---|---|---|---|---|
 `
 
 // against returns three cells that compare the slowest call of each move with the usual p99.9.
@@ -283,6 +285,8 @@ func (o *moves) sizes(ctx context.Context, in setup, members, mib int) error {
 		end := look()
 		m.cpu, m.written = end.own-was.own, end.written-was.written
 		m.writes, m.reads = b.writes.between(from, time.Now()), b.reads.between(from, time.Now())
+		arrived := from.Add(m.took)
+		m.handOver = b.writes.slowestDuring(b.refused.since(arrived), arrived)
 		m.waited, m.tries, m.most = b.refused.take()
 		if m.others <= o.calm {
 			runs = append(runs, m)
@@ -305,8 +309,10 @@ func (o *moves) sizes(ctx context.Context, in setup, members, mib int) error {
 			perCall = max(perCall, float64(m.tries+m.waited)/float64(m.waited))
 		}
 	}
-	fmt.Printf("| %d | %d MiB | %s | %s | %v | %.0f MiB/s | %v | %d MiB | %.1f | %d |\n", members, mib,
-		against(usualWrites, runs, func(m moved) time.Duration { return m.writes.quantile(1) }), against(usualReads, runs, moved.stall),
+	fmt.Printf("| %d | %d MiB | %s | %v (%v) | %v | %s | %v | %.0f MiB/s | %v | %d MiB | %.1f | %d |\n", members, mib,
+		against(usualWrites, runs, func(m moved) time.Duration { return m.writes.quantile(1) }),
+		round(median(runs, func(m moved) time.Duration { return m.writes.quantile(0.99) })), round(usualWrites.quantile(0.99)),
+		round(median(runs, func(m moved) time.Duration { return m.handOver })), against(usualReads, runs, moved.stall),
 		round(median(runs, moved.gap)), float64(mib)/median(runs, func(m moved) time.Duration { return m.took }).Seconds(),
 		median(runs, func(m moved) time.Duration { return m.cpu }).Round(10*time.Millisecond), written/int64(len(runs))>>20, perCall, fails)
 	return nil

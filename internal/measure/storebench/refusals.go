@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -19,14 +20,28 @@ type counting struct {
 type refusals struct {
 	mu    sync.Mutex
 	calls map[string]int
+	first time.Time // of the first refusal among calls
 }
 
 func (n *refusals) saw(args []byte, err error) {
 	if errors.Is(err, shard.TransferIsInProgress) || errors.Is(err, shard.WrongBucket) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
+		if len(n.calls) == 0 {
+			n.first = time.Now()
+		}
 		n.calls[string(args[:min(len(args), 32)])]++
 	}
+}
+
+// since returns when the first try was refused, or otherwise if none was.
+func (n *refusals) since(otherwise time.Time) time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.calls) == 0 {
+		return otherwise
+	}
+	return n.first
 }
 
 // take returns how many calls were refused at least once, how many tries that were in all, and the
