@@ -43,12 +43,11 @@ func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue st
 	look := func(v *storage.View) (*page, error) {
 		p := &page{Move: partition.Move{Queue: queue}}
 		for size := 0; p.done < len(tasks) && size < pageBytes; p.done++ {
-			t := &tasks[p.done]
-			f, ok, err := rows.FindTask(v, o.uid, t.ID)
+			f, ok, err := rows.FindAgain(v, o.uid, &tasks[p.done])
 			if err != nil {
 				return nil, err
 			}
-			if !ok || f.Gone || f.Seq != t.Seq || f.State != t.State {
+			if !ok {
 				continue
 			}
 			spec, err := proto.Marshal(movedSpec(&f, o.id.Queue))

@@ -17,7 +17,7 @@ func (s *script) move(r *partitiontest.Runner, name string) {
 		require.NoError(s.t, err)
 		move.Look, move.Tasks = look, []rows.StoredTask{f.StoredTask}
 		return move
-	}, func() { s.say("%d moved, error: %v", move.Moved, move.Err) })
+	}, func() { s.say("the move ends: %v", move.Err) })
 }
 
 func (s *script) duties(r *partitiontest.Runner) {

@@ -85,13 +85,9 @@ func DeadTasks(v View, uid, from uint64, limit, maxBytes int) (out []Found, next
 		if size >= maxBytes {
 			return out, r.seq, nil
 		}
-		f := Found{StoredTask: StoredTask{Seq: r.seq, Loc: r.Loc, State: StoredDead, ErrorSize: len(r.LastError)},
-			Attempt: r.Attempt, LastError: r.LastError, DeadAt: r.DeadAt}
-		if ok, err := f.fillBody(v, uid); err != nil {
+		f, err := r.task(v, uid, r.seq)
+		if err != nil {
 			return nil, 0, err
-		} else if !ok {
-			// Leaving it out would hide the loss of a task.
-			return nil, 0, Corrupt("dead task without a body")
 		}
 		out = append(out, f)
 		size += f.Size + len(f.LastError)
@@ -132,28 +128,49 @@ func LongestDead(v View, uid uint64, limit int) ([]DeadSince, error) {
 func DeadBySeq(v View, uid uint64, tasks []DeadSince) ([]StoredTask, error) {
 	out := make([]StoredTask, 0, len(tasks))
 	for _, t := range tasks {
-		value, ok, err := v.Get(SpaceDead, appendSeqKey(nil, uid, t.Seq))
-		if err != nil {
+		// The task may have been redriven or removed after it was listed.
+		if f, ok, err := findDead(v, uid, t.Seq); err != nil {
 			return nil, err
+		} else if ok {
+			out = append(out, f.StoredTask)
 		}
-		if !ok {
-			// The task was redriven or removed after it was listed.
-			continue
-		}
-		var d DeadRow
-		if err := d.decode(value); err != nil {
-			return nil, err
-		}
-		f := Found{StoredTask: StoredTask{Seq: t.Seq, Loc: d.Loc, State: StoredDead, ErrorSize: len(d.LastError)}}
-		if ok, err := f.fillBody(v, uid); err != nil {
-			return nil, err
-		} else if !ok {
-			// Both rows are deleted in one batch and read from one snapshot, so this cannot be a race.
-			return nil, Corrupt("dead task without a body")
-		}
-		out = append(out, f.StoredTask)
 	}
 	return out, nil
+}
+
+func findDead(v View, uid, seq uint64) (f Found, ok bool, err error) {
+	value, ok, err := v.Get(SpaceDead, appendSeqKey(nil, uid, seq))
+	if err != nil || !ok {
+		return f, false, err
+	}
+	var d DeadRow
+	if err := d.decode(value); err != nil {
+		return f, false, err
+	}
+	f, err = d.task(v, uid, seq)
+	return f, err == nil, err
+}
+
+// task reads the rest of a dead task.
+func (d *DeadRow) task(v View, uid, seq uint64) (Found, error) {
+	f := Found{StoredTask: StoredTask{Seq: seq, Loc: d.Loc, State: StoredDead, ErrorSize: len(d.LastError)},
+		Attempt: d.Attempt, LastError: d.LastError, DeadAt: d.DeadAt}
+	ok, err := f.fillBody(v, uid)
+	if err == nil && !ok {
+		// Both rows are deleted in one batch and read from one snapshot, so this cannot be a race.
+		err = Corrupt("dead task without a body")
+	}
+	return f, err
+}
+
+// FindAgain reads all of a task that was found before. ok is false if it has left its state since.
+func FindAgain(v View, uid uint64, t *StoredTask) (f Found, ok bool, err error) {
+	// Dead tasks are moved by the thousand, and in a cluster each read can be a round trip.
+	if t.State == StoredDead {
+		return findDead(v, uid, t.Seq)
+	}
+	f, ok, err = FindTask(v, uid, t.ID)
+	return f, ok && !f.Gone && f.Seq == t.Seq && f.State == t.State, err
 }
 
 // WaitingTasks returns up to limit tasks that wait for a worker, their time or other tasks, with sequence numbers below before:
