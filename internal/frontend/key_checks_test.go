@@ -54,7 +54,7 @@ func TestAdd_keysUniqueValuesAndDependenciesAreChecked(t *testing.T) {
 		},
 		reason.InvalidDependency: {
 			`batch_size: -2`, `ID after {ID queue: "q"}`, `after: [{ID}, {ID queue: "q"}]`, `after {ID} batch {ID}`,
-			`batch {ID} unique {value: "v"}`, strings.Repeat(`after {} `, api.MaxDependencies+1),
+			`batch {ID} unique {value: "v"}`, `batch_size: 1 unique {value: "v"}`, strings.Repeat(`after {} `, api.MaxDependencies+1),
 		},
 		reason.InvalidTaskID:      {`after {}`, `batch {id: "x"}`},
 		reason.InvalidQueueName:   {`after {ID queue: "_x"}`},
