@@ -52,6 +52,21 @@ func TestQuotas_onOneNode(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, stop()) })
 	tasks := v1.NewTaskServiceClient(connect(t, s))
 
+	t.Run("a merged add takes no room, and a full namespace repeats its answer", func(t *testing.T) {
+		createNamespace(t, s, "merged", &v1.Resources{Tasks: new(int64(2))})
+		req := tasksFor("merged", 2)
+		req.Tasks[0].Unique, req.Tasks[1].Unique = &v1.Unique{Value: "v"}, &v1.Unique{Value: "v"}
+		add := func() {
+			added, err := tasks.AddTasks(shortly(t), req)
+			require.NoError(t, err)
+			require.True(t, added.Results[1].Merged)
+			require.Equal(t, req.Tasks[0].Id, added.Results[1].Id)
+		}
+		add()
+		await.NoError(t, "there is room", func() error { _, err := tasks.AddTasks(shortly(t), tasksFor("merged", 1)); return err })
+		add()
+	})
+
 	for name, quotas := range map[string]*v1.Resources{"tasks": {Tasks: new(int64(3))}, "bytes": {Bytes: new(int64(3500))}} {
 		t.Run("a namespace full of "+name+" knows repeated adds and gets room from completions", func(t *testing.T) {
 			createNamespace(t, s, name, quotas)
