@@ -91,9 +91,6 @@ func (e *Engine) addAtHome(ctx context.Context, o *runner, preq *v1.PartitionAdd
 			}
 		}
 		away, err := e.addHere(ctx, o, h, a, pinned)
-		if err == nil {
-			err = e.recallSequences(ctx, o, a.Items)
-		}
 		if err == nil && away != nil {
 			if passed == nil {
 				passed = make([]*v1.AddTasksResponse_Result, len(a.Items))
@@ -211,7 +208,7 @@ func (e *Engine) markAdded(ctx context.Context, o *runner, items []partition.Add
 			items[i].Result = partition.AlreadyAdded
 		}
 		if err == nil && found != nil {
-			err = e.recallMerged(ctx, o.id.Sibling(n), items)
+			err = e.recallAnswers(ctx, o.id.Sibling(n), items)
 		}
 		return err
 	})

@@ -236,7 +236,7 @@ func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
 		}
 		if !undecided {
 			o.addsSeen(here)
-			if err := e.recallMerged(ctx, o.id, a.Items); err != nil {
+			if err := e.recallAnswers(ctx, o.id, a.Items); err != nil {
 				return err
 			}
 			if here > 0 && !wrote {

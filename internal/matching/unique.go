@@ -29,10 +29,10 @@ func ruleOf(s *v1.TaskSpec) *unique.Rule {
 	return &unique.Rule{UntilStarted: u.GetUntilStarted(), Window: u.GetWindow().AsDuration()}
 }
 
-// recallMerged gives repeated adds that a partition has merged the same answer as the first time. Their first tries
+// recallAnswers gives repeated adds the sequence numbers and originals that a partition gave their first tries, which
 // must be durable.
-func (e *Engine) recallMerged(ctx context.Context, id routing.Partition, items []partition.AddItem) error {
-	repeated := func(it partition.AddItem) bool { return it.Result == partition.AlreadyAdded && it.Rule != nil }
+func (e *Engine) recallAnswers(ctx context.Context, id routing.Partition, items []partition.AddItem) error {
+	repeated := func(it partition.AddItem) bool { return it.Result == partition.AlreadyAdded && it.Ties != nil }
 	if !slices.ContainsFunc(items, repeated) {
 		return nil
 	}
@@ -45,9 +45,11 @@ func (e *Engine) recallMerged(ctx context.Context, id routing.Partition, items [
 		}
 		return found, err
 	})
-	for i := range found {
-		if found[i].Ending == rows.EndingMerged {
-			items[i].Into = &found[i].Into
+	for i, row := range found {
+		if row.Ending == rows.EndingMerged {
+			items[i].Into = &rows.Original{ID: row.Into, Sequence: row.Sequence}
+		} else if row.Sequence != 0 {
+			items[i].Ties.Sequence = row.Sequence
 		}
 	}
 	return err

@@ -59,6 +59,25 @@ func TestUnique_aRepeatedAddGetsTheSameAnswer_whereverItsKeyLives(t *testing.T) 
 	require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, repeat().GetState())
 }
 
+func TestUnique_aWindowAnswersWithTheFirstIDAndSequence_afterTheTaskIsCompleted(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	tasks := tasksOfKeys("group", "group", "another group")
+	for _, task := range tasks {
+		task.Unique = &v1.Unique{Value: "v", Window: durationpb.New(time.Hour)}
+	}
+	first := f.add("q", tasks[0])[0]
+	require.NotZero(t, first.GetSequence())
+	require.Equal(t, []string{""}, f.complete("q", f.poll("q", 1, time.Minute, time.Hour)...))
+	f.unloadAll("q", 1)
+	results := f.add("q", tasks...)
+	for i, r := range results[:2] {
+		require.Equal(t, i == 1, r.GetMerged())
+		require.Equal(t, first.GetId(), r.GetId())
+		require.Equal(t, first.GetSequence(), r.GetSequence())
+	}
+	require.False(t, results[2].GetMerged())
+}
+
 func TestUnique_aDebounceBeyondTheTimeToLiveIsRefused(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	task := uniqueSpec("x", v1.Unique_MODE_DEBOUNCE)

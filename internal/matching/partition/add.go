@@ -168,7 +168,7 @@ func (c *Partition) addOne(it *AddItem) {
 	stored := b.PutBody(loc, c.m.UID, seq, it.Body)
 	rows.SetBodyAddedAt(stored, it.AddedAt)
 	rows.SetBodyAddedAt(it.Body, it.AddedAt) // this copy goes to the worker
-	b.PutID(c.m.UID, it.ID, &rows.IDRow{Seq: seq, AddedAt: it.AddedAt, Loc: loc})
+	b.PutID(c.m.UID, it.ID, &rows.IDRow{Seq: seq, AddedAt: it.AddedAt, Loc: loc, Sequence: it.Ties.GetSequence()})
 	c.ids.add(it.ID, it.AddedAt)
 	if at := rows.BodyExpiresAt(it.Body); at != 0 {
 		c.expires(b, at, it.ID, seq)

@@ -33,6 +33,7 @@ func (c *Partition) dueAt() int64 {
 	at := c.errandsDueAt()
 	at = min(at, c.delaysDueAt())
 	at = min(at, c.crons.dueAt())
+	at = min(at, c.lapsesDueAt())
 	return at
 }
 

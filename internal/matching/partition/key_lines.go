@@ -209,7 +209,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	priority, fairKey, weight := rows.BodyShare(t.Body)
 	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, fairKey, weight)}
 	c.rewriteBody(b, t.Seq, t.Body, t.Loc, loc)
-	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc})
+	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Ties.Sequence})
 	c.m.Count(priority, 1)
 	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: t.Body, batch: b.number}, fairKey, weight)
 	return true

@@ -230,6 +230,6 @@ func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location,
 	b.ended = binary.BigEndian.AppendUint64(b.ended, seq)
 	// An id without a body stands for a completed task, so the most frequent ending needs no write here.
 	if how != rows.EndingNone {
-		b.PutID(c.m.UID, id, &rows.IDRow{Seq: seq, AddedAt: addedAt, Loc: loc, Ending: how})
+		b.PutID(c.m.UID, id, &rows.IDRow{Seq: seq, AddedAt: addedAt, Loc: loc, Ending: how, Sequence: t.ties.GetSequence()})
 	}
 }

@@ -43,7 +43,7 @@ func (c *Partition) merge(it *AddItem) (merged, sure bool) {
 // rememberMerged keeps the id of a merged add like that of a task that has ended. Otherwise a repetition could put back
 // an older payload, or become a task of its own once the original is gone.
 func (c *Partition) rememberMerged(b *Batch, it *AddItem) {
-	row := rows.IDRow{Seq: c.m.NextSeq, AddedAt: c.stamp(it), Ending: rows.EndingMerged, Into: *it.Into}
+	row := rows.IDRow{Seq: c.m.NextSeq, AddedAt: c.stamp(it), Ending: rows.EndingMerged, Into: it.Into.ID, Sequence: it.Into.Sequence}
 	c.m.NextSeq++
 	b.PutID(c.m.UID, it.ID, &row)
 	c.ids.add(it.ID, row.AddedAt)

@@ -114,6 +114,18 @@ func (c *Partition) waitsForValues(ev any) bool {
 // lapsesDue reports whether lapses call for a round. A closing partition leaves them to the next owner.
 func (c *Partition) lapsesDue() bool { return c.unique.lapses.Next <= c.time() && !c.closing }
 
+// lapsesDueAt returns the time of the first lapse by the wall clock, or rows.Never.
+func (c *Partition) lapsesDueAt() int64 {
+	at := c.unique.lapses.Next
+	if r := c.unique.round; r != nil {
+		at = min(at, r.lapsesFrom)
+	}
+	if at == math.MaxInt64 {
+		return rows.Never
+	}
+	return at + c.drift
+}
+
 // mayHaveWindows reports whether a window may still be stored. Each has a lapse, which a round may be working on.
 func (c *Partition) mayHaveWindows() bool {
 	return c.unique.lapses.Next != math.MaxInt64 || c.unique.round != nil

@@ -69,6 +69,7 @@ func TestUnique_closedWindowsAndMergedIDsLeaveNoRows(t *testing.T) {
 	store := r.Queue.Store
 	require.EqualValues(t, values, store.Count(rows.SpaceClaims, r.UID))
 	r.Crash(0)
+	require.Equal(t, r.Wall()+int64(time.Minute+time.Second), r.DueAt(), "it is loaded for the sweep")
 	r.pass(time.Minute + time.Second)
 	require.Zero(t, store.Count(rows.SpaceClaims, r.UID)+store.Count(rows.SpaceLapses, r.UID))
 	r.pass(11 * time.Minute)
@@ -140,6 +141,9 @@ func raceForValues(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	upTo := func(ms int) time.Duration { return time.Duration(rng.IntN(ms*1000)) * time.Microsecond }
 	settings := partition.Settings{LeaseTime: time.Second, MaxAttempts: 100, Retry: rows.RetryPolicy{Initial: time.Millisecond, Max: time.Millisecond, Multiplier: 1}}
+	if settings.Ordered = seed%3 == 1; seed%3 == 2 {
+		settings.KeyLimits.Default = ptr(int32(2))
+	}
 	q := partitiontest.New(partitiontest.Options{Seed: seed, Settings: settings,
 		Limits: partition.Limits{WindowTasks: 4, ScheduleWindow: 4, RecentIDs: 32, BatchBytes: 1 << (4 * rng.IntN(5))}})
 	q.Begin = func(w *partitiontest.Work) {

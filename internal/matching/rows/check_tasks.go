@@ -92,7 +92,7 @@ func (c *checker) body(key, value []byte) {
 		c.setAside(t, seq, "the task's state is missing or damaged")
 	case !indexed:
 		c.report(fmt.Sprintf("task %v cannot be found by its id", t.ID), "rebuild the index")
-		c.set(SpaceIDs, AppendIDKey(nil, c.UID, t.ID), (&IDRow{Seq: seq, AddedAt: t.AddedAt, Loc: loc}).Append(nil))
+		c.set(SpaceIDs, AppendIDKey(nil, c.UID, t.ID), (&IDRow{Seq: seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Ties.GetSequence()}).Append(nil))
 	case t.Ties.GetKey() != "":
 		c.keyed(&t, loc, seq)
 	}

@@ -57,8 +57,6 @@ type Original struct {
 	Sequence uint64 // see Ties
 }
 
-const originalSize = 16 + 8
-
 func (o Original) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(append(b, o.ID[:]...), o.Sequence)
 }

@@ -77,7 +77,7 @@ func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err erro
 	row, ok, err := GetID(v, uid, id)
 	if err == nil && row.Ending == EndingMerged {
 		merged := row
-		id = merged.Into.ID
+		id = merged.Into
 		row, ok, err = GetID(v, uid, id)
 		// The original may have ended, and a later add may have its id now.
 		ok = ok && row.Seq < merged.Seq

@@ -3,6 +3,8 @@ package rows
 import (
 	"encoding/binary"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 // DedupWindow is how long after an add the task's id is remembered, in nanoseconds, even if the task has ended. An
@@ -35,10 +37,10 @@ type IDRow struct {
 	// Loc is where the body was put when the task was added. It may have been moved since; see GetBody.
 	Loc    Location
 	Ending Ending
-	Into   Original // for EndingMerged
+	// A repeated add gets these as its answer, even if the task has ended. Plain tasks store neither.
+	Sequence uint64         // see Ties
+	Into     routing.TaskID // for EndingMerged
 }
-
-const idRowSize = 1 + 8 + 8 + 1 + 1
 
 // Append appends the stored form of i.
 func (i *IDRow) Append(b []byte) []byte {
@@ -55,33 +57,31 @@ func (i *IDRow) Append(b []byte) []byte {
 		b = binary.BigEndian.AppendUint64(b, i.Loc.Pass)
 	}
 	if i.Ending == EndingMerged {
-		b = i.Into.append(b)
+		b = append(b, i.Into[:]...)
+	}
+	if i.Sequence != 0 {
+		b = binary.BigEndian.AppendUint64(b, i.Sequence)
 	}
 	return b
 }
 
 // Decode replaces i by the row b.
 func (i *IDRow) Decode(b []byte) error {
-	if i.Into = (Original{}); len(b) == idRowSize+originalSize && Ending(b[18]) == EndingMerged {
-		i.Into.read(&Reader{Rest: b[idRowSize:]})
-		b = b[:idRowSize]
-	}
-	switch {
-	case len(b) == idRowSize && b[0] == FormatV1:
-		i.Loc.Pass = 0
-	case len(b) == idRowSize+8 && b[0] == formatV2:
-		i.Loc.Pass = binary.BigEndian.Uint64(b[idRowSize:])
-	default:
+	r := Reader{Rest: b}
+	version := r.Byte()
+	*i = IDRow{Seq: r.U64(), AddedAt: int64(r.U64()), Loc: locationOf(r.Byte()), Ending: Ending(r.Byte())}
+	if version == formatV2 {
+		i.Loc.Pass = r.U64()
+	} else if version != FormatV1 {
 		return Corrupt("task id")
 	}
-	i.Seq = binary.BigEndian.Uint64(b[1:])
-	i.AddedAt = int64(binary.BigEndian.Uint64(b[9:]))
-	// locationOf knows only the byte and would reset the pass.
-	pass := i.Loc.Pass
-	i.Loc = locationOf(b[17])
-	i.Loc.Pass = pass
-	i.Ending = Ending(b[18])
-	return nil
+	if i.Ending == EndingMerged {
+		copy(i.Into[:], r.Bytes(16))
+	}
+	if len(r.Rest) > 0 {
+		i.Sequence = r.U64()
+	}
+	return r.end("task id")
 }
 
 // IDKnown reports whether an add with the id of row is a repetition of the add that wrote it. now is in unix
