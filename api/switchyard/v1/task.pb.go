@@ -230,7 +230,7 @@ const (
 	Unique_MODE_UNSPECIFIED Unique_Mode = 0
 	// The new task is dropped while the first one is queued or running.
 	Unique_MODE_KEEP_FIRST Unique_Mode = 1
-	// A task that has not started yet gets the new payload and headers, and keeps its place.
+	// A task that has not started yet gets the new kind, payload and headers, and keeps its place.
 	Unique_MODE_REPLACE Unique_Mode = 2
 	// Like MODE_REPLACE, and the task starts only after a quiet period.
 	Unique_MODE_DEBOUNCE Unique_Mode = 3
