@@ -113,6 +113,17 @@ func TestSchedules_fireIntoAPausedIdleQueueUntilItIsDeleted(t *testing.T) {
 	})
 }
 
+func TestSchedules_goOnWhenTheirTasksAreMerged(t *testing.T) {
+	withSchedule(t, 0, Options{}, func(f *fixture) {
+		unique := f.afterPeriods(0).GetSpec()
+		unique.Task.Unique = &v1.Unique{Value: "v"}
+		_, err := f.PutSchedule(f.ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "s", Spec: unique})
+		require.NoError(f, err)
+		require.EqualValues(f, 4, f.afterPeriods(4).GetFired())
+		require.EqualValues(f, 1, f.describe("q").GetCounts().GetReady())
+	})
+}
+
 func TestSchedules_waitForTheQuotaOfTheirNamespace(t *testing.T) {
 	var room atomic.Int64
 	withSchedule(t, 0, Options{AdmitTasks: func(context.Context, string, []int64) int { return int(room.Load()) }}, func(f *fixture) {
