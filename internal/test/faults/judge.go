@@ -89,7 +89,7 @@ func (r *run) judge(res *result) {
 		records = append(records, left...)
 		res.report = history.Check(records, r.rules())
 	}
-	res.report.Violations = append(res.report.Violations, kept...)
+	res.report.Violations = slices.Concat(res.report.Violations, kept, r.violations)
 	if res.report.Acknowledged < leastTasks {
 		r.fault("only %d tasks were acknowledged, which proves little", res.report.Acknowledged)
 	}

@@ -43,6 +43,9 @@ type run struct {
 	heals []func()       // see atEnd
 	exits []func() error // see atExit
 	wrong []string
+
+	// violations are those in the histories that a scenario keeps by itself.
+	violations []history.Violation
 }
 
 // Times of a run.

@@ -25,9 +25,13 @@ import (
 
 // setQueue gives a queue its partitions, and makes it when it is not there.
 func (r *run) setQueue(name string, partitions int32) {
+	r.putQueue(name, &v1.QueueConfig{LeaseTime: durationpb.New(leaseTime), Partitions: partitions})
+}
+
+// putQueue creates a queue or, if it exists, changes only its partitions.
+func (r *run) putQueue(name string, config *v1.QueueConfig) {
 	err := r.eventually(waitLimit, func() error {
 		return r.askQueues(r.ctx, func(ctx context.Context, q v1.QueueServiceClient) error {
-			config := &v1.QueueConfig{LeaseTime: durationpb.New(leaseTime), Partitions: partitions}
 			_, err := q.CreateQueue(ctx, &v1.CreateQueueRequest{Queue: name, Config: config})
 			if status.Code(err) == codes.AlreadyExists {
 				_, err = q.UpdateQueue(ctx, &v1.UpdateQueueRequest{Queue: name, Config: config, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"partitions"}}})
@@ -36,7 +40,7 @@ func (r *run) setQueue(name string, partitions int32) {
 		})
 	})
 	if err != nil {
-		r.fault("queue %s with %d partitions: %v", name, partitions, err)
+		r.fault("queue %s with %d partitions: %v", name, config.Partitions, err)
 	}
 }
 

@@ -1,0 +1,341 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/history"
+	"github.com/switchyard-dev/switchyard/internal/test/recorded"
+)
+
+// tiedQueue is a queue of the scenario "ties", with a history of its own.
+type tiedQueue struct {
+	name     string
+	config   *v1.QueueConfig
+	recorder *history.Recorder
+	// added and ended count what clients have tried, which is exact enough to pace them.
+	added, ended atomic.Int64
+}
+
+// tied is a run in which tasks relate to each other in every way.
+type tied struct {
+	*run
+	// limited has concurrency limits, and its dead tasks move to letters. joined has the tasks that wait for those of
+	// limited, and those of the schedules.
+	letters, limited, ordered, unique, joined *tiedQueue
+	queues                                    []*tiedQueue
+	fires                                     []history.Fire
+
+	adding, working    atomic.Bool
+	producers, workers sync.WaitGroup
+}
+
+// The scenario is paced by its progress, so that a slow machine neither tests less nor is left with a long backlog.
+const (
+	leastPerKill = 2 // tasks that each queue must deliver
+	mostWaiting  = 60
+	tasksPerName = 30
+)
+
+func ties(r *run) {
+	t := &tied{run: r}
+	t.letters = t.create("letters", &v1.QueueConfig{})
+	t.limited = t.create("limited", &v1.QueueConfig{Concurrency: proto.Int32(12), KeyConcurrency: proto.Int32(2), DeadLetterQueue: t.letters.name})
+	t.ordered = t.create("ordered", &v1.QueueConfig{Ordered: true, SkipDead: true})
+	t.unique = t.create("unique", &v1.QueueConfig{KeyConcurrency: proto.Int32(2)})
+	t.joined = t.create("joined", &v1.QueueConfig{KeyConcurrency: proto.Int32(1)})
+	t.startClients()
+
+	for i, partitions := range []int32{4, 16, 2} {
+		t.schedule(fmt.Sprint("step-", i))
+		// The first kill of a step falls among the changes, and the second among the moves of keys.
+		var changes sync.WaitGroup
+		for _, q := range t.queues {
+			changes.Go(func() { r.setQueue(q.name, partitions) })
+		}
+		t.killOne()
+		changes.Wait()
+		r.say("%d partitions", partitions)
+		t.killOne()
+	}
+	for r.more() {
+		t.killOne()
+	}
+
+	t.adding.Store(false)
+	t.producers.Wait()
+	// Dead letters and fires are in no queue while they travel, so only the histories tell when all have arrived.
+	err := r.eventually(waitLimit, t.empty)
+	if err == nil {
+		err = r.eventually(waitLimit, t.arrived)
+	}
+	if err != nil {
+		r.fault("%v", err)
+	}
+	t.working.Store(false)
+	t.workers.Wait()
+	t.judge()
+}
+
+func (t *tied) create(name string, config *v1.QueueConfig) *tiedQueue {
+	config.Partitions = 4
+	t.putQueue(name, config)
+	q := &tiedQueue{name: name, config: config, recorder: history.NewRecorder()}
+	t.queues = append(t.queues, q)
+	return q
+}
+
+// schedule puts a schedule that fires every second for a while, and makes up for all that it misses.
+func (t *tied) schedule(name string) {
+	const fires = 10
+	first := time.Now().Truncate(time.Second).Add(time.Second)
+	spec := &v1.ScheduleSpec{
+		Every: durationpb.New(time.Second), StartAt: timestamppb.New(first), EndAt: timestamppb.New(first.Add((fires - 1) * time.Second)),
+		Missed: v1.ScheduleSpec_MISSED_ALL, Task: &v1.TaskSpec{Kind: "tick", Key: name, MaxAttempts: 1000},
+	}
+	var put *v1.PutScheduleResponse
+	err := t.eventually(waitLimit, func() error {
+		return t.ask(t.ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+			put, err = v1.NewScheduleServiceClient(conn).PutSchedule(ctx, &v1.PutScheduleRequest{Queue: t.joined.name, Name: name, Spec: spec})
+			return err
+		})
+	})
+	if err != nil {
+		t.fault("schedule %s: %v", name, err)
+		return
+	}
+	for i := range time.Duration(fires) {
+		// A schedule owes nothing for the time before it was stored.
+		if at := first.Add(i * time.Second); at.After(put.GetSchedule().GetCreatedAt().AsTime()) {
+			t.fires = append(t.fires, history.Fire{Schedule: name, At: at.UnixNano()})
+		}
+	}
+}
+
+// killOne kills a node, starts it again, and waits until tasks flow through all queues.
+func (t *tied) killOne() {
+	n := t.masterOr(0.5)
+	t.say("kill %s", n.name)
+	n.kill()
+	recorded.Pause(t.ctx, time.Duration(t.rnd.IntN(1500))*time.Millisecond)
+	t.start(n)
+	before := map[*tiedQueue]int64{}
+	for _, q := range t.queues {
+		before[q] = q.ended.Load()
+	}
+	err := t.eventually(waitLimit, func() error {
+		for _, q := range t.queues {
+			if q.ended.Load() < before[q]+leastPerKill {
+				return fmt.Errorf("queue %s is stuck", q.name)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.fault("%v", err)
+	}
+}
+
+func (t *tied) startClients() {
+	t.adding.Store(true)
+	t.working.Store(true)
+	for i := range 4 {
+		connect := func(q *tiedQueue, role string) *client {
+			// An add with dependencies takes several writes in a row, for which callTime is too short on a busy machine.
+			return newClient(t.fork(), q.recorder, t.nodes, q.name, fmt.Sprint(role, " ", i), waitLimit/2)
+		}
+		for _, q := range t.queues {
+			c := connect(q, "worker")
+			for _, n := range c.nodes {
+				n.TasksPerKey = i
+			}
+			t.workers.Go(func() { t.work(q, c) })
+		}
+		ordered, unique := connect(t.ordered, "producer"), connect(t.unique, "producer")
+		limited, joined := connect(t.limited, "producer"), connect(t.joined, "producer")
+		t.produce(t.ordered, 4, func() { t.add(ordered, t.keyed(ordered.rnd, 4)...) })
+		// Merging keeps this queue short, so its tasks are not counted.
+		t.produce(t.unique, 0, func() { t.add(unique, t.uniqueTask(unique.rnd), t.uniqueTask(unique.rnd), t.uniqueTask(unique.rnd)) })
+		// Adds without dependencies are faster, and keep the queue at its limits.
+		filler := connect(t.limited, "filler")
+		t.produce(t.limited, 3, func() { t.add(filler, t.keyed(filler.rnd, 3)...) })
+		t.produce(t.limited, 4, func() { t.fanOut(limited, joined) })
+	}
+}
+
+// produce keeps calling add, which adds n tasks to q.
+func (t *tied) produce(q *tiedQueue, n int64, add func()) {
+	rnd := t.fork()
+	t.producers.Go(func() {
+		for t.adding.Load() && recorded.Pause(t.ctx, time.Duration(rnd.IntN(1500))*time.Millisecond) {
+			if q.added.Load()-q.ended.Load() < mostWaiting {
+				q.added.Add(n)
+				add()
+			}
+		}
+	})
+}
+
+// add never gives up, because other tasks are going to wait for these.
+func (t *tied) add(c *client, tasks ...*v1.TaskSpec) {
+	for len(tasks) > 0 && t.ctx.Err() == nil {
+		tasks = c.add(t.ctx, tasks...)
+	}
+}
+
+// someName returns one of n names, of which one is replaced now and then. So some keys are busy while the
+// partitions change, and others start afterwards.
+func (t *tied) someName(rnd *rand.Rand, n int) string {
+	return fmt.Sprint(int(t.ordered.added.Load()/tasksPerName) + rnd.IntN(n))
+}
+
+// keyed makes n tasks with one key, some of them delayed.
+func (t *tied) keyed(rnd *rand.Rand, n int) (tasks []*v1.TaskSpec) {
+	key := t.someName(rnd, 10)
+	for range n {
+		task := t.load.newTask(rnd)
+		task.Key, task.Priority = key, rnd.Int32N(6)
+		tasks = append(tasks, task)
+	}
+	return tasks
+}
+
+func (t *tied) uniqueTask(rnd *rand.Rand) *v1.TaskSpec {
+	modes := []*v1.Unique{
+		{Value: "first"},
+		{Value: "window", Window: durationpb.New(4 * time.Second)},
+		{Value: "replace", Mode: v1.Unique_MODE_REPLACE},
+		{Value: "debounce", Mode: v1.Unique_MODE_DEBOUNCE, Debounce: durationpb.New(time.Second)},
+		{Value: "again", Mode: v1.Unique_MODE_RUN_AGAIN},
+	}
+	task := t.load.newTask(rnd)
+	task.Unique = modes[rnd.IntN(len(modes))]
+	// The home of a task follows from its key if it has one, and otherwise from its value.
+	if name := t.someName(rnd, 4); rnd.IntN(2) == 0 {
+		task.Key = name
+	} else {
+		task.Unique.Value += name
+	}
+	return task
+}
+
+// fanOut adds some tasks to one queue, and to another a task that waits for them, by name or as a batch.
+func (t *tied) fanOut(limited, joined *client) {
+	rnd := limited.rnd
+	parts, last := append(t.keyed(rnd, 3), t.load.newTask(rnd)), t.keyed(rnd, 1)[0]
+	last.IgnoreFailedDependencies = rnd.IntN(2) == 0
+	ref := func(q *tiedQueue, task *v1.TaskSpec) *v1.TaskRef {
+		return &v1.TaskRef{Queue: q.name, Id: task.Id, Key: []string{"", task.Key}[rnd.IntN(2)]}
+	}
+	if rnd.IntN(2) == 0 {
+		for _, part := range parts {
+			last.After = append(last.After, ref(t.limited, part))
+		}
+		t.add(limited, parts...)
+		t.add(joined, last)
+		return
+	}
+	for _, part := range parts {
+		last.BatchSize++
+		part.Batch = ref(t.joined, last)
+	}
+	t.add(joined, last)
+	t.add(limited, parts...)
+}
+
+func (t *tied) work(q *tiedQueue, c *client) {
+	for t.working.Load() && t.ctx.Err() == nil {
+		tasks := c.poll(t.ctx, 6, time.Second)
+		// Only leases that last for a while can be seen to overlap.
+		recorded.Pause(t.ctx, time.Duration(20+c.rnd.IntN(100))*time.Millisecond)
+		work := recorded.Work{Complete: tasks}
+		if t.adding.Load() {
+			work = recorded.Plan(c.rnd, tasks)
+		}
+		if q == t.limited && c.rnd.IntN(5) == 0 {
+			work = recorded.Work{Dead: tasks} // for enough dead letters
+		}
+		c.complete(t.ctx, append(work.Complete, work.Extend...)...)
+		c.fail(t.ctx, work.Fail, false)
+		c.fail(t.ctx, work.Dead, true)
+		_, _ = c.node().Release(t.ctx, work.Release) // errors are in the history
+		q.ended.Add(int64(len(work.Complete) + len(work.Extend) + len(work.Dead)))
+	}
+}
+
+func (t *tied) asker(q *tiedQueue) *recorded.Client {
+	return recorded.New(t.nodes[0].conn, q.recorder, q.name, "asker")
+}
+
+// empty returns an error while a queue has tasks that are not dead.
+func (t *tied) empty() error {
+	for _, q := range t.queues {
+		n, err := t.asker(q).Counts(t.ctx)
+		if err != nil || n.GetReady()+n.GetDelayed()+n.GetLeased()+n.GetHeld() > 0 {
+			return fmt.Errorf("queue %s counts %v, error %v", q.name, n, err)
+		}
+	}
+	return nil
+}
+
+// arrived returns an error while a task is missing.
+func (t *tied) arrived() error {
+	for _, q := range t.queues {
+		// The dead tasks of limited must not stay there.
+		if q != t.limited {
+			if _, err := t.asker(q).RecordDead(t.ctx); err != nil {
+				return err
+			}
+		}
+		report, _ := t.check(q)
+		if missing := (&result{report: report}).count(lost...); missing > 0 {
+			return fmt.Errorf("queue %s lacks %d tasks", q.name, missing)
+		}
+	}
+	return nil
+}
+
+func (t *tied) check(q *tiedQueue) (history.Report, []history.Record) {
+	rules, records := t.rules(), q.recorder.Records()
+	rules.Concurrency, rules.KeyConcurrency = int(q.config.GetConcurrency()), int(q.config.GetKeyConcurrency())
+	rules.Ordered, rules.SkipDead = q.config.Ordered, q.config.SkipDead
+	switch q {
+	case t.limited:
+		records, _ = history.DeadLetters(records, t.letters.recorder.Records())
+	case t.letters:
+		_, records = history.DeadLetters(t.limited.recorder.Records(), records)
+	case t.joined:
+		rules.Others, rules.Fires = t.limited.recorder.Records(), t.fires
+	}
+	return history.Check(records, rules), records
+}
+
+func (t *tied) judge() {
+	for _, q := range t.queues {
+		if _, err := t.asker(q).RecordDead(t.ctx); err != nil {
+			t.fault("listing the dead tasks of %s: %v", q.name, err)
+		}
+		report, records := t.check(q)
+		t.say("%s: %d times at a limit, %d merged, %d deliveries of dependents; %v", q.name, report.AtLimit, report.Merged, report.Dependent, report)
+		if q == t.limited && report.AtLimit == 0 || q == t.unique && report.Merged == 0 || q == t.joined && report.Dependent == 0 {
+			t.fault("queue %s has not used its feature, so the run proves little", q.name)
+		}
+		t.violations = append(t.violations, report.Violations...)
+		if err := writeHistory(filepath.Join(t.dir, q.name+".jsonl"), records); err != nil {
+			t.say("%v", err)
+		}
+	}
+}
