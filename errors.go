@@ -28,6 +28,8 @@ var (
 	ErrTaskCancelled        = sentinel(reason.TaskCancelled, "the task was cancelled")
 	ErrTaskExpired          = sentinel(reason.TaskExpired, "the task has expired")
 	ErrTaskMoved            = sentinel(reason.TaskMoved, "the task was moved to another queue")
+	ErrBatchClosed          = sentinel(reason.BatchClosed, "the batch has all its members, has another size, or is over")
+	ErrTooManyDependents    = sentinel(reason.TooManyDependents, "too many tasks wait for those of one partition")
 	ErrTaskDead             = sentinel(reason.TaskDead, "the task is dead")
 	ErrPayloadTooLarge      = sentinel(reason.PayloadTooLarge, "the payload is too large")
 	ErrDiskFull             = sentinel(reason.DiskFull, "the disks of the store are nearly full")

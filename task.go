@@ -63,7 +63,7 @@ type Task struct {
 	// 1000, and they must have been added before. See Refs.
 	After []TaskRef
 	// BatchSize makes this the final task of a batch: it is held until so many
-	// members are completed. Add it before them. See also OpenBatch.
+	// members are completed. Add it before them. See also Client.NewBatch.
 	BatchSize int
 	// Batch makes the task a member of the batch with this final task.
 	Batch TaskRef

@@ -97,6 +97,7 @@ func New(o Options) (*Conn, error) {
 		v1.TaskService_ReleaseTasks_FullMethodName:  invoke(c.front.ReleaseTasks),
 		v1.TaskService_GetTask_FullMethodName:       invoke(c.front.GetTask),
 		v1.TaskService_CancelTask_FullMethodName:    invoke(c.front.CancelTask),
+		v1.TaskService_CloseBatch_FullMethodName:    invoke(c.front.CloseBatch),
 		v1.CallService_Call_FullMethodName:          invoke(c.front.Call),
 		v1.CallService_PollCalls_FullMethodName:     invoke(c.front.PollCalls),
 		v1.CallService_AnswerCalls_FullMethodName:   invoke(c.front.AnswerCalls),

@@ -12,6 +12,7 @@ http:
     - {selector: switchyard.v1.TaskService.ReleaseTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:release", body: "*"}
     - {selector: switchyard.v1.TaskService.GetTask, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}"}
     - {selector: switchyard.v1.TaskService.CancelTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:cancel", body: "*"}
+    - {selector: switchyard.v1.TaskService.CloseBatch, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:closeBatch", body: "*"}
     - {selector: switchyard.v1.CallService.Call, post: "/v1/namespaces/{namespace}/queues/{queue}:call", body: "*"}
     - {selector: switchyard.v1.CallService.PollCalls, post: "/v1/namespaces/{namespace}/queues/{queue}/calls:poll", body: "*"}
     - {selector: switchyard.v1.CallService.AnswerCalls, post: "/v1/namespaces/{namespace}/queues/{queue}/calls:answer", body: "*"}

@@ -47,6 +47,10 @@ const (
 	TaskExpired = "TASK_EXPIRED"
 	// TaskMoved: the task was moved to another queue.
 	TaskMoved = "TASK_MOVED"
+	// BatchClosed: the batch has all its members, has another size, or is over.
+	BatchClosed = "BATCH_CLOSED"
+	// TooManyDependents: too many tasks wait for those of one partition.
+	TooManyDependents = "TOO_MANY_DEPENDENTS"
 	// TaskDead: the task has failed permanently.
 	TaskDead = "TASK_DEAD"
 	// LeaseLost: the lease has expired, or the token belongs to an earlier
@@ -231,6 +235,8 @@ var table = []struct {
 	{TaskCancelled, codes.FailedPrecondition},
 	{TaskExpired, codes.FailedPrecondition},
 	{TaskMoved, codes.FailedPrecondition},
+	{BatchClosed, codes.FailedPrecondition},
+	{TooManyDependents, codes.FailedPrecondition},
 	{TaskDead, codes.FailedPrecondition},
 	{LeaseLost, codes.FailedPrecondition},
 	{InvalidLeaseToken, codes.InvalidArgument},

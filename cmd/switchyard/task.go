@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,7 +21,7 @@ func newTaskCommand(a *app) *cobra.Command {
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
 	asGroup(c)
-	c.AddCommand(newTaskGetCommand(a), newTaskCancelCommand(a))
+	c.AddCommand(newTaskGetCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 	return c
 }
 
@@ -146,6 +147,37 @@ the worker learns of the cancellation when it reports its result.`,
 					return a.printJSON(map[string]string{"id": args[1], "was": stateName(resp.GetState())})
 				}
 				_, err = fmt.Fprintf(a.stdout, "cancelled task %s, which was %s\n", args[1], stateName(resp.GetState()))
+				return err
+			})
+		},
+	}
+	keyFlag(c, &key)
+	return c
+}
+
+func newCloseBatchCommand(a *app) *cobra.Command {
+	var key string
+	c := &cobra.Command{
+		Use:   "close-batch QUEUE ID SIZE",
+		Short: "Set the size of an open batch",
+		Long: `Set the number of members of a batch whose final task was added with
+--members open. The task runs when so many members are completed.`,
+		Example: "  switchyard task close-batch reports 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 5000",
+		Args:    exactArgs("QUEUE", "ID", "SIZE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			size, err := strconv.Atoi(args[2])
+			if err != nil {
+				return usagef("SIZE is %q; it must be the number of members", args[2])
+			}
+			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
+				_, err := conn.tasks.CloseBatch(ctx, &v1.CloseBatchRequest{Namespace: a.namespace, Queue: args[0], Id: args[1], Key: key, Size: int64(size)})
+				if err != nil {
+					return err
+				}
+				if a.json() {
+					return a.printJSON(map[string]any{"id": args[1], "size": size})
+				}
+				_, err = fmt.Fprintf(a.stdout, "closed the batch of task %s with %s\n", args[1], plural(size, "member"))
 				return err
 			})
 		},

@@ -35,6 +35,7 @@ var Needs = map[string]Need{
 	v1.TaskService_ReleaseTasks_FullMethodName:  {Work, ToQueue},
 	v1.TaskService_GetTask_FullMethodName:       {Read, ToQueue},
 	v1.TaskService_CancelTask_FullMethodName:    {Manage, ToQueue},
+	v1.TaskService_CloseBatch_FullMethodName:    {Add, ToQueue},
 
 	v1.CallService_Call_FullMethodName:        {Add, ToQueue},
 	v1.CallService_PollCalls_FullMethodName:   {Work, ToQueue},

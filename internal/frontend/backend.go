@@ -24,6 +24,7 @@ type Backend interface {
 	ReleaseTasks(context.Context, *v1.ReleaseTasksRequest) (*v1.ReleaseTasksResponse, error)
 	GetTask(context.Context, *v1.GetTaskRequest) (*v1.GetTaskResponse, error)
 	CancelTask(context.Context, *v1.CancelTaskRequest) (*v1.CancelTaskResponse, error)
+	CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error)
 
 	Call(context.Context, *v1.CallRequest) (*v1.CallResponse, error)
 	PollCalls(context.Context, *v1.PollCallsRequest) (*v1.PollCallsResponse, error)

@@ -14,6 +14,7 @@ const (
 	mAnswerCalls
 	mGetTask
 	mCancelTask
+	mCloseBatch
 	mCreateQueue
 	mUpdateQueue
 	mDeleteQueue
@@ -43,7 +44,7 @@ const (
 
 var methodNames = [methodCount]string{
 	"AddTasks", "PollTasks", "CompleteTasks", "FailTasks", "ExtendLeases", "ReleaseTasks",
-	"PollCalls", "AnswerCalls", "GetTask", "CancelTask",
+	"PollCalls", "AnswerCalls", "GetTask", "CancelTask", "CloseBatch",
 	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
 	"PutSchedule", "GetSchedule", "ListSchedules", "PauseSchedule", "ResumeSchedule", "RunSchedule", "DeleteSchedule",

@@ -297,6 +297,16 @@ func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*
 	})
 }
 
+// CloseBatch implements v1.TaskServiceServer.
+func (f *Frontend) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
+	return serve(ctx, f, mCloseBatch, req, f.backend.CloseBatch, func() error {
+		if req.Size < 0 {
+			return invalid(reason.InvalidDependency, "size", "size is %d; it must be the number of members", req.Size)
+		}
+		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkID("id", &req.Id), checkKey("key", req.Key))
+	})
+}
+
 // batch checks what all batches have in common and records the size.
 func (f *Frontend) batch(c *call, namespace *string, queue, field string, n int) error {
 	if err := f.limits.Load().address(namespace, queue); err != nil {

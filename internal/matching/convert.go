@@ -65,7 +65,7 @@ func bodySize(t *v1.TaskSpec) int {
 	if t.GetMaxAttempts() != 0 || t.GetLeaseTime() != nil || t.GetRetry() != nil {
 		n += 56
 	}
-	if tied := len(t.GetKey()) + len(t.GetUnique().GetValue()); tied > 0 {
+	if tied := len(t.GetKey()) + len(t.GetUnique().GetValue()); tied > 0 || waits(t) {
 		n += 16 + tied
 	}
 	for k, v := range t.GetHeaders() {
@@ -118,11 +118,15 @@ func specBody(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *
 // tiesOf returns what connects a task with others, or nil for a plain task.
 func tiesOf(s *v1.TaskSpec) *rows.Ties {
 	key, value := s.GetKey(), s.GetUnique().GetValue()
-	if key == "" && s.GetUnique() == nil {
+	if key == "" && s.GetUnique() == nil && !waits(s) {
 		return nil
 	}
 	// The frontend refuses longer ones.
-	return &rows.Ties{Key: key[:min(len(key), rows.MaxKey)], Unique: value[:min(len(value), rows.MaxKey)]}
+	t := &rows.Ties{Key: key[:min(len(key), rows.MaxKey)], Unique: value[:min(len(value), rows.MaxKey)]}
+	if waits(s) {
+		t.Flags = rows.TieWaits
+	}
+	return t
 }
 
 // holdReasonProto returns the first gate that a held task has yet to pass.

@@ -40,6 +40,8 @@ func (o *runner) startErrand(errand partition.Errand) {
 		next = o.sweepReceipts
 	case partition.MoveDead:
 		next = o.moveDead
+	case partition.FollowUp:
+		next = o.followUp
 	}
 	o.engine.background(func(context.Context) { o.runErrand(o.offers, errand, next) })
 }

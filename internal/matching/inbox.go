@@ -150,6 +150,8 @@ func (e *Engine) receive(ctx context.Context, o *runner, req *v1.DeliverMessages
 	switch all[0].Kind {
 	case rows.MessageAdd, rows.MessageMove, rows.MessageReturn:
 		return e.receiveTasks(ctx, o, req.GetPlacement(), all)
+	case rows.MessageNote:
+		return nil, o.receiveNotes(ctx, all)
 	}
 	return nil, rows.Corrupt("kind of message")
 }

@@ -39,6 +39,8 @@ var statNames = [partition.NumStats]string{
 	partition.StatMerged:    "merged",
 	partition.StatHeldByKey: "held_by_key",
 	partition.StatMoved:     "moved",
+
+	partition.StatDependenciesMet: "dependencies_met", partition.StatDependencyFailed: "dependency_failed",
 }
 
 func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {

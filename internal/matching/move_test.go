@@ -28,6 +28,8 @@ type mailRig struct {
 	refuse     atomic.Pointer[func(*v1.DeliverMessagesRequest) bool]
 	loseAnswer atomic.Bool
 	engine     atomic.Pointer[Engine]
+	// linked, if set, runs once, before the answer to a call of LinkTasks.
+	linked atomic.Pointer[func()]
 }
 
 type mailPeer struct {
@@ -47,6 +49,13 @@ func (p mailPeer) DeliverMessages(ctx context.Context, req *v1.DeliverMessagesRe
 		return nil, errCut
 	}
 	return resp, err
+}
+
+func (p mailPeer) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.LinkTasksResponse, error) {
+	if then := p.rig.linked.Swap(nil); then != nil {
+		defer (*then)()
+	}
+	return p.Engine.LinkTasks(ctx, req)
 }
 
 func (r *mailRig) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {

@@ -158,6 +158,8 @@ func (e *Engine) dropRows(ctx context.Context, id routing.Partition, uid, rangeI
 				return 1, err
 			}
 		}
+	} else if err := e.sendLastNotes(ctx, id); err != nil {
+		return 0, err
 	}
 	var b rows.Batch
 	b.Begin(id.Hash(), uid, rangeID, id.Key())

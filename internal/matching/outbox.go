@@ -231,8 +231,6 @@ func (c *courier) turnBack(_ context.Context, page []rows.Message) error {
 		case m.Kind == rows.MessageMove:
 			m.Kind, to = rows.MessageReturn, rows.TaskLane(c.id.Queue)
 			c.engine.metrics.messages.WithLabelValues("returned").Inc()
-		case m.Kind == rows.MessageQuestion:
-			m.Kind, to = rows.MessageUnanswered, rows.NoteLane(c.id.Queue, c.id.Number)
 		default:
 			c.discard(u, m, "the queue does not exist")
 			continue

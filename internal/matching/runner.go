@@ -71,6 +71,7 @@ type runner struct {
 	leased       atomic.Bool  // there are leases
 	dueAt        atomic.Int64 // see Partition.DueAt; 0 until the first turn
 	inbox        inbox
+	links        linker
 	backlog      atomic.Int64 // tasks that are ready
 	added        atomic.Int64 // tasks taken since the partition was loaded
 	polledAt     atomic.Int64 // when a poll last came or went; monotonic clock

@@ -63,6 +63,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	if err := e.encodeItems(a, req.GetTasks(), now, ttl); err != nil {
 		return nil, err
 	}
+	if err := readNeeds(a, req); err != nil {
+		return nil, err
+	}
 	op := opWrite
 	if preq.GetPlacement() != 0 && slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return homeKey(&it) != "" }) {
 		op = opGuest
@@ -115,6 +118,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		}
 		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
 		r.AlreadyAdded = a.Items[i].Result == partition.AlreadyAdded && !a.Items[i].Tried
+		if a.Items[i].Result == partition.Unlinked {
+			r.Error = reason.Item(queues.LinkError(a.Items[i].Linking.Links.Refusal))
+		}
 		if a.Items[i].Result == partition.Elsewhere {
 			r = passed[i]
 			r.AlreadyAdded = r.GetAlreadyAdded() && !a.Items[i].Tried
@@ -226,6 +232,11 @@ func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
 		if err := o.do(ctx, a); err != nil {
 			return err
 		}
+		if a.WantsLinks() {
+			if err := e.addLinked(ctx, o, a); err != nil {
+				return err
+			}
+		}
 		undecided, wrote, here := false, false, 0
 		for i := range a.Items {
 			wrote = wrote || a.Items[i].Tried
@@ -278,15 +289,19 @@ func (e *Engine) lookUpIDs(ctx context.Context, o *runner, a *partition.Add) err
 	return nil
 }
 
-// unknownTask reports whether a partition that is not in memory does not know a task. Whoever looks for a task may have to
+// unknownTask reports whether a partition that is not in memory knows none of some tasks. Whoever looks for a task may have to
 // ask all partitions of a queue, and loading them for that would cost a write each.
-func (e *Engine) unknownTask(ctx context.Context, at routing.Partition, id routing.TaskID) (bool, error) {
+func (e *Engine) unknownTask(ctx context.Context, at routing.Partition, ids ...routing.TaskID) (bool, error) {
 	if !e.owns(at) || e.present(at) != nil {
 		return false, nil
 	}
 	known, err := viewStored(ctx, e, at, func(v *storage.View, uid uint64) (bool, error) {
-		_, ok, err := rows.FindTask(v, uid, id)
-		return ok, err
+		for _, id := range ids {
+			if _, ok, err := rows.FindTask(v, uid, id); ok || err != nil {
+				return ok, err
+			}
+		}
+		return false, nil
 	})
 	return !known, err
 }
@@ -313,7 +328,8 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 		if !ok {
 			return nil, queues.TaskNotFound(req.GetQueue(), req.GetId())
 		}
-		return taskProto(&f, o, e.now()), nil
+		task := taskProto(&f, o, e.now())
+		return task, describeWait(v, o.uid, &f, task)
 	})
 	if err != nil {
 		return nil, err

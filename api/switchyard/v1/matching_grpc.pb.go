@@ -27,6 +27,7 @@ const (
 	MatchingService_PartitionReleaseTasks_FullMethodName  = "/switchyard.v1.MatchingService/PartitionReleaseTasks"
 	MatchingService_PartitionGetTask_FullMethodName       = "/switchyard.v1.MatchingService/PartitionGetTask"
 	MatchingService_PartitionCancelTask_FullMethodName    = "/switchyard.v1.MatchingService/PartitionCancelTask"
+	MatchingService_LinkTasks_FullMethodName              = "/switchyard.v1.MatchingService/LinkTasks"
 	MatchingService_OfferTasks_FullMethodName             = "/switchyard.v1.MatchingService/OfferTasks"
 	MatchingService_TakeAllowance_FullMethodName          = "/switchyard.v1.MatchingService/TakeAllowance"
 	MatchingService_ReturnAllowance_FullMethodName        = "/switchyard.v1.MatchingService/ReturnAllowance"
@@ -74,6 +75,8 @@ type MatchingServiceClient interface {
 	PartitionReleaseTasks(ctx context.Context, in *PartitionReleaseTasksRequest, opts ...grpc.CallOption) (*PartitionReleaseTasksResponse, error)
 	PartitionGetTask(ctx context.Context, in *PartitionGetTaskRequest, opts ...grpc.CallOption) (*PartitionGetTaskResponse, error)
 	PartitionCancelTask(ctx context.Context, in *PartitionCancelTaskRequest, opts ...grpc.CallOption) (*PartitionCancelTaskResponse, error)
+	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
+	LinkTasks(ctx context.Context, in *LinkTasksRequest, opts ...grpc.CallOption) (*LinkTasksResponse, error)
 	// OfferTasks comes from a child that has tasks and no poller. It is held until
 	// a poller here went to the child, or the hold is over. The tasks stay with
 	// the child: this partition polls the child in its poller's place.
@@ -209,6 +212,16 @@ func (c *matchingServiceClient) PartitionCancelTask(ctx context.Context, in *Par
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionCancelTaskResponse)
 	err := c.cc.Invoke(ctx, MatchingService_PartitionCancelTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) LinkTasks(ctx context.Context, in *LinkTasksRequest, opts ...grpc.CallOption) (*LinkTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LinkTasksResponse)
+	err := c.cc.Invoke(ctx, MatchingService_LinkTasks_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -485,6 +498,8 @@ type MatchingServiceServer interface {
 	PartitionReleaseTasks(context.Context, *PartitionReleaseTasksRequest) (*PartitionReleaseTasksResponse, error)
 	PartitionGetTask(context.Context, *PartitionGetTaskRequest) (*PartitionGetTaskResponse, error)
 	PartitionCancelTask(context.Context, *PartitionCancelTaskRequest) (*PartitionCancelTaskResponse, error)
+	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
+	LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error)
 	// OfferTasks comes from a child that has tasks and no poller. It is held until
 	// a poller here went to the child, or the hold is over. The tasks stay with
 	// the child: this partition polls the child in its poller's place.
@@ -569,6 +584,9 @@ func (UnimplementedMatchingServiceServer) PartitionGetTask(context.Context, *Par
 }
 func (UnimplementedMatchingServiceServer) PartitionCancelTask(context.Context, *PartitionCancelTaskRequest) (*PartitionCancelTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionCancelTask not implemented")
+}
+func (UnimplementedMatchingServiceServer) LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LinkTasks not implemented")
 }
 func (UnimplementedMatchingServiceServer) OfferTasks(context.Context, *OfferTasksRequest) (*OfferTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method OfferTasks not implemented")
@@ -806,6 +824,24 @@ func _MatchingService_PartitionCancelTask_Handler(srv interface{}, ctx context.C
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).PartitionCancelTask(ctx, req.(*PartitionCancelTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_LinkTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LinkTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).LinkTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_LinkTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).LinkTasks(ctx, req.(*LinkTasksRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1298,6 +1334,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PartitionCancelTask",
 			Handler:    _MatchingService_PartitionCancelTask_Handler,
+		},
+		{
+			MethodName: "LinkTasks",
+			Handler:    _MatchingService_LinkTasks_Handler,
 		},
 		{
 			MethodName: "OfferTasks",

@@ -2225,6 +2225,120 @@ func (x *CancelTaskResponse) GetState() TaskState {
 	return TaskState_TASK_STATE_UNSPECIFIED
 }
 
+type CloseBatchRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// The queue, ID and optional key of the final task.
+	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id    string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	Key   string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// Number of members, including those that have ended and those that are yet to be added.
+	Size          int64 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CloseBatchRequest) Reset() {
+	*x = CloseBatchRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CloseBatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CloseBatchRequest) ProtoMessage() {}
+
+func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
+func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *CloseBatchRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *CloseBatchRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *CloseBatchRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *CloseBatchRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *CloseBatchRequest) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+type CloseBatchResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CloseBatchResponse) Reset() {
+	*x = CloseBatchResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CloseBatchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CloseBatchResponse) ProtoMessage() {}
+
+func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
+func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+}
+
 type AddTasksResponse_Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The task that stands for this one: itself, unless merged is set.
@@ -2242,7 +2356,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2254,7 +2368,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2321,7 +2435,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2447,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2504,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2516,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2564,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2576,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2502,7 +2616,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2514,7 +2628,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2875,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\"D\n" +
 	"\x12CancelTaskResponse\x12.\n" +
-	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state*a\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\"}\n" +
+	"\x11CloseBatchRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x12\n" +
+	"\x04size\x18\x05 \x01(\x03R\x04size\"\x14\n" +
+	"\x12CloseBatchResponse*a\n" +
 	"\rPayloadFormat\x12\x1e\n" +
 	"\x1aPAYLOAD_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13PAYLOAD_FORMAT_TEXT\x10\x01\x12\x17\n" +
@@ -2785,7 +2906,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x1bHOLD_REASON_KEY_CONCURRENCY\x10\x01\x12\x15\n" +
 	"\x11HOLD_REASON_GROUP\x10\x02\x12\x1a\n" +
 	"\x16HOLD_REASON_DEPENDENCY\x10\x03\x12\x19\n" +
-	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xa5\x05\n" +
+	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xf8\x05\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -2795,7 +2916,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12H\n" +
 	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12Q\n" +
 	"\n" +
-	"CancelTask\x12 .switchyard.v1.CancelTaskRequest\x1a!.switchyard.v1.CancelTaskResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"CancelTask\x12 .switchyard.v1.CancelTaskRequest\x1a!.switchyard.v1.CancelTaskResponse\x12Q\n" +
+	"\n" +
+	"CloseBatch\x12 .switchyard.v1.CloseBatchRequest\x1a!.switchyard.v1.CloseBatchResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_task_proto_rawDescOnce sync.Once
@@ -2810,7 +2933,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(TaskState)(0),                        // 1: switchyard.v1.TaskState
@@ -2840,71 +2963,73 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*GetTaskResponse)(nil),               // 25: switchyard.v1.GetTaskResponse
 	(*CancelTaskRequest)(nil),             // 26: switchyard.v1.CancelTaskRequest
 	(*CancelTaskResponse)(nil),            // 27: switchyard.v1.CancelTaskResponse
-	nil,                                   // 28: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 29: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 30: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 31: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 32: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 33: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 34: switchyard.v1.ExtendLeasesResponse.Result
-	nil,                                   // 35: switchyard.v1.Task.HeadersEntry
-	(*durationpb.Duration)(nil),           // 36: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 37: google.protobuf.Timestamp
+	(*CloseBatchRequest)(nil),             // 28: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 29: switchyard.v1.CloseBatchResponse
+	nil,                                   // 30: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 31: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 32: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 33: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 34: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 35: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 36: switchyard.v1.ExtendLeasesResponse.Result
+	nil,                                   // 37: switchyard.v1.Task.HeadersEntry
+	(*durationpb.Duration)(nil),           // 38: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 39: google.protobuf.Timestamp
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	36, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	36, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	28, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	37, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	36, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	38, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	38, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	30, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	39, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	38, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	4,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	36, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	38, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	36, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	38, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	7,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	6,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	6,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
 	3,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	36, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	36, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	36, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	36, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	38, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	38, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	38, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	38, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	5,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	29, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	36, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	36, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	30, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	37, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	37, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	31, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	38, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	38, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	32, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	39, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	39, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,  // 24: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
 	12, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	37, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	39, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
 	8,  // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
 	14, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	31, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	32, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	33, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	34, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	36, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	33, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	34, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	35, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	36, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	38, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
 	14, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	35, // 35: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	37, // 35: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	1,  // 36: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	37, // 37: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	37, // 38: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	37, // 39: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	37, // 40: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	37, // 41: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	39, // 37: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	39, // 38: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	39, // 39: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	39, // 40: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	39, // 41: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,  // 42: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	2,  // 43: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
 	23, // 44: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
 	1,  // 45: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
 	8,  // 46: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	36, // 47: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	38, // 47: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
 	1,  // 48: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	37, // 49: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	39, // 49: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
 	8,  // 50: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	36, // 51: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	37, // 52: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	38, // 51: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	39, // 52: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
 	8,  // 53: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
 	9,  // 54: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
 	11, // 55: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
@@ -2914,16 +3039,18 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	21, // 59: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
 	24, // 60: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
 	26, // 61: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	10, // 62: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	13, // 63: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	16, // 64: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	18, // 65: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	20, // 66: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	22, // 67: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	25, // 68: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	27, // 69: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	62, // [62:70] is the sub-list for method output_type
-	54, // [54:62] is the sub-list for method input_type
+	28, // 62: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	10, // 63: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	13, // 64: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	16, // 65: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	18, // 66: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	20, // 67: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	22, // 68: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	25, // 69: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	27, // 70: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	29, // 71: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	63, // [63:72] is the sub-list for method output_type
+	54, // [54:63] is the sub-list for method input_type
 	54, // [54:54] is the sub-list for extension type_name
 	54, // [54:54] is the sub-list for extension extendee
 	0,  // [0:54] is the sub-list for field type_name
@@ -2944,7 +3071,7 @@ func file_switchyard_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	TaskService_ReleaseTasks_FullMethodName  = "/switchyard.v1.TaskService/ReleaseTasks"
 	TaskService_GetTask_FullMethodName       = "/switchyard.v1.TaskService/GetTask"
 	TaskService_CancelTask_FullMethodName    = "/switchyard.v1.TaskService/CancelTask"
+	TaskService_CloseBatch_FullMethodName    = "/switchyard.v1.TaskService/CloseBatch"
 )
 
 // TaskServiceClient is the client API for TaskService service.
@@ -61,6 +62,9 @@ type TaskServiceClient interface {
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
 	// the task, it is notified when it completes, fails or extends it.
 	CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error)
+	// CloseBatch sets the size of a batch whose final task was added with a batch_size of -1. It can be
+	// repeated with the same size.
+	CloseBatch(ctx context.Context, in *CloseBatchRequest, opts ...grpc.CallOption) (*CloseBatchResponse, error)
 }
 
 type taskServiceClient struct {
@@ -151,6 +155,16 @@ func (c *taskServiceClient) CancelTask(ctx context.Context, in *CancelTaskReques
 	return out, nil
 }
 
+func (c *taskServiceClient) CloseBatch(ctx context.Context, in *CloseBatchRequest, opts ...grpc.CallOption) (*CloseBatchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CloseBatchResponse)
+	err := c.cc.Invoke(ctx, TaskService_CloseBatch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // TaskServiceServer is the server API for TaskService service.
 // All implementations must embed UnimplementedTaskServiceServer
 // for forward compatibility.
@@ -183,6 +197,9 @@ type TaskServiceServer interface {
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
 	// the task, it is notified when it completes, fails or extends it.
 	CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error)
+	// CloseBatch sets the size of a batch whose final task was added with a batch_size of -1. It can be
+	// repeated with the same size.
+	CloseBatch(context.Context, *CloseBatchRequest) (*CloseBatchResponse, error)
 	mustEmbedUnimplementedTaskServiceServer()
 }
 
@@ -216,6 +233,9 @@ func (UnimplementedTaskServiceServer) GetTask(context.Context, *GetTaskRequest) 
 }
 func (UnimplementedTaskServiceServer) CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelTask not implemented")
+}
+func (UnimplementedTaskServiceServer) CloseBatch(context.Context, *CloseBatchRequest) (*CloseBatchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CloseBatch not implemented")
 }
 func (UnimplementedTaskServiceServer) mustEmbedUnimplementedTaskServiceServer() {}
 func (UnimplementedTaskServiceServer) testEmbeddedByValue()                     {}
@@ -382,6 +402,24 @@ func _TaskService_CancelTask_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_CloseBatch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CloseBatchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).CloseBatch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_CloseBatch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).CloseBatch(ctx, req.(*CloseBatchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // TaskService_ServiceDesc is the grpc.ServiceDesc for TaskService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -420,6 +458,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CancelTask",
 			Handler:    _TaskService_CancelTask_Handler,
+		},
+		{
+			MethodName: "CloseBatch",
+			Handler:    _TaskService_CloseBatch_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -31,6 +31,8 @@ type AddItem struct {
 	Into *rows.Original // result: the task that stands for one that was Merged
 	// Arrival is set if the task comes from an outbox.
 	Arrival *Arrival
+	// Linking is set if the task names others, or begins a batch.
+	Linking *Linking
 	// Hold says what the task has to wait for, apart from its time and its key.
 	Hold rows.HoldReasons
 	// Guest says that the partition is not the home of the task's key, and accepts it because it still holds that key.
@@ -56,6 +58,9 @@ func (a *Add) Anew() {
 	for i := range a.Items {
 		a.Items[i].Result, a.Items[i].Looked = NeedsLookup, false
 		a.Items[i].Into = nil
+		if l := a.Items[i].Linking; l != nil {
+			*l = Linking{Needs: l.Needs}
+		}
 	}
 }
 
@@ -72,6 +77,8 @@ const (
 	Elsewhere
 	// Merged means that another task with the same unique value stands for this one.
 	Merged
+	// Unlinked means that the task was refused because of one that it names; see depend.Links.Refusal.
+	Unlinked
 )
 
 func (c *Partition) add(a *Add) {
@@ -95,12 +102,16 @@ func (c *Partition) add(a *Add) {
 			continue
 		}
 		// A task must not overtake one of its key that has to wait for a lookup.
-		if known, sure := c.knowsID(it); !sure || behind && it.Ties != nil {
+		if known, sure := c.knowsID(it); it.awaitsLinks(sure && !known) || !sure || behind && it.Ties != nil {
 			behind = behind || it.Ties != nil
 			it.Looked, it.generation = false, c.ids.generation
 			continue
 		} else if known {
 			it.Result = AlreadyAdded
+			continue
+		}
+		if it.Linking != nil && !c.admitLinked(it) {
+			it.Result = Unlinked
 			continue
 		}
 		if it.Ties.GetUnique() == "" {
@@ -178,6 +189,10 @@ func (c *Partition) addOne(it *AddItem) {
 	if it.arrivesDead() {
 		c.countBytes(len(it.Arrival.Dead.LastError))
 		c.putDead(b, taskRef{seq, it.ID, it.Ties}, it.Arrival.Dead)
+		return
+	}
+	if it.Linking != nil && it.Linking.Links.Failure != "" {
+		c.failDependent(b, taskRef{seq, it.ID, it.Ties}, it.Linking.Links.Failure)
 		return
 	}
 	if it.Hold != 0 {

@@ -34,6 +34,7 @@ func (c *Partition) dueAt() int64 {
 	at = min(at, c.delaysDueAt())
 	at = min(at, c.crons.dueAt())
 	at = min(at, c.lapsesDueAt())
+	at = min(at, c.linksDueAt())
 	return at
 }
 

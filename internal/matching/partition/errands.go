@@ -22,6 +22,7 @@ const (
 	SendMessages  ErrandKind = iota // empties a lane of the outbox
 	SweepReceipts                   // deletes the receipts that their sources no longer need
 	MoveDead                        // moves dead tasks to the dead-letter queue
+	FollowUp                        // tells dependents and parents what has become of a task
 )
 
 // NoNews is the value of CheckIn.From when no row has been added.

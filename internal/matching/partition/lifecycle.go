@@ -30,6 +30,7 @@ func (t *task) ref() taskRef {
 // onAdded runs when a task has got its body and its id, just before it gets its first state.
 func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 	c.claimValue(b, t, it)
+	c.storeLinks(b, t, it)
 }
 
 // onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
@@ -47,19 +48,22 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.moveClaim(b, t, rows.ClaimDead)
 	c.wakeKey(b, t.ties)
+	c.noteFate(b, t, rows.FateDead)
 	c.deadLetter(t.seq)
 }
 
-// onRedriven runs when a dead task has been scheduled again.
+// onRedriven runs when a dead task has been scheduled or held again.
 func (c *Partition) onRedriven(b *Batch, t taskRef) {
 	c.moveClaim(b, t, rows.ClaimLive)
 	c.joinGroup(b, t)
+	c.noteFate(b, t, rows.FateRedriven)
 }
 
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
 func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
 	c.leaveKey(b, t)
 	c.releaseValue(b, t, how == rows.EndingNone)
+	c.noteFate(b, t, how.Fate())
 }
 
 // leaveState takes a task out of the state in which a lookup found it. It must not have changed since. The caller gives

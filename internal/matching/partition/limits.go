@@ -40,6 +40,8 @@ type Limits struct {
 	FairnessKeys int
 	// Keys is the number of keys with tasks from which on adds with new keys are refused. Default 1,000,000.
 	Keys int
+	// Watches is the number of dependencies on the partition's tasks from which on new ones are refused. Default 1,000,000.
+	Watches int
 }
 
 // WithDefaults returns l with the defaults filled in.
@@ -64,5 +66,6 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.Pollers, 1000)
 	def(&l.FairnessKeys, 10_000)
 	def(&l.Keys, 1_000_000)
+	def(&l.Watches, 1_000_000)
 	return l
 }

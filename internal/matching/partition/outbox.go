@@ -20,9 +20,10 @@ func (c *Partition) putMessage(b *Batch, to rows.OutboxLane, m *rows.Message) {
 }
 
 // sending reports whether the outbox has tasks for a queue, or anything at all if queue is empty.
+// Outcomes count too, since they are about to become messages.
 func (c *Partition) sending(queue string) bool {
 	for e := range c.errands.running {
-		if e.Kind == SendMessages && (queue == "" || e.Lane.Tasks && e.Lane.Queue == queue) {
+		if e.Kind == SendMessages && (queue == "" || e.Lane.Tasks && e.Lane.Queue == queue) || e.Kind == FollowUp && queue == "" {
 			return true
 		}
 	}

@@ -65,6 +65,7 @@ type Partition struct {
 	knowsTasks bool // see begun
 	expiry     expiry
 	unique     uniques
+	watches    watches
 	returning  []returned
 	sweeping   bool
 	nextSweep  int64 // monotonic clock
@@ -119,6 +120,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.drift = Drift(c.wall, c.time())
 	c.limitStored = from.Limit
 	c.loadDuties(from.Duties)
+	c.loadLinks(from.Links)
 	c.ready.init(now)
 	c.ready.usedUp = usedUpKeys{from.Limit.Keys, c.ahead}
 	for i := range c.m.Priorities {

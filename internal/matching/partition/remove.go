@@ -131,9 +131,14 @@ func (c *Partition) redrive(r *Redrive) {
 		b := c.open()
 		c.leaveState(b, t)
 		c.countBytes(-t.ErrorSize)
-		// The task is due immediately. It goes through the schedule because its body is not in memory, and reading the
-		// bodies of due tasks is what the schedule does.
-		back = append(back, c.schedule(b, t.Seq, c.time()+rows.OwnTime, rows.Scheduled{}))
+		if t.Ties.Has(rows.TieWaits) {
+			// Only the store knows whether it still has parents. If it has none, its outcome releases it.
+			c.hold(b, t.Seq, &rows.Held{Reasons: rows.HeldByDependency, At: c.time() + rows.OwnTime})
+		} else {
+			// The task is due immediately. It goes through the schedule because its body is not in memory, and reading the
+			// bodies of due tasks is what the schedule does.
+			back = append(back, c.schedule(b, t.Seq, c.time()+rows.OwnTime, rows.Scheduled{}))
+		}
 		c.onRedriven(b, refOf(t))
 		r.Redriven++
 	}

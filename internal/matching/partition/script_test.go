@@ -251,6 +251,12 @@ func (s *script) step(t *testing.T, line string) {
 			t.Fatal(err)
 		}
 		s.say("%sthe range id is %d, here it is %d", s.by(r), m.RangeID, m.RangeID-1)
+	case first == "link":
+		s.link(r, second, a)
+	case first == "follow-up":
+		s.followUp(r, a)
+	case line == "damage waits":
+		s.damageWaits(r)
 	case first == "slots":
 		s.slots(r, a)
 	case first == "load":

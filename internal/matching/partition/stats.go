@@ -11,18 +11,20 @@ type stat uint8
 // The events that a partition counts, each once per task. They are indexes into Describe.Rates and Observation.Events.
 // The first ones, up to StatSyncMatched, are also counted for each priority.
 const (
-	StatAdded        stat = iota // repeated adds do not count
-	StatDispatched               // leased to a poll
-	StatSyncMatched              // of these, to a poll that was already waiting
-	StatCompleted                // tasks that a worker completed
-	StatFailed                   // attempts that a worker reported as failed
-	StatDead                     // tasks that became dead
-	StatExpired                  // tasks whose time to live ended before their first lease
-	StatLeaseExpired             // leases that ended without an answer of the worker
-	StatMerged                   // adds for which a task with the same unique value stands
-	StatHeldByKey                // tasks that had to wait for their key
-	StatMoved                    // tasks that were moved to another queue
-	NumStats                     // the number of stats
+	StatAdded            stat = iota // repeated adds do not count
+	StatDispatched                   // leased to a poll
+	StatSyncMatched                  // of these, to a poll that was already waiting
+	StatCompleted                    // tasks that a worker completed
+	StatFailed                       // attempts that a worker reported as failed
+	StatDead                         // tasks that became dead
+	StatExpired                      // tasks whose time to live ended before their first lease
+	StatLeaseExpired                 // leases that ended without an answer of the worker
+	StatMerged                       // adds for which a task with the same unique value stands
+	StatHeldByKey                    // tasks that had to wait for their key
+	StatMoved                        // tasks that were moved to another queue
+	StatDependenciesMet              // held tasks whose last parent has ended
+	StatDependencyFailed             // tasks that became dead because of a parent
+	NumStats                         // the number of stats
 )
 
 const (

@@ -141,6 +141,13 @@ func (c *Partition) handle(ev any) {
 		c.redrive(ev)
 	case *Move:
 		c.move(ev)
+	case *Link:
+		c.link(ev)
+	case *PostNotes:
+		c.postNotes(ev)
+	case *DescribeLinks:
+		ev.Crowded = c.crowded()
+		c.answerNow(ev, nil)
 	case *CheckIn:
 		c.checkIn(ev)
 	case *UpdateLane:

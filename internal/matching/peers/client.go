@@ -109,6 +109,11 @@ func (c *Client) PartitionCancelTask(ctx context.Context, req *v1.PartitionCance
 	return change(ctx, CallTimeout, c.client.PartitionCancelTask, req)
 }
 
+// LinkTasks implements v1.MatchingServiceServer.
+func (c *Client) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.LinkTasksResponse, error) {
+	return change(ctx, CallTimeout, c.client.LinkTasks, req)
+}
+
 // OfferTasks implements v1.MatchingServiceServer.
 func (c *Client) OfferTasks(ctx context.Context, req *v1.OfferTasksRequest) (*v1.OfferTasksResponse, error) {
 	return call(ctx, PollTimeout, c.client.OfferTasks, req)

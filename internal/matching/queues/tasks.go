@@ -60,6 +60,14 @@ func (q *Queues) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.Add
 		id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Sticky: w}
 		return q.addTo(ctx, nil, nil, id, req)
 	}
+	if parts := waves(req.GetTasks()); len(parts) > 1 {
+		return q.addWaves(ctx, req, parts)
+	}
+	return q.addTogether(ctx, req)
+}
+
+// addTogether adds tasks to all their partitions at the same time.
+func (q *Queues) addTogether(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
 	// What some partitions have taken is not offered again when the others refuse.
 	results := make([]*v1.AddTasksResponse_Result, len(req.GetTasks()))
 	err := q.withCounts(ctx, req.GetNamespace(), req.GetQueue(), true, func(e *queueEntry, k *known) error {
@@ -309,6 +317,24 @@ func (q *Queues) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest) 
 	return &v1.ExtendLeasesResponse{Results: results}, nil
 }
 
+// currentCounts returns a queue's counts without relying on a cache. Only a node with a store can tell deleting.
+func (q *Queues) currentCounts(ctx context.Context, namespace, queue string) (counts *v1.PartitionCounts, deleting bool, err error) {
+	if q.router == nil {
+		counts, err = q.rootCounts(ctx, namespace, queue, true)
+		return counts, false, err
+	}
+	row, err := q.GetRow(ctx, namespace, queue)
+	return CountsOf(row), row.GetDeleting(), err
+}
+
+// likelyHome returns the partition where the search for a task begins.
+func likelyHome(id routing.TaskID, key string, counts *v1.PartitionCounts) int32 {
+	if key != "" {
+		return keyhome.Home(key, counts.GetWrite())
+	}
+	return WritePartition(id, counts.GetWrite())
+}
+
 // find runs fn against the partition where a task's key, or else its id, leads to, and against the
 // others when it is not there: the number of partitions may have changed since it was
 // added.
@@ -317,21 +343,11 @@ func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, f
 	if err != nil {
 		return err
 	}
-	var counts *v1.PartitionCounts
-	if q.router == nil {
-		counts, err = q.rootCounts(ctx, namespace, queue, true)
-	} else {
-		var row *v1.StoredQueue
-		row, err = q.GetRow(ctx, namespace, queue)
-		counts = CountsOf(row)
-	}
+	counts, _, err := q.currentCounts(ctx, namespace, queue)
 	if err != nil {
 		return err
 	}
-	first := WritePartition(id, counts.GetWrite())
-	if key != "" {
-		first = keyhome.Home(key, counts.GetWrite())
-	}
+	first := likelyHome(id, key, counts)
 	var moved error
 	for i := range counts.GetRead() {
 		n := (first + i) % counts.GetRead()

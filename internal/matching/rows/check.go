@@ -84,6 +84,7 @@ var steps = []struct {
 	check func(c *checker, key, value []byte)
 }{
 	{"schedule", SpaceSchedule, (*checker).schedule},
+	{"waits", SpaceWaits, (*checker).wait},
 	{"backlog", SpaceBacklog, (*checker).body},
 	{"deferred", SpaceDeferred, (*checker).body},
 	{"leases", SpaceLeases, (*checker).state},
@@ -93,6 +94,8 @@ var steps = []struct {
 	{"ids", SpaceIDs, (*checker).id},
 	{"claims", SpaceClaims, (*checker).claim},
 	{"lapses", SpaceLapses, (*checker).lapse},
+	{"outcomes", SpaceOutcomes, (*checker).outcome},
+	{"watches", SpaceWatches, (*checker).watch},
 	{"lines", SpaceLines, (*checker).line},
 	{"keys", SpaceKeys, (*checker).key},
 	{"ended", SpaceEnded, (*checker).bookkeeping},

@@ -75,6 +75,9 @@ func (c *checker) body(key, value []byte) {
 		c.setAside(c.standIn(id), seq, "the task cannot be read")
 		return
 	}
+	if t.Ties.Has(TieWaits) {
+		defer c.waiting(t.ID)
+	}
 	if t.Ties.GetUnique() != "" {
 		defer c.claimed(t.ID) // in the state that the remedies below leave it in
 	}

@@ -16,6 +16,9 @@
 //	lines     uid key lane pass seq       the id of a task that stands in the line of its key
 //	claims    uid key value kind seq      a task or a window with a unique value
 //	lapses    uid time claim              a window to delete, or an ended task whose successor may run
+//	waits     uid kind seq parent         what a dependent waits for: its counts, and each of its parents
+//	watches   uid seq token               a dependent that waits for this task
+//	outcomes  uid number seq              a death, redrive or end that waits and watches have yet to follow
 //	ids       uid task-id                 sequence number by task id; how the task ended
 //	ended     uid time nonce              ids of the tasks that one write ended
 //	passes    uid priority fairness-key   how far a fairness key has advanced

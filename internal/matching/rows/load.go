@@ -17,6 +17,7 @@ type Loaded struct {
 	Passes []StoredPass
 	Keys   []StoredKey
 	Lapses Lapses
+	Links  Links
 	Time   TimeNote
 	Limit  Allowances
 	Duties Duties
@@ -69,6 +70,9 @@ func Load(v View, m Meta) (Loaded, error) {
 		return l, err
 	}
 	if l.Lapses, err = readLapses(v, uid); err != nil {
+		return l, err
+	}
+	if l.Links, err = readLinks(v, uid); err != nil {
 		return l, err
 	}
 	if l.Time, err = readTime(v, uid); err != nil {

@@ -28,7 +28,7 @@ type OutboxLane struct {
 // Unsorted is the partition in the lane of tasks whose home has not been determined yet.
 const Unsorted = -1
 
-// NoteLane returns the lane for notes and questions to a partition.
+// NoteLane returns the lane for notes to a partition.
 func NoteLane(queue string, partition int32) OutboxLane { return OutboxLane{queue, partition, false} }
 
 // TaskLane returns the lane for adding tasks to a queue, and for cancelling them.
@@ -66,11 +66,8 @@ type MessageKind uint8
 
 // The kinds of messages. Their numbers are on disk.
 const (
-	// MessageNote means something only to the feature that sends it. It is dropped if its partition is gone.
+	// MessageNote carries a depend.Note. It is dropped if its partition is gone.
 	MessageNote MessageKind = iota + 1
-	// MessageQuestion is a note that comes back as MessageUnanswered instead.
-	MessageQuestion
-	MessageUnanswered
 	// MessageAdd adds a task. The body of this and the following kinds is a v1.TaskSpec.
 	MessageAdd
 	// MessageCancel cancels a task if it exists.

@@ -32,6 +32,9 @@ const (
 	SpaceAlarms   keyspace.Space = 0x35
 	SpaceCrons    keyspace.Space = 0x3b
 	SpaceFires    keyspace.Space = 0x3c
+	SpaceWaits    keyspace.Space = 0x38
+	SpaceWatches  keyspace.Space = 0x39
+	SpaceOutcomes keyspace.Space = 0x3a
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
@@ -41,6 +44,7 @@ var PartitionSpaces = []keyspace.Space{
 	SpaceExpiry, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses, SpaceLines,
 	SpaceOutbox, SpaceReceipts, SpaceAlarms,
 	SpaceCrons, SpaceFires,
+	SpaceWaits, SpaceWatches, SpaceOutcomes,
 }
 
 // Every value that is more than a number starts with the version of its format. A row is written in the lowest

@@ -54,6 +54,7 @@ var Switchyard = Rules{
 		"internal/matching/keygate":   4,
 		"internal/matching/rows":      4,
 		"internal/matching/unique":    4,
+		"internal/matching/depend":    4,
 		"internal/matching/routing":   4,
 		"internal/matching/schedules": 4,
 		"internal/matching/scaling":   4,
@@ -150,20 +151,21 @@ var Switchyard = Rules{
 		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
 		"internal/membership":       {"internal/membership", "internal/port"},
 		"internal/matching": {
-			"internal/matching/keyhome", "internal/matching/slots",
+			"internal/matching/keyhome", "internal/matching/slots", "internal/matching/depend",
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
 			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique", "internal/matching/schedules",
 			"internal/matching/alarm", "internal/matching/delivery",
 		},
 		"internal/matching/unique":    {"internal/matching/rows"},
+		"internal/matching/depend":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/alarm":     {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/schedules": {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
-		"internal/matching/queues":    {"internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
+		"internal/matching/queues":    {"internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/keygate":   {"internal/matching/rows"},
-		"internal/matching/partition": {"internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
+		"internal/matching/partition": {"internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/keyhome", "internal/matching/allowance", "internal/matching/routing"},
 		"internal/matching/partition/partitiontest": {
 			"internal/matching/unique", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
@@ -180,7 +182,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

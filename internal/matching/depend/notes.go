@@ -1,0 +1,98 @@
+package depend
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Verb says what a note does to its task.
+type Verb uint8
+
+// The verbs. Their numbers are on disk. All but Leave can be repeated safely.
+const (
+	Watch   Verb = iota + 1 // From is going to wait for the task
+	Unwatch                 // it no longer does
+	Join                    // From is going to be a member of the task's batch
+	Leave                   // the add that has joined did not store it
+	Close                   // the task's batch gets its size
+	Report                  // From, a parent of the task, has died or ended
+)
+
+// Note is what one task tells another.
+type Note struct {
+	Verb     Verb
+	To, From rows.Address
+	Token    uint64    // of the dependent, for all but Join and Close
+	Fate     rows.Fate // for Report
+	Size     int64     // for Close
+	// IgnoreFailures is set for Watch if a dead task needs no watch.
+	IgnoreFailures bool
+	// Rank and Key are those of the member, for Join.
+	Rank int64
+	Key  string
+	// ToKey is not sent. It helps to find the task while its partition is unknown.
+	ToKey string
+}
+
+// Fields implements rows.Record.
+func (n *Note) Fields() []any {
+	return []any{(*uint8)(&n.Verb), &n.To, &n.From, &n.Token, (*uint8)(&n.Fate), &n.Size, &n.IgnoreFailures, &n.Rank, &n.Key}
+}
+
+// Verdict says whether a note was accepted.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Unknown   Verdict = iota // there is no such task
+	Accepted                 // the note has taken effect, or needs none
+	NoBatch                  // the task is not the final task of a batch
+	Over                     // the final task has ended
+	Full                     // the batch has Reply.Size members, which is all of them
+	WrongSize                // the batch has Reply.Size members, which contradicts the note
+	Cycle                    // the member might wait for its own final task
+	SameGroup                // the member would stand behind its final task
+	Crowded                  // the partition has too many watches
+)
+
+// Reply answers Watch, Join and Close.
+type Reply struct {
+	Verdict Verdict
+	// Task has another id than the note if that add was merged.
+	Task  rows.Address
+	Fate  rows.Fate
+	Token uint64
+	Rank  int64
+	Size  int64
+}
+
+// Fields implements rows.Record.
+func (r *Reply) Fields() []any {
+	return []any{(*uint8)(&r.Verdict), &r.Task, (*uint8)(&r.Fate), &r.Token, &r.Rank, &r.Size}
+}
+
+// Ended returns the reply for a task of which only the id is left.
+func Ended(verb Verb, task rows.Address, how rows.Ending) Reply {
+	// The first try of a Close may be what has let the final task run.
+	if verb == Watch || verb == Close && how == rows.EndingNone {
+		return Reply{Verdict: Accepted, Task: task, Fate: how.Fate()}
+	}
+	return Reply{Verdict: Over, Task: task, Fate: how.Fate()}
+}
+
+// failure is the last error of a task that dies of a parent.
+func failure(parent rows.Address, fate rows.Fate) string {
+	what := "was removed"
+	switch fate {
+	case rows.FateDead:
+		what = "is dead"
+	case rows.FateDeleted:
+		what = "was deleted"
+	case rows.EndingCancelled.Fate():
+		what = "was cancelled"
+	case rows.EndingExpired.Fate():
+		what = "has expired"
+	case rows.EndingMoved.Fate():
+		what = "was moved to another queue"
+	}
+	return "dependency failed: " + parent.String() + " " + what
+}

@@ -1,0 +1,120 @@
+package depend
+
+import (
+	"cmp"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+func unwatch(e *rows.Edge) Note { return Note{Verb: Unwatch, To: e.Parent, Token: e.Token} }
+
+func (s *Site) reportTo(w *rows.Watch, fate rows.Fate) Note {
+	return Note{Verb: Report, To: w.Dependent, From: s.address(w.ID), Token: w.Token, Fate: fate}
+}
+
+// FollowUp plans what follows from the outcomes with numbers from a given one on, for about limit rows. next is where
+// the following call has to begin. The plan is empty if there are no outcomes.
+func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error) {
+	p, next := newPlanner(s), from
+	p.check(rows.Each(s.View, s.UID, &rows.Outcome{Number: from}, &rows.Outcome{Number: rows.SeqEnd}, func(o *rows.Outcome) bool {
+		// Any effect may be skipped, so only what came before this page is certain to be done.
+		if len(p.plan) == 0 {
+			next = o.Number
+		}
+		e := p.effect(o.Seq)
+		if o.Fate == rows.FateRedriven || o.Fate == rows.FateDamaged {
+			p.review(e, o)
+		} else if !p.tell(e, o, &limit) || o.Fate.Gone() && !p.forget(e, &limit) {
+			p.put(e, o)
+			return false
+		}
+		p.delete(e, o)
+		limit--
+		return limit > 0
+	}))
+	return p.plan, next, p.err
+}
+
+// review looks at a held task for which no note may ever come.
+func (p *planner) review(e *Effect, o *rows.Outcome) {
+	f := p.find(o.ID)
+	if f == nil || f.Seq != o.Seq {
+		return
+	}
+	e.Task = f.StoredTask
+	switch w := (&rows.Wait{Seq: o.Seq}); {
+	case !e.held():
+	case o.Fate == rows.FateDamaged:
+		e.Failure = "dependency failed: the record of what the task waits for was damaged"
+	default:
+		e.Release = !p.get(w) || w.Left() == 0
+	}
+}
+
+// tell reports an outcome to the task's dependents, and returns whether the limit was enough for all of them.
+func (p *planner) tell(e *Effect, o *rows.Outcome, limit *int) bool {
+	p.check(rows.Each(p.View, p.UID, &rows.Watch{Seq: o.Seq, Token: o.Next}, &rows.Watch{Seq: o.Seq + 1}, func(w *rows.Watch) bool {
+		o.Next = w.Token
+		if *limit--; *limit < 0 {
+			return false
+		}
+		if o.Fate.Gone() {
+			p.delete(e, w)
+			e.Watches--
+		} else if w.Since > o.Number {
+			// The task may have been redriven before this dependent was added. If not, the reply has said that it is dead.
+			return true
+		}
+		e.Notes = append(e.Notes, p.reportTo(w, o.Fate))
+		return true
+	}))
+	return *limit >= 0
+}
+
+// forget removes the rows of a dependent that has ended, and returns whether the limit was enough for all of them.
+func (p *planner) forget(e *Effect, limit *int) bool {
+	seq := e.Task.Seq
+	p.delete(e, &rows.Wait{Seq: seq})
+	p.check(rows.Each(p.View, p.UID, &rows.Edge{Seq: seq}, &rows.Edge{Seq: seq + 1}, func(edge *rows.Edge) bool {
+		if *limit--; *limit >= 0 {
+			if p.delete(e, edge); !edge.Done {
+				e.Notes = append(e.Notes, unwatch(edge))
+			}
+		}
+		return *limit >= 0
+	}))
+	return *limit >= 0
+}
+
+// LastNotes is a page of what a partition has to tell others before it is deleted with its tasks. The zero value is
+// the position before the first page.
+type LastNotes struct {
+	Notes []Note
+	watch rows.Watch
+	edge  rows.Edge
+}
+
+// Next returns the following page, which has no notes at the end. The rows must not change between pages.
+func (l LastNotes) Next(s Site, limit int) (LastNotes, error) {
+	// A task that has been completed must not count as deleted only because nobody has been told yet.
+	fates := map[uint64]rows.Fate{}
+	outcomes := rows.Each(s.View, s.UID, &rows.Outcome{}, &rows.Outcome{Number: rows.SeqEnd}, func(o *rows.Outcome) bool {
+		fates[o.Seq] = o.Fate
+		return true
+	})
+	next := LastNotes{watch: l.watch, edge: l.edge}
+	// Each scan begins with the last row of the page before.
+	watches := rows.Each(s.View, s.UID, &l.watch, &rows.Watch{Seq: rows.SeqEnd}, func(w *rows.Watch) bool {
+		if next.watch = *w; *w != l.watch {
+			next.Notes = append(next.Notes, s.reportTo(w, max(fates[w.Seq], rows.FateDeleted)))
+		}
+		return len(next.Notes) < limit
+	})
+	edges := rows.Each(s.View, s.UID, &l.edge, &rows.Edge{Seq: rows.SeqEnd}, func(e *rows.Edge) bool {
+		if next.edge = *e; *e != l.edge {
+			next.Notes = append(next.Notes, unwatch(e))
+		}
+		return len(next.Notes) < limit
+	})
+	return next, cmp.Or(outcomes, watches, edges)
+}

@@ -1,0 +1,143 @@
+package depend
+
+import "github.com/switchyard-dev/switchyard/internal/matching/rows"
+
+// Answer is the reply to a note. It holds only if its effect is carried out.
+type Answer struct {
+	Reply
+	Effect *Effect
+}
+
+// Receive plans what notes do, and answers each of them.
+func Receive(s Site, notes []Note) (Plan, []Answer, error) {
+	p := newPlanner(s)
+	answers := make([]Answer, len(notes))
+	for i := range notes {
+		n := &notes[i]
+		switch f := p.find(n.To.ID); {
+		case f == nil:
+			answers[i] = Answer{Reply{Verdict: Unknown}, p.effect(0)}
+		case f.Gone:
+			// Its outcome takes care of any rows that it still has.
+			answers[i] = Answer{Ended(n.Verb, s.address(f.ID), f.Ended), p.effect(0)}
+		default:
+			e := p.effect(f.Seq)
+			e.Task = f.StoredTask
+			answers[i] = Answer{p.receive(e, n), e}
+		}
+	}
+	return p.plan, answers, p.err
+}
+
+func (p *planner) receive(e *Effect, n *Note) Reply {
+	w := rows.Wait{Seq: e.Task.Seq}
+	waits := e.Task.Ties.Has(rows.TieWaits) && p.get(&w)
+	before := w
+	r := Reply{Verdict: Accepted, Task: p.address(e.Task.ID), Token: w.Token, Size: max(w.Size, w.Joined)}
+	// A task that waits for nothing any more cannot be part of a cycle.
+	if w.Left() != 0 {
+		r.Rank = w.Rank
+	}
+	if e.Task.State == rows.StoredDead {
+		r.Fate = rows.FateDead
+	}
+	switch mine := waits && n.Token == w.Token; {
+	case n.Verb == Watch:
+		r.Verdict = p.watch(e, n)
+	case n.Verb == Unwatch:
+		if watch := (&rows.Watch{Seq: w.Seq, Token: n.Token}); p.get(watch) {
+			p.delete(e, watch)
+			e.Watches--
+		}
+	case n.Verb == Report && mine:
+		p.report(e, &w, n)
+	case !w.Batch:
+		r.Verdict = NoBatch
+	case n.Verb == Join:
+		r.Verdict = p.join(e, &w, n)
+	case n.Verb == Leave && mine:
+		p.leave(e, &w, n)
+	case n.Verb == Close && (n.Size < w.Joined || w.Size >= 0 && n.Size != w.Size):
+		r.Verdict = WrongSize
+	case n.Verb == Close:
+		w.Size = n.Size
+	}
+	if w != before {
+		p.put(e, &w)
+		e.Release = e.Release || w.Left() == 0 && e.held()
+	}
+	return r
+}
+
+func (p *planner) watch(e *Effect, n *Note) Verdict {
+	w := &rows.Watch{Seq: e.Task.Seq, ID: e.Task.ID, Token: n.Token, Dependent: n.From, Since: p.NextSeq}
+	switch {
+	case p.get(w), n.IgnoreFailures && e.Task.State == rows.StoredDead:
+	case p.Crowded:
+		return Crowded
+	default:
+		p.put(e, w)
+		e.Watches++
+	}
+	return Accepted
+}
+
+// join admits a member even if the final task is dead: an early failure must not keep the rest from being added.
+func (p *planner) join(e *Effect, w *rows.Wait, n *Note) Verdict {
+	edge := &rows.Edge{Seq: w.Seq, Token: w.Token, Parent: n.From}
+	again := p.get(edge)
+	switch {
+	case !again && w.Joined == w.Size:
+		return Full
+	case n.Rank >= w.Rank, again && edge.Joins == 0: // In the second case, the final task names it in after.
+		return Cycle
+	case p.Ordered && n.From.Queue == p.ID.Queue && n.Key != "" && n.Key == e.Task.Ties.Key:
+		return SameGroup
+	case !again:
+		w.Joined++
+	}
+	edge.Parent = n.From
+	edge.Joins++
+	p.put(e, edge)
+	return Accepted
+}
+
+// leave frees the place of a member, unless another add of it may have succeeded.
+func (p *planner) leave(e *Effect, w *rows.Wait, n *Note) {
+	switch edge := (&rows.Edge{Seq: w.Seq, Parent: n.From}); {
+	case !p.get(edge), edge.Done:
+	case edge.Joins > 1:
+		edge.Joins--
+		p.put(e, edge)
+	default:
+		p.delete(e, edge)
+		w.Joined--
+	}
+}
+
+func (p *planner) report(e *Effect, w *rows.Wait, n *Note) {
+	edge := &rows.Edge{Seq: w.Seq, Parent: n.From}
+	if !p.get(edge) || edge.Done {
+		return
+	}
+	if n.Fate != rows.FateCompleted && !w.IgnoreFailures && e.held() {
+		e.Failure = failure(n.From, n.Fate)
+	}
+	switch {
+	case n.Fate == rows.FateDead && !w.IgnoreFailures:
+		// The edge stays, so that the two keep their order if both are redriven.
+		w.Dead = n.From
+		return
+	case n.Fate == rows.FateDead:
+		e.Notes = append(e.Notes, unwatch(edge))
+	case w.Dead == n.From:
+		w.Dead = rows.Address{}
+	}
+	if edge.Done = true; edge.Joins > 0 {
+		p.put(e, edge)
+		w.Done++
+	} else {
+		p.delete(e, edge)
+		w.Open--
+	}
+}

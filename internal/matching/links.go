@@ -1,0 +1,214 @@
+package matching
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// The reads and calls for package depend. links_add.go has those of an add.
+
+// linker is a runner's part in dependencies.
+type linker struct {
+	planning chan struct{} // full while a plan is under way
+	adding   sync.Map      // the tokens of the adds that are under way
+}
+
+// early reports whether a note may be for a task that is still being added.
+func (l *linker) early(n depend.Note) bool {
+	_, ok := l.adding.Load(n.Token)
+	return ok && n.Verb == depend.Report
+}
+
+// plan makes a plan from the partition's rows, and has it carried out. fn may run several times.
+func (o *runner) plan(ctx context.Context, fn func(depend.Site) (depend.Plan, error)) error {
+	select {
+	case o.links.planning <- struct{}{}:
+		defer func() { <-o.links.planning }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	room, look := &partition.DescribeLinks{}, &partition.BeginLookup{}
+	if err := o.request(room); err != nil {
+		return err
+	}
+	// Unlike lookAndDo, this never returns while the partition has the plan, or the next one could miss its changes.
+	if err := o.request(look); err != nil {
+		return err
+	}
+	plan, err := viewOwned(ctx, o.engine, o, func(v *storage.View) (depend.Plan, error) {
+		m, err := queues.ViewMeta(v, o.id)
+		if err != nil {
+			return nil, err
+		}
+		return fn(depend.Site{View: v, ID: o.id, UID: o.uid, NextSeq: m.NextSeq, Ordered: o.settings.Load().Ordered, Crowded: room.Crowded})
+	})
+	if err != nil {
+		o.internal(partition.EndLookup{})
+		return o.engine.StoreError(err)
+	}
+	return o.request(&partition.Link{Look: look.Number, Plan: plan})
+}
+
+// followUp is a round of the errand that acts on outcomes.
+func (o *runner) followUp(ctx context.Context, from *uint64) (idle bool, err error) {
+	var next uint64
+	err = o.plan(ctx, func(s depend.Site) (plan depend.Plan, err error) {
+		plan, next, err = depend.FollowUp(s, min(*from, rows.SeqEnd-1), pageRows)
+		idle = len(plan) == 0
+		return plan, err
+	})
+	if err == nil {
+		*from = next
+	}
+	return idle, err
+}
+
+// receiveNotes applies notes from an outbox. Those that come too early, or whose task changes meanwhile, get no receipt.
+func (o *runner) receiveNotes(ctx context.Context, all []incoming) error {
+	var notes []depend.Note
+	var receipts []*rows.Receipt
+	early := map[uint64]bool{} // An add may end during this loop, and its notes must keep their order.
+	for _, m := range all {
+		var n depend.Note
+		if err := rows.Decode(m.Body, &n); err != nil {
+			return err
+		}
+		if early[n.Token] = early[n.Token] || o.links.early(n); !early[n.Token] {
+			notes, receipts = append(notes, n), append(receipts, m.Receipt)
+		}
+	}
+	return o.plan(ctx, func(s depend.Site) (depend.Plan, error) {
+		plan, answers, err := depend.Receive(s, notes)
+		for i, a := range answers {
+			a.Effect.Receipts = append(a.Effect.Receipts, receipts[i])
+		}
+		return plan, err
+	})
+}
+
+// LinkTasks implements v1.MatchingServiceServer.
+func (e *Engine) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.LinkTasksResponse, error) {
+	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
+	if err := checkNumber(id.Number); err != nil {
+		return nil, err
+	}
+	notes := make([]depend.Note, len(req.GetNotes()))
+	ids := make([]routing.TaskID, len(notes))
+	for i, b := range req.GetNotes() {
+		if err := rows.Decode(b, &notes[i]); err != nil {
+			return nil, err
+		}
+		ids[i] = notes[i].To.ID
+	}
+	replies := make([]*depend.Reply, len(notes))
+	unknown, err := e.unknownTask(ctx, id, ids...)
+	// A former owner may still be adding the task that a report is for. Loading the partition fences it.
+	if err == nil && (!unknown || slices.ContainsFunc(notes, func(n depend.Note) bool { return n.Verb == depend.Report })) {
+		err = e.retryUnloaded(ctx, id, false, func(o *runner) error { return o.answerNotes(ctx, notes, replies) })
+	}
+	if err != nil && !noSuchPartition(err, id) {
+		return nil, err
+	}
+	resp := &v1.LinkTasksResponse{}
+	for _, r := range replies {
+		if r == nil {
+			r = &depend.Reply{Verdict: depend.Unknown}
+		}
+		resp.Replies = append(resp.Replies, rows.Encode(r))
+	}
+	return resp, nil
+}
+
+// answerNotes applies the notes that have no reply yet.
+func (o *runner) answerNotes(ctx context.Context, notes []depend.Note, replies []*depend.Reply) error {
+	if slices.ContainsFunc(notes, o.links.early) {
+		return errReceiving
+	}
+	for slices.Contains(replies, nil) {
+		var open []depend.Note
+		var places []int
+		for i, r := range replies {
+			if r == nil {
+				open, places = append(open, notes[i]), append(places, i)
+			}
+		}
+		var answers []depend.Answer
+		err := o.plan(ctx, func(s depend.Site) (plan depend.Plan, err error) {
+			plan, answers, err = depend.Receive(s, open)
+			return plan, err
+		})
+		if err != nil {
+			return err
+		}
+		for i, a := range answers {
+			if !a.Effect.Task.Changed {
+				replies[places[i]] = &a.Reply
+			}
+		}
+	}
+	return nil
+}
+
+// sendLastNotes tells other queues about a partition that is being deleted with its tasks, and has no owner any more.
+// Its outbox is deleted too, so the notes go by calls. If one fails, so does the deletion, and it can be repeated.
+func (e *Engine) sendLastNotes(ctx context.Context, id routing.Partition) error {
+	err := e.sendLeftNotes(ctx, id)
+	for page := (depend.LastNotes{}); err == nil; {
+		page, err = viewStored(ctx, e, id, func(v *storage.View, uid uint64) (depend.LastNotes, error) {
+			return page.Next(depend.Site{View: v, ID: id, UID: uid}, pageRows)
+		})
+		if err != nil || len(page.Notes) == 0 {
+			break
+		}
+		err = e.Tell(ctx, id.Namespace, page.Notes)
+	}
+	return err
+}
+
+// sendLeftNotes sends the notes that are still in the outbox of such a partition.
+func (e *Engine) sendLeftNotes(ctx context.Context, id routing.Partition) error {
+	lanes, err := e.storedLanes(ctx, id)
+	for _, l := range lanes {
+		for from := uint64(0); err == nil && !l.Tasks; {
+			var page []rows.Message
+			page, err = viewStored(ctx, e, id, func(v *storage.View, uid uint64) ([]rows.Message, error) {
+				return rows.Messages(v, uid, l.OutboxLane, from, pageRows, pageBytes)
+			})
+			if err != nil || len(page) == 0 {
+				break
+			}
+			var notes []depend.Note
+			for _, m := range page {
+				// It may have been delivered already.
+				if n := (depend.Note{}); rows.Decode(m.Body, &n) == nil && n.Verb != depend.Leave {
+					notes = append(notes, n)
+				}
+				from = m.Number + 1
+			}
+			err = e.Tell(ctx, id.Namespace, notes)
+		}
+	}
+	return err
+}
+
+// describeWait adds to the description of a task what it waits for.
+func describeWait(v rows.View, uid uint64, f *rows.Found, t *v1.Task) error {
+	if !f.Ties.Has(rows.TieWaits) {
+		return nil
+	}
+	w := &rows.Wait{Seq: f.Seq}
+	_, err := rows.Get(v, uid, w)
+	if t.WaitingFor = w.Left(); f.State == rows.StoredHeld && w.Dead.Queue != "" {
+		t.LastError = "waiting for " + w.Dead.String() + ", which has died; redrive it if it is still dead"
+	}
+	return err
+}

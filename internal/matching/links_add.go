@@ -1,0 +1,107 @@
+package matching
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// waits reports whether a task is a dependent.
+func waits(t *v1.TaskSpec) bool { return len(t.GetAfter()) > 0 || t.GetBatchSize() != 0 }
+
+// readNeeds gives the items of an add the dependencies and batches of their tasks.
+func readNeeds(a *partition.Add, req *v1.AddTasksRequest) (err error) {
+	ref := func(r *v1.TaskRef) depend.Ref {
+		id, bad := queues.ParseUUID(r.GetId())
+		err = cmp.Or(err, bad)
+		return depend.Ref{Address: rows.Address{Queue: cmp.Or(r.GetQueue(), req.GetQueue()), ID: id}, Key: r.GetKey()}
+	}
+	for i, t := range req.GetTasks() {
+		if !waits(t) && t.GetBatch() == nil {
+			continue
+		}
+		n := depend.Needs{Size: t.GetBatchSize(), IgnoreFailures: t.GetIgnoreFailedDependencies()}
+		for _, r := range t.GetAfter() {
+			n.After = append(n.After, ref(r))
+		}
+		if t.GetBatch() != nil {
+			n.Batch = new(ref(t.GetBatch()))
+		}
+		a.Items[i].Linking = &partition.Linking{Needs: n}
+	}
+	return err
+}
+
+// addLinked decides the remaining items of an add, some of which need links.
+func (e *Engine) addLinked(ctx context.Context, o *runner, a *partition.Add) error {
+	var made []*partition.Linking
+	defer func() { o.endLinking(made) }()
+	for slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return it.Result == partition.NeedsLookup }) {
+		first := len(made)
+		for i := range a.Items {
+			it := &a.Items[i]
+			if l := it.Linking; l != nil && l.Wanted && l.Links == nil {
+				self := depend.Ref{Address: rows.Address{Queue: o.id.Queue, Partition: o.id.Number, ID: it.ID}, Key: it.Ties.GetKey()}
+				l.Links = &depend.Links{Needs: l.Needs, Self: self, Token: rand.Uint64(), Now: it.AddedAt}
+				o.links.adding.Store(l.Links.Token, nil)
+				made = append(made, l)
+			}
+		}
+		if err := e.makeLinks(ctx, o.id.Namespace, made[first:]); err != nil {
+			// Other items may be stored, and a member may have its place in a batch. Only repeating the add settles that.
+			return reason.Uncertain(err)
+		}
+		if err := e.lookUpIDs(ctx, o, a); err != nil {
+			return err
+		}
+		// This waits even if the caller has left. A task that was stored after endLinking could have missed its notes.
+		if err := o.request(a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// makeLinks registers new tasks with those that they name.
+func (e *Engine) makeLinks(ctx context.Context, namespace string, all []*partition.Linking) error {
+	for _, step := range []func(*depend.Links) []depend.Note{(*depend.Links).Watches, (*depend.Links).Joins} {
+		var notes []depend.Note
+		var senders []*depend.Links
+		for _, l := range all {
+			for _, n := range step(l.Links) {
+				notes, senders = append(notes, n), append(senders, l.Links)
+			}
+		}
+		// The replies that come with an error tell what has to be undone.
+		replies, err := e.Link(ctx, namespace, notes)
+		for i, r := range replies {
+			senders[i].Learn(notes[i].Verb, r)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// endLinking lets notes reach the tasks that were added, and takes back the links of the others.
+func (o *runner) endLinking(made []*partition.Linking) {
+	undo := &partition.PostNotes{}
+	for _, l := range made {
+		if o.links.adding.Delete(l.Links.Token); !l.Stored {
+			undo.Notes = append(undo.Notes, l.Links.Undo()...)
+		}
+	}
+	if len(undo.Notes) > 0 {
+		// If this fails, a watch lasts until its task ends, and a place in a batch stays reserved for the same id.
+		_ = o.request(undo)
+	}
+}

@@ -1,0 +1,277 @@
+package matching
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+)
+
+// linkRig has the queues p and q. Parents are usually in p.
+type linkRig struct{ *mailRig }
+
+func newLinkRig(t *testing.T) linkRig {
+	r := linkRig{newMailRig(t)}
+	r.set("p", &v1.QueueConfig{Partitions: 2})
+	r.set("q", &v1.QueueConfig{Partitions: 2, Ordered: true})
+	return r
+}
+
+func specAfter(queue string, parents ...*v1.TaskSpec) *v1.TaskSpec {
+	s := spec("")
+	for _, p := range parents {
+		s.After = append(s.After, &v1.TaskRef{Queue: queue, Id: p.GetId()})
+	}
+	return s
+}
+
+func finalSpec(size int64) *v1.TaskSpec {
+	s := spec("")
+	s.BatchSize = size
+	return s
+}
+
+// memberOf makes s a member of a batch in q.
+func memberOf(final, s *v1.TaskSpec) *v1.TaskSpec {
+	s.Batch = &v1.TaskRef{Queue: "q", Id: final.GetId()}
+	return s
+}
+
+// expect adds tasks, and checks the reason with which each is refused.
+func (r linkRig) expect(why, queue string, tasks ...*v1.TaskSpec) {
+	r.Helper()
+	for _, result := range r.add(queue, tasks...) {
+		require.Equal(r, why, result.GetError().GetReason(), result.GetError().GetMessage())
+	}
+}
+
+// run completes the next task of a queue, which must be s.
+func (r linkRig) run(queue string, s *v1.TaskSpec) {
+	r.Helper()
+	l := r.next(queue)
+	require.Equal(r, s.GetId(), l.GetId())
+	r.complete(queue, l)
+}
+
+func (r linkRig) cancel(queue string, s *v1.TaskSpec) {
+	_, err := r.CancelTask(r.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: queue, Id: s.GetId()})
+	require.NoError(r, err)
+}
+
+func (r linkRig) deleteQueue(queue string) {
+	_, err := r.DeleteQueue(r.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: queue, Force: true})
+	require.NoError(r, err)
+}
+
+func (r linkRig) awaitDead(s *v1.TaskSpec) string {
+	r.Helper()
+	await.True(r, "the task is dead", func() bool { return r.get("q", s.GetId()).GetState() == v1.TaskState_TASK_STATE_DEAD })
+	return r.get("q", s.GetId()).GetLastError()
+}
+
+func (r linkRig) awaitNoRows(spaces ...storage.Space) {
+	r.Helper()
+	for _, space := range spaces {
+		for i, queue := range []string{"p", "p", "q", "q"} {
+			await.True(r, "the rows are gone", func() bool {
+				found, err := viewStored(r.ctx, r.Engine, routing.Root("default", queue).Sibling(int32(i%2)), func(v *storage.View, uid uint64) (found bool, err error) {
+					err = v.Scan(space, rows.UIDEnd(uid-1), rows.UIDEnd(uid), false, func(_, _ []byte) bool { found = true; return false })
+					return found, err
+				})
+				return err == nil && !found
+			})
+		}
+	}
+}
+
+func (r linkRig) awaitNoLinks() {
+	r.awaitNoRows(rows.SpaceWaits, rows.SpaceWatches, rows.SpaceOutcomes)
+}
+
+func TestAfter_namesOnlyTasksThatExistOrComeEarlier(t *testing.T) {
+	r := newLinkRig(t)
+	a := spec("")
+	b := specAfter("", a)
+	c := specAfter("", a, b)
+	behind := spec("")
+	c.Key, behind.Key = "k", "k"
+	r.expect(reason.TaskNotFound, "q", b, specAfter("no-such-queue", a))
+	results := r.add("q", specAfter("", a), a, b, c, behind)
+	require.Equal(t, reason.TaskNotFound, results[0].GetError().GetReason())
+	require.EqualValues(t, 2, r.get("q", c.GetId()).GetWaitingFor())
+	require.Empty(t, r.repair("q", false).GetFindings())
+	r.restart()
+	for _, s := range []*v1.TaskSpec{a, b, c, behind} {
+		r.run("q", s)
+	}
+	late := specAfter("q", a, c)
+	r.expect("", "p", late)
+	r.run("p", late)
+	r.awaitNoLinks()
+	r.deleteQueue("q")
+	require.True(t, r.add("p", late)[0].GetAlreadyAdded(), "a repetition needs no parents")
+}
+
+func TestAfter_everyFailureOfAParentReachesItsDependents(t *testing.T) {
+	for name, test := range map[string]struct {
+		fail func(linkRig, *v1.TaskSpec)
+		want string
+	}{
+		"dead":      {func(r linkRig, _ *v1.TaskSpec) { r.killNext("p") }, "is dead"},
+		"cancelled": {func(r linkRig, s *v1.TaskSpec) { r.cancel("p", s) }, "was cancelled"},
+		"deleted":   {func(r linkRig, _ *v1.TaskSpec) { r.deleteQueue("p") }, "was deleted"},
+		"dead letter": {func(r linkRig, _ *v1.TaskSpec) {
+			r.set("dlq", &v1.QueueConfig{})
+			r.set("p", &v1.QueueConfig{Partitions: 2, DeadLetterQueue: "dlq"})
+			r.killNext("p")
+			r.next("dlq")
+		}, "is dead"},
+		"purged": {func(r linkRig, _ *v1.TaskSpec) {
+			_, err := r.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "p"})
+			require.NoError(r, err)
+		}, "was cancelled"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newLinkRig(t)
+			final := finalSpec(1)
+			parent := memberOf(final, spec(""))
+			r.expect("", "q", final)
+			r.expect("", "p", parent)
+			check := func(then func(linkRig, *v1.TaskSpec), want string) {
+				child, tolerant := specAfter("p", parent), specAfter("p", parent)
+				grandchild := specAfter("", child)
+				tolerant.IgnoreFailedDependencies = true
+				r.expect("", "q", child, grandchild, tolerant)
+				then(r, parent)
+				require.Contains(t, r.awaitDead(child), want)
+				require.Contains(t, r.awaitDead(grandchild), child.GetId())
+				r.run("q", tolerant)
+			}
+			check(test.fail, test.want)
+			r.awaitDead(final)
+			if name != "deleted" {
+				check(func(linkRig, *v1.TaskSpec) {}, parent.GetId()) // It has failed already.
+			}
+		})
+	}
+}
+
+func TestAfter_aParentThatExpiresNeedsNoPollToTell(t *testing.T) {
+	r := newLinkRig(t)
+	parent := finalSpec(-1)
+	parent.TimeToLive = durationpb.New(50 * time.Millisecond)
+	child := specAfter("", parent)
+	r.expect("", "q", parent, child)
+	require.Contains(t, r.awaitDead(child), "has expired")
+}
+
+func TestAfter_aParentMayEndBeforeItsDependentIsStored(t *testing.T) {
+	r := newLinkRig(t)
+	parent := spec("")
+	r.expect("", "p", parent)
+	deliveries := make(chan struct{}, 2)
+	r.cut(func(req *v1.DeliverMessagesRequest) bool {
+		if len(req.GetMessages()) > 0 && len(deliveries) < cap(deliveries) {
+			deliveries <- struct{}{}
+		}
+		return false
+	})
+	r.linked.Store(new(func() {
+		r.run("p", parent)
+		await.True(t, "the note is sent again", func() bool { return len(deliveries) == cap(deliveries) })
+	}))
+	child := specAfter("p", parent)
+	r.expect("", "q", child)
+	r.run("q", child)
+}
+
+func TestAfter_aCompletionOutlivesTheDeletionOfItsQueue(t *testing.T) {
+	r := newLinkRig(t)
+	parent := spec("")
+	child := specAfter("p", parent)
+	r.expect("", "p", parent)
+	r.expect("", "q", child)
+	r.cut(func(*v1.DeliverMessagesRequest) bool { return true })
+	r.run("p", parent)
+	r.deleteQueue("p")
+	r.run("q", child)
+}
+
+func TestAfter_dependentsThatGoOrNeverCameLeaveNoRows(t *testing.T) {
+	r := newLinkRig(t)
+	parent, final := spec(""), finalSpec(-1)
+	first, merged := specAfter("p", parent), specAfter("p", parent)
+	first.Unique, merged.Unique = &v1.Unique{Value: "v"}, &v1.Unique{Value: "v", Mode: v1.Unique_MODE_REPLACE}
+	r.expect("", "q", final)
+	r.expect("", "p", memberOf(final, parent))
+	r.expect(reason.TaskNotFound, "q", specAfter("p", parent, spec("unknown")))
+	both := specAfter("", first, merged)
+	r.expect("", "q", first, merged, both)
+	require.EqualValues(t, 1, r.get("q", both.GetId()).GetWaitingFor())
+	for _, s := range []*v1.TaskSpec{both, first, final} {
+		r.cancel("q", s)
+	}
+	r.awaitNoLinks()
+	r.expect("", "q", specAfter("p", parent))
+	r.deleteQueue("q")
+	r.awaitNoLinks()
+}
+
+func TestAfter_isLimitedPerPartition(t *testing.T) {
+	r := linkRig{&mailRig{fixture: newFixture(t, newStore(t, ""), func(o *Options) { o.Limits.Watches = 1 })}}
+	final := finalSpec(1)
+	r.expect("", "q", final, specAfter("", final))
+	r.expect(reason.TooManyDependents, "q", specAfter("", final), memberOf(final, spec("")))
+	r.awaitNoRows(rows.SpaceOutbox)
+	r.expect("", "p", memberOf(final, spec("takes the place that the refused member has left")))
+}
+
+func TestBatch_countsEachMemberOnce(t *testing.T) {
+	r := newLinkRig(t)
+	closeAt := func(s *v1.TaskSpec, size int64) string {
+		_, err := r.CloseBatch(r.ctx, &v1.CloseBatchRequest{Namespace: "default", Queue: "q", Id: s.GetId(), Size: size})
+		return reason.Of(err)
+	}
+	final := finalSpec(-1)
+	a, b := memberOf(final, spec("")), memberOf(final, spec(""))
+	r.expect(reason.TaskNotFound, "p", a)
+	r.expect("", "q", final)
+	r.expect("", "p", a, a)
+	r.run("p", a)
+	require.EqualValues(t, -1, r.get("q", final.GetId()).GetWaitingFor())
+	require.Equal(t, []string{reason.BatchClosed, "", "", reason.BatchClosed}, []string{closeAt(final, 0), closeAt(final, 2), closeAt(final, 2), closeAt(final, 3)})
+	r.expect("", "p", a, b)
+	r.expect(reason.BatchClosed, "p", memberOf(final, spec("")))
+	r.awaitNoRows(rows.SpaceOutcomes, rows.SpaceOutbox)
+	require.EqualValues(t, 1, r.get("q", final.GetId()).GetWaitingFor())
+	r.run("p", b)
+	r.run("q", final)
+	require.Empty(t, closeAt(final, 2))
+	r.expect("", "p", b)
+
+	empty := finalSpec(-1)
+	r.expect("", "q", empty)
+	require.Empty(t, closeAt(empty, 0))
+	r.run("q", empty)
+	r.awaitNoLinks()
+}
+
+func TestBatch_refusesMembersThatCouldNeverRun(t *testing.T) {
+	r := newLinkRig(t)
+	first, second := finalSpec(-1), finalSpec(-1)
+	inner, follower := memberOf(second, finalSpec(-1)), specAfter("", first)
+	inGroup := memberOf(first, spec(""))
+	first.Key, inGroup.Key = "k", "k"
+	r.expect("", "q", first, second, inner, follower, memberOf(second, specAfter("", follower, inner)), memberOf(inner, specAfter("", first)))
+	r.expect(reason.InvalidDependency, "q", inGroup, memberOf(follower, spec("no batch")),
+		memberOf(first, specAfter("", follower)), memberOf(first, specAfter("", second)), memberOf(inner, specAfter("", second)))
+	r.expect("", "p", inGroup)
+}

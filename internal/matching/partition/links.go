@@ -1,0 +1,184 @@
+package partition
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Dependencies and batches; package depend has the rules. Memory only knows which tasks are watched, so that the end of
+// any other task writes nothing more.
+
+type watches struct {
+	bySeq map[uint64]int
+	total int
+}
+
+func (w *watches) add(seq uint64, n int) {
+	if w.bySeq == nil {
+		w.bySeq = map[uint64]int{}
+	}
+	w.total += n
+	if w.bySeq[seq] += n; w.bySeq[seq] <= 0 {
+		delete(w.bySeq, seq)
+	}
+}
+
+func (c *Partition) loadLinks(l rows.Links) {
+	c.watches.bySeq = l.Watches
+	for _, n := range l.Watches {
+		c.watches.total += n
+	}
+	if l.Outcomes {
+		c.needErrand(Errand{Kind: FollowUp}, 0)
+	}
+}
+
+// linksDueAt returns when a parent may fail by itself, through its time to live or its last lease. Its dependents must
+// learn of that even if nobody calls this partition.
+func (c *Partition) linksDueAt() int64 {
+	switch {
+	case c.watches.total == 0:
+		return rows.Never
+	case c.expiry.busy || c.leases.len() > 0:
+		return atOnce
+	}
+	return c.expiry.at
+}
+
+// Linking belongs to an item that names other tasks, or begins a batch.
+type Linking struct {
+	Needs depend.Needs
+	// Wanted is set by the partition once the id has turned out to be new. The caller then makes Links, and sends the
+	// Add again. So a repeated add succeeds even if its parents have been forgotten, or its batch is full.
+	Wanted bool
+	Links  *depend.Links
+	Stored bool // result: the task was added with these links
+}
+
+// WantsLinks reports whether the partition has asked for the links of an item.
+func (a *Add) WantsLinks() bool {
+	for i := range a.Items {
+		if l := a.Items[i].Linking; l != nil && l.Wanted {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitsLinks reports whether an item has to go back to its caller for its links.
+func (it *AddItem) awaitsLinks(isNew bool) bool {
+	if it.Linking == nil {
+		return false
+	}
+	it.Linking.Wanted = isNew && it.Linking.Links == nil
+	return it.Linking.Wanted
+}
+
+// admitLinked decides the first state of an item from its links, and reports whether it may be added.
+func (c *Partition) admitLinked(it *AddItem) bool {
+	l := it.Linking.Links
+	if l.Refusal == nil && l.Batch != nil && c.crowded() {
+		l.Refusal = &depend.Reply{Verdict: depend.Crowded, Task: l.Self.Address}
+	}
+	// An earlier try may have found the parents in other states.
+	if it.Hold &^= rows.HeldByDependency; l.Held() || l.Failure != "" {
+		it.Hold |= rows.HeldByDependency
+	}
+	return l.Refusal == nil
+}
+
+func (c *Partition) crowded() bool { return c.watches.total >= c.limits.Watches }
+
+func (c *Partition) storeLinks(b *Batch, t taskRef, it *AddItem) {
+	if it.Linking == nil {
+		return
+	}
+	it.Linking.Stored = true
+	for _, r := range it.Linking.Links.Rows(t.seq) {
+		b.Change(rows.Put(c.m.UID, r))
+	}
+	if it.Linking.Needs.Batch != nil {
+		c.watches.add(t.seq, 1)
+	}
+}
+
+// failDependent makes a task without a state dead because of a parent.
+func (c *Partition) failDependent(b *Batch, t taskRef, why string) {
+	c.countBytes(len(why))
+	c.stats.count(c.now, StatDependencyFailed, 1)
+	c.putDead(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: why})
+}
+
+// noteFate writes one row, however many others the change concerns. An errand does the rest.
+func (c *Partition) noteFate(b *Batch, t taskRef, fate rows.Fate) {
+	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.ties.Has(rows.TieWaits) {
+		b.Change(rows.Put(c.m.UID, &rows.Outcome{Number: c.m.NextSeq, Seq: t.seq, ID: t.id, Fate: fate}))
+		c.needErrand(Errand{Kind: FollowUp}, c.m.NextSeq)
+		c.m.NextSeq++
+	}
+}
+
+// DescribeLinks asks whether the partition has reached Limits.Watches. It is answered at once.
+type DescribeLinks struct {
+	Request
+	Crowded bool // result
+}
+
+// Link carries out a plan that was made during a lookup.
+type Link struct {
+	Request
+	Look uint64 // BeginLookup.Number
+	Plan depend.Plan
+}
+
+func (c *Partition) link(l *Link) {
+	defer c.endLookup()
+	// The rows are about to be read for the last time, so a new watch might never be reported.
+	if c.dropped {
+		c.answerNow(l, ErrDropped)
+		return
+	}
+	for _, e := range l.Plan {
+		t := &e.Task
+		if t.Changed = c.changedSince(l.Look, t.Seq); t.Changed {
+			continue
+		}
+		b := c.open()
+		for _, change := range e.Changes {
+			b.Change(change)
+		}
+		for i := range e.Notes {
+			c.postNote(b, &e.Notes[i])
+		}
+		for _, r := range e.Receipts {
+			c.received(b, r)
+		}
+		c.watches.add(t.Seq, e.Watches)
+		if e.Release {
+			c.unhold(b, t, rows.HeldByDependency)
+			c.stats.count(c.now, StatDependenciesMet, 1)
+		} else if e.Failure != "" {
+			c.leaveState(b, t)
+			c.countBytes(-t.ErrorSize)
+			c.failDependent(b, refOf(t), e.Failure)
+		}
+	}
+	c.answerOnceDurable(l)
+}
+
+// PostNotes puts notes into the outbox.
+type PostNotes struct {
+	Request
+	Notes []depend.Note
+}
+
+func (c *Partition) postNotes(p *PostNotes) {
+	for i := range p.Notes {
+		c.postNote(c.open(), &p.Notes[i])
+	}
+	c.answerOnceDurable(p)
+}
+
+func (c *Partition) postNote(b *Batch, n *depend.Note) {
+	c.post(b, rows.NoteLane(n.To.Queue, n.To.Partition), &rows.Message{Kind: rows.MessageNote, Body: rows.Encode(n)})
+}

@@ -1,0 +1,95 @@
+package partition_test
+
+import (
+	"strings"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// These steps play the runner's part in dependencies:
+//
+//	link TASK [after=TASK,...] [members=N] [member-of=TASK]     adds a task
+//	follow-up [rows=N]                                          one round, and the delivery of its notes
+//	damage waits                                                and has them repaired
+
+func (s *script) plan(r *partitiontest.Runner, fn func(depend.Site) (depend.Plan, error)) (plan depend.Plan) {
+	r.Find(func(v rows.View, look uint64) partition.AnyRequest {
+		var m rows.Meta
+		row, _, _ := v.Get(rows.SpaceMeta, []byte(r.ID.Key()))
+		require.NoError(s.t, m.Decode(row))
+		var err error
+		plan, err = fn(depend.Site{View: v, ID: r.ID, UID: r.UID, NextSeq: m.NextSeq})
+		require.NoError(s.t, err)
+		return &partition.Link{Look: look, Plan: plan}
+	}, nil)
+	s.Rest()
+	return plan
+}
+
+func (s *script) receive(r *partitiontest.Runner, notes []depend.Note) (answers []depend.Answer) {
+	s.plan(r, func(site depend.Site) (plan depend.Plan, err error) {
+		plan, answers, err = depend.Receive(site, notes)
+		return plan, err
+	})
+	return answers
+}
+
+func (s *script) link(r *partitiontest.Runner, name string, a arguments) {
+	ref := func(name string) depend.Ref {
+		return depend.Ref{Address: rows.Address{Queue: r.ID.Queue, ID: s.ids[name]}}
+	}
+	id := s.NewID()
+	s.ids[name], s.names[id.String()] = id, name
+	l := &depend.Links{Self: ref(name), Token: uint64(len(s.ids)), Now: r.Wall()}
+	l.Size = int64(a.number("members", 0))
+	for _, parent := range strings.Fields(strings.ReplaceAll(a.value["after"], ",", " ")) {
+		l.After = append(l.After, ref(parent))
+	}
+	if final := a.value["member-of"]; final != "" {
+		l.Batch = new(ref(final))
+	}
+	for _, step := range []func() []depend.Note{l.Watches, l.Joins} {
+		notes := step()
+		for i, answer := range s.receive(r, notes) {
+			l.Learn(notes[i].Verb, answer.Reply)
+		}
+	}
+	body := rows.Body{ID: id, AddedAt: r.Wall()}
+	if l.Waits() {
+		body.Ties = &rows.Ties{Flags: rows.TieWaits}
+	}
+	linking := &partition.Linking{Needs: l.Needs, Links: l}
+	r.Call(&partition.Add{Items: []partition.AddItem{{ID: id, AddedAt: r.Wall(), Body: body.Append(nil), Linking: linking}}}, func() {
+		if !linking.Stored {
+			s.say("refused")
+		}
+	})
+}
+
+func (s *script) followUp(r *partitiontest.Runner, a arguments) {
+	var notes []depend.Note
+	for _, e := range s.plan(r, func(site depend.Site) (depend.Plan, error) {
+		plan, _, err := depend.FollowUp(site, 0, int(a.number("rows", 100)))
+		return plan, err
+	}) {
+		notes = append(notes, e.Notes...)
+	}
+	s.receive(r, notes)
+	s.say("notes %d; rows left: outcomes %d, watches %d, waits %d", len(notes),
+		s.Store.Count(rows.SpaceOutcomes, r.UID), s.Store.Count(rows.SpaceWatches, r.UID), s.Store.Count(rows.SpaceWaits, r.UID))
+}
+
+func (s *script) damageWaits(r *partitiontest.Runner) {
+	require.NoError(s.t, s.Store.DeleteRange(rows.SpaceWaits, nil, rows.UIDEnd(r.UID)))
+	page, err := rows.Check{UID: r.UID, Rows: 1000, FreeSeq: 1000}.Read(s.Store)
+	require.NoError(s.t, err)
+	for i, c := range page.Changes {
+		s.say("remedy: %s", page.Findings[i].Remedy)
+		require.NoError(s.t, s.Store.Put(c.Space, c.Key, c.Value))
+	}
+}

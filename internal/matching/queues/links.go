@@ -1,0 +1,228 @@
+package queues
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// notesPerCall bounds a call of LinkTasks, and with it the write that it causes.
+const notesPerCall = 500
+
+// CloseBatch sets the size of a batch; see TaskService.
+func (q *Queues) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
+	id, err := ParseUUID(req.GetId())
+	if err != nil {
+		return nil, err
+	}
+	note := depend.Note{Verb: depend.Close, To: rows.Address{Queue: req.GetQueue(), ID: id}, ToKey: req.GetKey(), Size: req.GetSize()}
+	replies, err := q.Link(ctx, req.GetNamespace(), []depend.Note{note})
+	if err != nil {
+		return nil, err
+	}
+	if replies[0].Verdict != depend.Accepted {
+		return nil, LinkError(&replies[0])
+	}
+	return &v1.CloseBatchResponse{}, nil
+}
+
+// LinkError explains a reply that is a refusal.
+func LinkError(r *depend.Reply) error {
+	refuse := func(code codes.Code, why, format string, args ...any) error {
+		return reason.New(code, why, map[string]string{"queue": r.Task.Queue, "task": r.Task.ID.String()}, format, args...)
+	}
+	const invalid = reason.InvalidDependency
+	switch task := &r.Task; r.Verdict {
+	case depend.NoBatch:
+		return refuse(codes.InvalidArgument, invalid, "%v is not the final task of a batch; that needs a batch_size", task)
+	case depend.Cycle:
+		return refuse(codes.InvalidArgument, invalid, "the member waits for its own final task, %v, or for that of a later batch, "+
+			"which could form a cycle; add final tasks in the order in which they run", task)
+	case depend.SameGroup:
+		return refuse(codes.InvalidArgument, invalid, "the member would wait forever behind its final task, %v, in the same ordered group; "+
+			"give the final task another key, or add it last and without a batch", task)
+	case depend.Over:
+		return refuse(codes.FailedPrecondition, reason.BatchClosed, "the batch is over, because %v has ended; start a new batch", task)
+	case depend.Full:
+		return refuse(codes.FailedPrecondition, reason.BatchClosed, "the batch of %v has reached its size of %d; "+
+			"if an add has failed, repeat it with the same ID", task, r.Size)
+	case depend.WrongSize:
+		return refuse(codes.FailedPrecondition, reason.BatchClosed, "the batch of %v already has a size of %d; "+
+			"members whose add had an unknown outcome may count, so repeat those adds", task, r.Size)
+	case depend.Crowded:
+		return refuse(codes.FailedPrecondition, reason.TooManyDependents, "too many tasks wait for the partition of %v; "+
+			"add the task when some have ended, or give that queue more partitions", task)
+	default:
+		return refuse(codes.NotFound, reason.TaskNotFound, "%v is unknown: it has not been added yet, or it has ended and is more than 10 minutes old", task)
+	}
+}
+
+// Link finds the tasks that notes are for, and applies the notes. There is a reply for each, even with an error.
+func (q *Queues) Link(ctx context.Context, namespace string, notes []depend.Note) ([]depend.Reply, error) {
+	replies := make([]depend.Reply, len(notes))
+	for i := range notes {
+		replies[i].Task = notes[i].To
+	}
+	return replies, q.eachNamed(ctx, namespace, notes, func(root routing.Partition, counts *v1.PartitionCounts, open []int) error {
+		latest := make([]depend.Reply, len(notes))
+		// As in find, each task is looked for at its home first.
+		for step := int32(0); step < counts.GetRead() && len(open) > 0; step++ {
+			err := q.sendNotes(ctx, root, notes, open, latest, func(n *depend.Note) int32 {
+				return (likelyHome(n.To.ID, n.ToKey, counts) + step) % counts.GetRead()
+			})
+			open = slices.DeleteFunc(open, func(i int) bool {
+				if latest[i].Verdict == depend.Unknown {
+					return false
+				}
+				replies[i] = latest[i]
+				return replies[i].Fate != rows.EndingMoved.Fate() // It may have come back to another partition.
+			})
+			if err != nil {
+				return err
+			}
+		}
+		for _, i := range open {
+			if f, ok, err := q.leftBehind(ctx, namespace, root.Queue, notes[i].To.ID); err != nil {
+				return err
+			} else if ok {
+				replies[i] = depend.Ended(notes[i].Verb, notes[i].To, f.Ended)
+			}
+		}
+		return nil
+	})
+}
+
+// Tell applies notes whose addresses are complete.
+func (q *Queues) Tell(ctx context.Context, namespace string, notes []depend.Note) error {
+	return q.eachNamed(ctx, namespace, notes, func(root routing.Partition, _ *v1.PartitionCounts, indices []int) error {
+		return q.sendNotes(ctx, root, notes, indices, make([]depend.Reply, len(notes)), func(n *depend.Note) int32 { return n.To.Partition })
+	})
+}
+
+// eachNamed calls fn with the indices of the notes for each queue. It leaves out queues that are gone or being deleted,
+// so two deletions never wait for each other.
+func (q *Queues) eachNamed(ctx context.Context, namespace string, notes []depend.Note, fn func(routing.Partition, *v1.PartitionCounts, []int) error) error {
+	byQueue := map[string][]int{}
+	for i := range notes {
+		byQueue[notes[i].To.Queue] = append(byQueue[notes[i].To.Queue], i)
+	}
+	for _, queue := range slices.Sorted(maps.Keys(byQueue)) {
+		counts, deleting, err := q.currentCounts(ctx, namespace, queue)
+		if err == nil && !deleting {
+			err = fn(routing.Root(namespace, queue), counts, byQueue[queue])
+		}
+		if err != nil && reason.Of(err) != reason.QueueNotFound {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendNotes sends the notes with the given indices to the partitions that to picks, and puts their replies into out.
+func (q *Queues) sendNotes(ctx context.Context, root routing.Partition, notes []depend.Note, indices []int, out []depend.Reply, to func(*depend.Note) int32) error {
+	for some := range slices.Chunk(indices, notesPerCall) {
+		groups := map[int32][]int{}
+		for _, i := range some {
+			n := to(&notes[i])
+			groups[n] = append(groups[n], i)
+		}
+		err := split(groups, out, func(n int32, items []int) ([]depend.Reply, error) {
+			req := &v1.LinkTasksRequest{Namespace: root.Namespace, Queue: root.Queue, Partition: n}
+			for _, i := range items {
+				req.Notes = append(req.Notes, rows.Encode(&notes[i]))
+			}
+			replies := make([]depend.Reply, len(items))
+			return replies, q.callOwner(ctx, root.Sibling(n), func(peer v1.MatchingServiceServer) error {
+				resp, err := peer.LinkTasks(ctx, req)
+				for i := 0; err == nil && i < min(len(replies), len(resp.GetReplies())); i++ {
+					err = rows.Decode(resp.GetReplies()[i], &replies[i])
+				}
+				return err
+			})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// waves splits a request whose tasks name each other into parts that are added one after the other, and returns their
+// indices. The effect is that of adding the tasks one by one.
+func waves(tasks []*v1.TaskSpec) (parts [][]int) {
+	if !slices.ContainsFunc(tasks, func(t *v1.TaskSpec) bool { return len(t.GetAfter()) > 0 || t.GetBatch() != nil }) {
+		return nil
+	}
+	parents := map[string]bool{}
+	for _, t := range tasks {
+		for _, r := range t.GetAfter() {
+			parents[r.GetId()] = true
+		}
+	}
+	// These have the earliest wave for a task that names an id, that has an id, and that has a key.
+	naming, having, keys := map[string]int{}, map[string]int{}, map[string]int{}
+	finals := 0
+	for i, t := range tasks {
+		key, refs := keyhome.Of(t.GetKey(), t.GetUnique().GetValue()), append(slices.Clip(t.GetAfter()), t.GetBatch())
+		wave := max(having[t.GetId()], naming[t.GetId()]-1, keys[key])
+		for _, r := range refs {
+			wave = max(wave, naming[r.GetId()])
+		}
+		// Members can only wait for batches that were added before their own.
+		if t.GetBatchSize() != 0 {
+			if wave = max(wave, finals); parents[t.GetId()] {
+				finals = wave + 1
+			}
+		}
+		// Naming a later task must fail always, and not by chance.
+		for _, r := range refs {
+			having[r.GetId()] = max(having[r.GetId()], wave+1)
+		}
+		if naming[t.GetId()] = wave + 1; key != "" {
+			keys[key] = wave
+		}
+		if wave == len(parts) {
+			parts = append(parts, nil)
+		}
+		parts[wave] = append(parts[wave], i)
+	}
+	return parts
+}
+
+// addWaves adds the parts of a request in order.
+func (q *Queues) addWaves(ctx context.Context, req *v1.AddTasksRequest, parts [][]int) (*v1.AddTasksResponse, error) {
+	tasks := req.GetTasks()
+	results := make([]*v1.AddTasksResponse_Result, len(tasks))
+	var full *v1.ItemError
+	for _, part := range parts {
+		if full != nil {
+			// Otherwise these would overtake tasks of their keys, or be refused for good because a parent is missing.
+			for _, i := range part {
+				results[i] = &v1.AddTasksResponse_Result{Id: tasks[i].GetId(), Error: full}
+			}
+			continue
+		}
+		resp, err := q.addTogether(ctx, &v1.AddTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Tasks: pick(tasks, part)})
+		if err != nil {
+			if err = partlyAdded(tasks, results, err); err != nil {
+				return nil, err
+			}
+			break
+		}
+		for k, r := range resp.GetResults() {
+			if results[part[k]] = r; codes.Code(r.GetError().GetCode()) == codes.ResourceExhausted {
+				full = r.GetError()
+			}
+		}
+	}
+	return &v1.AddTasksResponse{Results: results}, nil
+}

@@ -1,0 +1,122 @@
+package rows
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
+)
+
+// Record is a value whose stored form is a list of its fields. One list serves both directions, which suits rows that
+// are not on the path of plain tasks.
+type Record interface {
+	// Fields returns pointers to the fields, in their order on disk.
+	Fields() []any
+}
+
+// Encode returns the stored form of a record.
+func Encode(r Record) []byte { return appendFields([]byte{FormatV1}, r) }
+
+func appendFields(b []byte, r Record) []byte {
+	for _, f := range r.Fields() {
+		switch f := f.(type) {
+		case *bool:
+			if b = append(b, 0); *f {
+				b[len(b)-1] = 1
+			}
+		case *uint8:
+			b = append(b, *f)
+		case *int32:
+			b = binary.AppendVarint(b, int64(*f))
+		case *int64:
+			b = binary.AppendVarint(b, *f)
+		case *uint64:
+			b = binary.AppendUvarint(b, *f)
+		case *string:
+			b = appendString(b, *f)
+		case *routing.TaskID:
+			b = append(b, f[:]...)
+		default:
+			b = appendFields(b, f.(Record))
+		}
+	}
+	return b
+}
+
+// Decode reads the stored form of a record.
+func Decode(b []byte, into Record) error {
+	r := Reader{Rest: b}
+	version := r.Byte()
+	if r.fields(into); r.Bad || len(r.Rest) > 0 || version != FormatV1 {
+		return Corrupt(fmt.Sprintf("%T", into))
+	}
+	return nil
+}
+
+func (r *Reader) fields(into Record) {
+	for _, f := range into.Fields() {
+		switch f := f.(type) {
+		case *bool:
+			*f = r.Byte() != 0
+		case *uint8:
+			*f = r.Byte()
+		case *int32:
+			*f = int32(r.varint())
+		case *int64:
+			*f = r.varint()
+		case *uint64:
+			*f = r.uvarint()
+		case *string:
+			*f = r.str()
+		case *routing.TaskID:
+			copy(f[:], r.Bytes(len(f)))
+		default:
+			r.fields(f.(Record))
+		}
+	}
+}
+
+// Row is a record whose key follows from its fields.
+type Row interface {
+	Record
+	Key(uid uint64) (keyspace.Space, []byte)
+}
+
+// Put returns the change that writes a row.
+func Put(uid uint64, r Row) Change {
+	space, key := r.Key(uid)
+	return Change{space, key, Encode(r)}
+}
+
+// Delete returns the change that deletes a row.
+func Delete(uid uint64, r Row) Change {
+	space, key := r.Key(uid)
+	return Change{space, key, nil}
+}
+
+// Get completes a row of which the fields of its key are set, and reports whether it exists.
+func Get(v View, uid uint64, r Row) (bool, error) {
+	value, ok, err := v.Get(r.Key(uid))
+	if err != nil || !ok {
+		return false, err
+	}
+	return true, Decode(value, r)
+}
+
+// Each calls fn for the rows with keys in [from, to), until it returns false.
+func Each[T any, P interface {
+	*T
+	Row
+}](v View, uid uint64, from, to P, fn func(P) bool) error {
+	space, begin := from.Key(uid)
+	_, end := to.Key(uid)
+	var bad error
+	err := v.Scan(space, begin, end, false, func(_, value []byte) bool {
+		r := P(new(T))
+		bad = Decode(value, r)
+		return bad == nil && fn(r)
+	})
+	return cmp.Or(err, bad)
+}

@@ -1,0 +1,235 @@
+package rows
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
+)
+
+// The rows of dependencies and batches. Package depend says how they work together.
+
+// TieWaits marks a task that has a Wait.
+const TieWaits TieFlags = 1 << 8
+
+// Address is where a task of the same namespace is stored. A task never changes its partition.
+type Address struct {
+	Queue     string
+	Partition int32
+	ID        routing.TaskID
+}
+
+// Fields implements Record.
+func (a *Address) Fields() []any { return []any{&a.Queue, &a.Partition, &a.ID} }
+
+// String names the task for users.
+func (a *Address) String() string { return fmt.Sprintf("task %s of queue %q", a.ID, a.Queue) }
+
+// Wait is what a dependent has yet to wait for. It lasts as long as its task.
+type Wait struct {
+	Seq uint64
+	// Token tells this task from others with its id, and from adds of it that have failed.
+	Token          uint64
+	Rank           int64 // prevents cycles; see package depend
+	IgnoreFailures bool
+	Open           int64 // parents that have not ended, apart from members
+	// Size is negative while a batch is open. Joined counts its members, and Done those of them that have ended.
+	Batch              bool
+	Size, Joined, Done int64
+	// Dead is the last parent that has died, unless it has ended since.
+	Dead Address
+}
+
+// Fields implements Record.
+func (w *Wait) Fields() []any {
+	return []any{&w.Seq, &w.Token, &w.Rank, &w.IgnoreFailures, &w.Open, &w.Batch, &w.Size, &w.Joined, &w.Done, &w.Dead}
+}
+
+// The space waits has two kinds of rows, each in a range of its own.
+const (
+	kindWait = iota
+	kindEdge
+)
+
+func waitsKey(uid uint64, kind byte, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(binary.BigEndian.AppendUint64(nil, uid), kind), seq)
+}
+
+// Key implements Row.
+func (w *Wait) Key(uid uint64) (keyspace.Space, []byte) {
+	return SpaceWaits, waitsKey(uid, kindWait, w.Seq)
+}
+
+// Left returns how many tasks have yet to end, or -1 if that is not known yet.
+func (w *Wait) Left() int64 {
+	if w.Size < 0 {
+		return -1
+	}
+	// Nothing limits the size, and the sum must not overflow.
+	return w.Open + min(w.Size-w.Done, SeqEnd)
+}
+
+// Edge leads from a dependent to a parent.
+type Edge struct {
+	Seq    uint64
+	Token  uint64
+	Parent Address
+	// Joins is above 0 for a member of a batch. It counts the member's adds that are not known to have failed.
+	Joins int64
+	// Done marks a member that has ended. Its edge stays, or a late repetition of its add would take a second place.
+	Done bool
+}
+
+// Fields implements Record.
+func (e *Edge) Fields() []any { return []any{&e.Seq, &e.Token, &e.Parent, &e.Joins, &e.Done} }
+
+// Key implements Row. It leaves out the parent's partition, since a repeated add may go to another one.
+func (e *Edge) Key(uid uint64) (keyspace.Space, []byte) {
+	return SpaceWaits, append(append(waitsKey(uid, kindEdge, e.Seq), e.Parent.ID[:]...), e.Parent.Queue...)
+}
+
+// Watch leads from a parent to a dependent.
+type Watch struct {
+	Seq       uint64
+	ID        routing.TaskID
+	Token     uint64 // of the dependent
+	Dependent Address
+	// Since is the lowest number of an Outcome that came after the watch.
+	Since uint64
+}
+
+// Fields implements Record.
+func (w *Watch) Fields() []any { return []any{&w.Seq, &w.ID, &w.Token, &w.Dependent, &w.Since} }
+
+// Key implements Row.
+func (w *Watch) Key(uid uint64) (keyspace.Space, []byte) {
+	return SpaceWatches, binary.BigEndian.AppendUint64(appendSeqKey(nil, uid, w.Seq), w.Token)
+}
+
+// Fate is what has become of a task.
+type Fate uint8
+
+// The fates. Their numbers are on disk.
+const (
+	FatePending Fate = iota
+	FateDead
+	FateRedriven
+	FateDamaged // a repair has found that it no longer knows its parents
+	FateDeleted // with its queue, or by a repair
+	// FateCompleted is followed by the other endings; see Ending.Fate.
+	FateCompleted
+)
+
+// Fate returns the fate of a task that has ended like this.
+func (e Ending) Fate() Fate { return FateCompleted + Fate(e) }
+
+// Gone reports whether the task has ended for good.
+func (f Fate) Gone() bool { return f >= FateDeleted }
+
+// Outcome is a change of a task that its watches and edges have yet to follow.
+type Outcome struct {
+	Number uint64 // from the partition's sequence numbers, or 0 from a repair
+	Seq    uint64
+	ID     routing.TaskID
+	Fate   Fate
+	Next   uint64 // the token of the first watch that has not been dealt with
+}
+
+// Fields implements Record.
+func (o *Outcome) Fields() []any { return []any{&o.Number, &o.Seq, &o.ID, (*uint8)(&o.Fate), &o.Next} }
+
+// Key implements Row.
+func (o *Outcome) Key(uid uint64) (keyspace.Space, []byte) {
+	return SpaceOutcomes, binary.BigEndian.AppendUint64(appendSeqKey(nil, uid, o.Number), o.Seq)
+}
+
+// SeqEnd is the end of a scan over all sequence numbers.
+const SeqEnd = seqLimit
+
+// Links is what an owner has to know of these rows.
+type Links struct {
+	Watches  map[uint64]int // how many each task has, by its sequence number
+	Outcomes bool
+}
+
+func readLinks(v View, uid uint64) (l Links, err error) {
+	err = Each(v, uid, &Watch{}, &Watch{Seq: SeqEnd}, func(w *Watch) bool {
+		if l.Watches == nil {
+			l.Watches = map[uint64]int{}
+		}
+		l.Watches[w.Seq]++
+		return true
+	})
+	if err == nil {
+		l.Outcomes, err = hasOutcomes(v, uid, 0)
+	}
+	return l, err
+}
+
+func hasOutcomes(v View, uid, from uint64) (found bool, err error) {
+	err = v.Scan(SpaceOutcomes, appendSeqKey(nil, uid, from), UIDEnd(uid), false, func(_, _ []byte) bool {
+		found = true
+		return false
+	})
+	return found, err
+}
+
+// intact decodes the row that is being checked, and discards it if it does not match its key.
+func (c *checker) intact(r Row, consequence string) bool {
+	err := Decode(c.row.Value, r)
+	if _, key := r.Key(c.UID); err != nil || !bytes.Equal(key, c.row.Key) {
+		c.discard("the row cannot be read" + consequence)
+		return false
+	}
+	return true
+}
+
+func (c *checker) outcome(key, _ []byte) {
+	if c.intact(&Outcome{}, "") {
+		c.seqOf(key[:16], 16)
+	}
+}
+
+func (c *checker) watch(_, _ []byte) {
+	var w Watch
+	if !c.intact(&w, "; a task that depends on it stays held until it is cancelled") {
+		return
+	}
+	// A task that cannot be read has a finding of its own.
+	if f, ok, err := FindTask(c, c.UID, w.ID); err != nil || ok && !f.Gone && f.Seq == w.Seq {
+		return
+	}
+	// Outcomes cannot be looked up by task, so any one that is pending may be the right one.
+	pending, err := hasOutcomes(c, c.UID, 1)
+	if c.err = cmp.Or(c.err, err); !pending {
+		c.needOutcome(&Outcome{Seq: w.Seq, ID: w.ID, Fate: FateDeleted}, "is gone, but others wait for it", "count it as failed")
+	}
+}
+
+func (c *checker) wait(key, _ []byte) {
+	if n := len(waitsKey(0, 0, 0)); len(key) <= n {
+		c.intact(&Wait{}, "")
+	} else if !c.intact(&Edge{}, "") {
+		// Without the edge, the count would never reach 0. The check of the task's body draws the consequence.
+		c.set(SpaceWaits, waitsKey(c.UID, kindWait, LastSeq(key[:n])), nil)
+	}
+}
+
+// waiting checks that something is going to release a task that is held for its dependencies.
+func (c *checker) waiting(id routing.TaskID) {
+	f, _, err := FindTask(c, c.UID, id)
+	if err == nil && f.Held.Reasons&HeldByDependency != 0 && c.get(SpaceWaits, waitsKey(c.UID, kindWait, f.Seq)) == nil {
+		c.needOutcome(&Outcome{Seq: f.Seq, ID: id, Fate: FateDamaged}, "has lost its dependencies", "make it dead")
+	}
+}
+
+// needOutcome leaves a remedy to the next owner, which can reach other partitions.
+func (c *checker) needOutcome(o *Outcome, problem, remedy string) {
+	if put := Put(c.UID, o); c.get(put.Space, put.Key) == nil {
+		c.report(fmt.Sprintf("task %v %s", o.ID, problem), remedy)
+		c.set(put.Space, put.Key, put.Value)
+	}
+}
