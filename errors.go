@@ -27,6 +27,8 @@ var (
 	ErrTaskAlreadyCompleted = sentinel(reason.TaskAlreadyCompleted, "the task is already completed")
 	ErrTaskCancelled        = sentinel(reason.TaskCancelled, "the task was cancelled")
 	ErrTaskExpired          = sentinel(reason.TaskExpired, "the task has expired")
+	ErrTaskLeased           = sentinel(reason.TaskLeased, "a worker holds the task")
+	ErrQueueFull            = sentinel(reason.QueueFull, "the queue has reached its maximum length")
 	ErrTaskMoved            = sentinel(reason.TaskMoved, "the task was moved to another queue")
 	ErrBatchClosed          = sentinel(reason.BatchClosed, "the batch has all its members, has another size, or is over")
 	ErrTooManyDependents    = sentinel(reason.TooManyDependents, "too many tasks wait for those of one partition")

@@ -89,18 +89,19 @@ func New(o Options) (*Conn, error) {
 		return nil, errors.Join(fmt.Errorf("direct: %w", err), c.Close())
 	}
 	c.calls = map[string]func(context.Context, any, any) error{
-		v1.TaskService_AddTasks_FullMethodName:      invoke(c.front.AddTasks),
-		v1.TaskService_PollTasks_FullMethodName:     invoke(c.front.PollTasks),
-		v1.TaskService_CompleteTasks_FullMethodName: invoke(c.front.CompleteTasks),
-		v1.TaskService_FailTasks_FullMethodName:     invoke(c.front.FailTasks),
-		v1.TaskService_ExtendLeases_FullMethodName:  invoke(c.front.ExtendLeases),
-		v1.TaskService_ReleaseTasks_FullMethodName:  invoke(c.front.ReleaseTasks),
-		v1.TaskService_GetTask_FullMethodName:       invoke(c.front.GetTask),
-		v1.TaskService_CancelTask_FullMethodName:    invoke(c.front.CancelTask),
-		v1.TaskService_CloseBatch_FullMethodName:    invoke(c.front.CloseBatch),
-		v1.CallService_Call_FullMethodName:          invoke(c.front.Call),
-		v1.CallService_PollCalls_FullMethodName:     invoke(c.front.PollCalls),
-		v1.CallService_AnswerCalls_FullMethodName:   invoke(c.front.AnswerCalls),
+		v1.TaskService_AddTasks_FullMethodName:       invoke(c.front.AddTasks),
+		v1.TaskService_PollTasks_FullMethodName:      invoke(c.front.PollTasks),
+		v1.TaskService_CompleteTasks_FullMethodName:  invoke(c.front.CompleteTasks),
+		v1.TaskService_FailTasks_FullMethodName:      invoke(c.front.FailTasks),
+		v1.TaskService_ExtendLeases_FullMethodName:   invoke(c.front.ExtendLeases),
+		v1.TaskService_ReleaseTasks_FullMethodName:   invoke(c.front.ReleaseTasks),
+		v1.TaskService_GetTask_FullMethodName:        invoke(c.front.GetTask),
+		v1.TaskService_RescheduleTask_FullMethodName: invoke(c.front.RescheduleTask),
+		v1.TaskService_CancelTask_FullMethodName:     invoke(c.front.CancelTask),
+		v1.TaskService_CloseBatch_FullMethodName:     invoke(c.front.CloseBatch),
+		v1.CallService_Call_FullMethodName:           invoke(c.front.Call),
+		v1.CallService_PollCalls_FullMethodName:      invoke(c.front.PollCalls),
+		v1.CallService_AnswerCalls_FullMethodName:    invoke(c.front.AnswerCalls),
 	}
 	return c, nil
 }

@@ -10,6 +10,7 @@ http:
     - {selector: switchyard.v1.TaskService.FailTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:fail", body: "*"}
     - {selector: switchyard.v1.TaskService.ExtendLeases, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:extend", body: "*"}
     - {selector: switchyard.v1.TaskService.ReleaseTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:release", body: "*"}
+    - {selector: switchyard.v1.TaskService.RescheduleTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:reschedule", body: "*"}
     - {selector: switchyard.v1.TaskService.GetTask, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}"}
     - {selector: switchyard.v1.TaskService.CancelTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:cancel", body: "*"}
     - {selector: switchyard.v1.TaskService.CloseBatch, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:closeBatch", body: "*"}

@@ -45,6 +45,8 @@ const (
 	TaskCancelled = "TASK_CANCELLED"
 	// TaskExpired: the task was dropped because its time to live ended.
 	TaskExpired = "TASK_EXPIRED"
+	// TaskLeased: a worker holds the task.
+	TaskLeased = "TASK_LEASED"
 	// TaskMoved: the task was moved to another queue.
 	TaskMoved = "TASK_MOVED"
 	// BatchClosed: the batch has all its members, has another size, or is over.
@@ -148,6 +150,8 @@ const (
 	NamespaceNotEmpty = "NAMESPACE_NOT_EMPTY"
 	// InvalidQuota: unknown or out of range.
 	InvalidQuota = "INVALID_QUOTA"
+	// QueueFull: the queue has reached its max_length. The task was not added.
+	QueueFull = "QUEUE_FULL"
 	// QuotaExceeded: the request would exceed a quota of its namespace. Nothing
 	// was done. RetryAfter says whether and when to try again.
 	QuotaExceeded = "QUOTA_EXCEEDED"
@@ -234,6 +238,7 @@ var table = []struct {
 	{TaskAlreadyCompleted, codes.FailedPrecondition},
 	{TaskCancelled, codes.FailedPrecondition},
 	{TaskExpired, codes.FailedPrecondition},
+	{TaskLeased, codes.FailedPrecondition},
 	{TaskMoved, codes.FailedPrecondition},
 	{BatchClosed, codes.FailedPrecondition},
 	{TooManyDependents, codes.FailedPrecondition},
@@ -272,6 +277,7 @@ var table = []struct {
 	{NamespaceAlreadyExists, codes.AlreadyExists},
 	{NamespaceNotEmpty, codes.FailedPrecondition},
 	{InvalidQuota, codes.InvalidArgument},
+	{QueueFull, codes.ResourceExhausted},
 	{QuotaExceeded, codes.ResourceExhausted},
 	{Unauthenticated, codes.Unauthenticated},
 	{AccessDenied, codes.PermissionDenied},

@@ -323,7 +323,7 @@ func addBatch(ctx context.Context, client *switchyard.Client, queue string, task
 	results, err := client.AddMany(ctx, queue, tasks)
 	var partly *switchyard.BatchError
 	switch {
-	case reason.Of(err) == reason.QuotaExceeded:
+	case reason.Of(err) == reason.QuotaExceeded, reason.Of(err) == reason.QueueFull:
 		// The client has waited for as long as it may, and the following batches would do no better.
 	case err == nil, errors.As(err, &partly):
 		err = nil

@@ -98,7 +98,7 @@ func (a *app) explain(err error) (code int, text string) {
 	if hint := a.hint(e); hint != "" {
 		text += "; " + hint
 	}
-	if e.Reason() == reason.QuotaExceeded && reason.RetryAfter(e) == 0 {
+	if e.Reason() == reason.QueueFull || e.Reason() == reason.QuotaExceeded && reason.RetryAfter(e) == 0 {
 		return exitRefused, text
 	}
 	return codeOf(e.Code()), text

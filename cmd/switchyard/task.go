@@ -16,12 +16,12 @@ import (
 func newTaskCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "task",
-		Short: "Show or cancel a task",
+		Short: "Show, reschedule or cancel a task",
 		Example: `  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
 	asGroup(c)
-	c.AddCommand(newTaskGetCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
+	c.AddCommand(newTaskGetCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 	return c
 }
 
@@ -143,11 +143,7 @@ the worker learns of the cancellation when it reports its result.`,
 				if err != nil {
 					return err
 				}
-				if a.json() {
-					return a.printJSON(map[string]string{"id": args[1], "was": stateName(resp.GetState())})
-				}
-				_, err = fmt.Fprintf(a.stdout, "cancelled task %s, which was %s\n", args[1], stateName(resp.GetState()))
-				return err
+				return a.printChanged("cancelled", args[1], resp.GetState())
 			})
 		},
 	}

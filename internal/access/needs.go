@@ -27,15 +27,16 @@ type Need struct {
 
 // Needs has every method that clients and operators can call, by its full name.
 var Needs = map[string]Need{
-	v1.TaskService_AddTasks_FullMethodName:      {Add, ToQueue},
-	v1.TaskService_PollTasks_FullMethodName:     {Work, ToQueue},
-	v1.TaskService_CompleteTasks_FullMethodName: {Work, ToQueue},
-	v1.TaskService_FailTasks_FullMethodName:     {Work, ToQueue},
-	v1.TaskService_ExtendLeases_FullMethodName:  {Work, ToQueue},
-	v1.TaskService_ReleaseTasks_FullMethodName:  {Work, ToQueue},
-	v1.TaskService_GetTask_FullMethodName:       {Read, ToQueue},
-	v1.TaskService_CancelTask_FullMethodName:    {Manage, ToQueue},
-	v1.TaskService_CloseBatch_FullMethodName:    {Add, ToQueue},
+	v1.TaskService_AddTasks_FullMethodName:       {Add, ToQueue},
+	v1.TaskService_PollTasks_FullMethodName:      {Work, ToQueue},
+	v1.TaskService_CompleteTasks_FullMethodName:  {Work, ToQueue},
+	v1.TaskService_FailTasks_FullMethodName:      {Work, ToQueue},
+	v1.TaskService_ExtendLeases_FullMethodName:   {Work, ToQueue},
+	v1.TaskService_ReleaseTasks_FullMethodName:   {Work, ToQueue},
+	v1.TaskService_GetTask_FullMethodName:        {Read, ToQueue},
+	v1.TaskService_RescheduleTask_FullMethodName: {Manage, ToQueue},
+	v1.TaskService_CancelTask_FullMethodName:     {Manage, ToQueue},
+	v1.TaskService_CloseBatch_FullMethodName:     {Add, ToQueue},
 
 	v1.CallService_Call_FullMethodName:        {Add, ToQueue},
 	v1.CallService_PollCalls_FullMethodName:   {Work, ToQueue},

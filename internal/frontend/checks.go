@@ -228,3 +228,18 @@ func (l *limits) page(size *int32, token string) error {
 	}
 	return nil
 }
+
+// checkStart checks the two ways to say when a task can start.
+func (l *limits) checkStart(at *timestamppb.Timestamp, delay *durationpb.Duration, now time.Time) error {
+	if at != nil {
+		if err := l.checkRunAt(at, now); err != nil {
+			return err
+		}
+	}
+	if delay != nil {
+		if err := checkDuration(reason.InvalidDuration, "delay", delay, 0, l.Delay); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -13,6 +13,7 @@ const (
 	mPollCalls
 	mAnswerCalls
 	mGetTask
+	mRescheduleTask
 	mCancelTask
 	mCloseBatch
 	mCreateQueue
@@ -44,7 +45,7 @@ const (
 
 var methodNames = [methodCount]string{
 	"AddTasks", "PollTasks", "CompleteTasks", "FailTasks", "ExtendLeases", "ReleaseTasks",
-	"PollCalls", "AnswerCalls", "GetTask", "CancelTask", "CloseBatch",
+	"PollCalls", "AnswerCalls", "GetTask", "RescheduleTask", "CancelTask", "CloseBatch",
 	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
 	"PutSchedule", "GetSchedule", "ListSchedules", "PauseSchedule", "ResumeSchedule", "RunSchedule", "DeleteSchedule",

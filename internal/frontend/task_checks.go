@@ -51,15 +51,8 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 			return err
 		}
 	}
-	if t.RunAt != nil {
-		if err := l.checkRunAt(t.RunAt, now); err != nil {
-			return err
-		}
-	}
-	if t.Delay != nil {
-		if err := checkDuration(reason.InvalidDuration, "delay", t.Delay, 0, l.Delay); err != nil {
-			return err
-		}
+	if err := l.checkStart(t.RunAt, t.Delay, now); err != nil {
+		return err
 	}
 	if t.Priority != 0 || t.FairnessKey != "" || t.FairnessWeight != 0 {
 		if err := checkShare(t); err != nil {

@@ -287,6 +287,14 @@ func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.Get
 	})
 }
 
+// RescheduleTask implements v1.TaskServiceServer.
+func (f *Frontend) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskRequest) (*v1.RescheduleTaskResponse, error) {
+	return serve(ctx, f, mRescheduleTask, req, f.backend.RescheduleTask, func() error {
+		l := f.limits.Load()
+		return cmp.Or(l.address(&req.Namespace, req.Queue), checkID("id", &req.Id), checkKey("key", req.Key), l.checkStart(req.RunAt, req.Delay, time.Now()))
+	})
+}
+
 // CancelTask implements v1.TaskServiceServer.
 func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*v1.CancelTaskResponse, error) {
 	return serve(ctx, f, mCancelTask, req, f.backend.CancelTask, func() error {

@@ -21,10 +21,11 @@ func settingsOf(q *v1.StoredQueue) partition.Settings {
 	s := partition.DefaultSettings()
 	s.Paused = q.GetPaused()
 	s.DeadLetterQueue = c.GetDeadLetterQueue()
+	s.Bounds = boundsOf(c)
 	if d := c.GetLeaseTime().AsDuration(); d > 0 {
 		s.LeaseTime = d
 	}
-	if n := c.GetMaxAttempts(); n > 0 {
+	if n := c.GetMaxAttempts(); n != 0 {
 		s.MaxAttempts = n
 	}
 	s.TimeToLive = c.GetTimeToLive().AsDuration()
@@ -78,13 +79,7 @@ func bodySize(t *v1.TaskSpec) int {
 // none of its own.
 func specBody(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.TaskSpec) {
 	t.ID, t.AddedAt, t.Kind, t.Payload, t.Format = id, now, s.GetKind(), s.GetPayload(), uint8(s.GetPayloadFormat())
-	// Far times do not fit into nanoseconds; the frontend refuses those to come.
-	if at := s.GetRunAt(); at != nil && at.AsTime().After(time.Unix(0, now)) {
-		t.RunAt = at.AsTime().UnixNano()
-	}
-	if d := s.GetDelay().AsDuration(); d > 0 {
-		t.RunAt = max(t.RunAt, now+int64(d))
-	}
+	t.RunAt = startOf(s.GetRunAt(), s.GetDelay(), now)
 	if d := s.GetTimeToLive(); d != nil {
 		ttl = d.AsDuration()
 	}
@@ -147,6 +142,9 @@ func retryOf(r *v1.RetryPolicy) rows.RetryPolicy {
 	p := rows.RetryPolicy{Multiplier: r.GetMultiplier(), Jitter: -1}
 	if d := r.GetInitialBackoff(); d != nil {
 		p.Initial = d.AsDuration()
+	}
+	if r.GetNoBackoff() {
+		p.Initial = rows.NoBackoff
 	}
 	if d := r.GetMaxBackoff(); d != nil {
 		p.Max = d.AsDuration()

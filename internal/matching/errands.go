@@ -36,6 +36,10 @@ func (o *runner) startErrand(errand partition.Errand) {
 	switch errand.Kind {
 	case partition.SendMessages:
 		next = (&courier{runner: o, lane: errand.Lane}).round
+	case partition.TrimWaiting, partition.TrimDead:
+		next = (&trimmer{runner: o, dead: errand.Kind == partition.TrimDead}).byCount
+	case partition.ExpireDead:
+		next = (&trimmer{runner: o, dead: true}).byAge
 	case partition.SweepReceipts:
 		next = o.sweepReceipts
 	case partition.MoveDead:
@@ -76,7 +80,7 @@ func (o *runner) runErrand(ctx context.Context, errand partition.Errand, next ro
 			setStuck(false)
 		} else if !stuck && ctx.Err() == nil && e.monotonic()-succeeded > int64(stuckAfter) {
 			setStuck(true)
-			e.log.Warn("a partition cannot pass on tasks or messages, and keeps trying", "partition", o.id.String(), "err", err)
+			e.log.Warn("a partition cannot pass on or remove tasks or messages, and keeps trying", "partition", o.id.String(), "err", err)
 		}
 		if err == nil {
 			pause.Reset()

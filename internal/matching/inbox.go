@@ -197,6 +197,9 @@ func (e *Engine) receiveTasks(ctx context.Context, o *runner, placement int64, a
 		}
 	}
 	for i := range a.Items {
+		if a.Items[i].Result == partition.Full {
+			refusals = append(refusals, &refusal{Number: arrivals[i].Receipt.Number, Error: o.queueFull()})
+		}
 		if a.Items[i].Result == partition.AlreadyAdded {
 			refusals = append(refusals, &refusal{Number: arrivals[i].Receipt.Number, IdTaken: true})
 		}

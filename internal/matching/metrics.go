@@ -41,13 +41,14 @@ var statNames = [partition.NumStats]string{
 	partition.StatMoved:     "moved",
 
 	partition.StatDependenciesMet: "dependencies_met", partition.StatDependencyFailed: "dependency_failed",
+	partition.StatDropped: "dropped", partition.StatDeadRemoved: "dead_removed",
 }
 
 func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 	queue := []string{"namespace", "queue"}
 	m := &metrics{
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_tasks_total",
-			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired, held_by_key, moved."}, append(queue, "event")),
+			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired, held_by_key, dropped, dead_removed, moved."}, append(queue, "event")),
 		polls: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "switchyard_matching_waiting_polls",
 			Help: "Polls that are waiting for a task."}, queue),
 		batchOps: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_rows",

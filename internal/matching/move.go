@@ -128,7 +128,9 @@ func movedSpec(f *rows.Found, origin string) *v1.TaskSpec {
 	if b.LeaseTime != 0 {
 		s.LeaseTime = durationpb.New(time.Duration(b.LeaseTime))
 	}
-	if r := b.Retry; r != nil {
+	if r := b.Retry; r != nil && r.Initial == rows.NoBackoff {
+		s.Retry = &v1.RetryPolicy{NoBackoff: true}
+	} else if r != nil {
 		s.Retry = &v1.RetryPolicy{InitialBackoff: durationpb.New(r.Initial), MaxBackoff: durationpb.New(r.Max), Multiplier: r.Multiplier, Jitter: &r.Jitter}
 	}
 	return s

@@ -64,6 +64,7 @@ type runner struct {
 	homes  atomic.Pointer[homes] // nil for a sticky queue
 	rounds slotRounds            // of a root whose queue has a concurrency limit
 	guests guests
+	length length
 	// countsAt is when the partition last looked for newer counts; monotonic clock.
 	countsAt     atomic.Int64
 	waiting      atomic.Int64 // polls that wait, here or elsewhere

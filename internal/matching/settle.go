@@ -46,6 +46,11 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 		if err := o.do(ctx, c); err != nil {
 			return err
 		}
+		if c.AcceptExpired {
+			if err := e.completeLate(ctx, o, c); err != nil {
+				return err
+			}
+		}
 		for i := range c.Items {
 			it := &c.Items[i]
 			if it.Invalid {
@@ -61,6 +66,45 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 		return nil
 	})
 	return errs, err
+}
+
+// completeLate completes the tasks of the Lost items whose leases have expired, unless they were leased again.
+func (e *Engine) completeLate(ctx context.Context, o *runner, c *partition.Settle) error {
+	var open []int
+	for i := range c.Items {
+		if c.Items[i].Lost && !c.Items[i].Invalid {
+			open = append(open, i)
+		}
+	}
+	for len(open) > 0 {
+		r := &partition.Remove{Complete: true}
+		found, err := lookAndDo(ctx, e, o, func(v *storage.View) (found []int, _ error) {
+			r.Tasks = nil
+			for _, i := range open {
+				it := &c.Items[i]
+				if t, ok, err := rows.FindLate(v, routing.Token{UID: o.uid, Seq: it.Seq, Nonce: it.Nonce, ID: it.ID}); err != nil {
+					return nil, err
+				} else if ok {
+					found, r.Tasks = append(found, i), append(r.Tasks, t)
+				}
+			}
+			return found, nil
+		}, func(_ []int, look uint64) partition.AnyRequest {
+			r.Look = look
+			return r
+		})
+		if err != nil {
+			return err
+		}
+		// A task that has changed may only have got the slot of its key.
+		open = nil
+		for k, i := range found {
+			if c.Items[i].Lost = r.Tasks[k].Changed; c.Items[i].Lost {
+				open = append(open, i)
+			}
+		}
+	}
+	return nil
 }
 
 // whyLost explains a token whose lease is not the task's any more.
@@ -106,7 +150,7 @@ func itemResults(n int, errs []*v1.ItemError) []*v1.ItemResult {
 func (e *Engine) PartitionCompleteTasks(ctx context.Context, preq *v1.PartitionCompleteTasksRequest) (*v1.PartitionCompleteTasksResponse, error) {
 	req := preq.GetRequest()
 	tokens := req.GetLeaseTokens()
-	c := &partition.Settle{Kind: partition.SettleComplete}
+	c := &partition.Settle{Kind: partition.SettleComplete, AcceptExpired: req.GetAcceptExpired()}
 	c.Make(len(tokens))
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return tokens[i] })
 	if err != nil {
@@ -128,6 +172,9 @@ func (e *Engine) PartitionReleaseTasks(ctx context.Context, preq *v1.PartitionRe
 	tokens := req.GetLeaseTokens()
 	c := &partition.Settle{Kind: partition.SettleRelease}
 	c.Make(len(tokens))
+	for i := range c.Items {
+		c.Items[i].RetryDelay = req.GetDelay().AsDuration()
+	}
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return tokens[i] })
 	if err != nil {
 		return nil, err

@@ -121,6 +121,9 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		if a.Items[i].Result == partition.Unlinked {
 			r.Error = reason.Item(queues.LinkError(a.Items[i].Linking.Links.Refusal))
 		}
+		if a.Items[i].Result == partition.Full {
+			r.Error = o.queueFull()
+		}
 		if a.Items[i].Result == partition.Elsewhere {
 			r = passed[i]
 			r.AlreadyAdded = r.GetAlreadyAdded() && !a.Items[i].Tried
@@ -228,6 +231,10 @@ func masterLost(err error) bool {
 
 // addTo gives a call to an owner until all its items are decided.
 func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
+	room, err := o.reserve(ctx, a, nil)
+	if err != nil {
+		return err
+	}
 	for {
 		if err := o.do(ctx, a); err != nil {
 			return err
@@ -241,12 +248,22 @@ func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
 		for i := range a.Items {
 			wrote = wrote || a.Items[i].Tried
 			undecided = undecided || a.Items[i].Result == partition.NeedsLookup
-			if a.Items[i].Result != partition.Elsewhere {
+			if r := a.Items[i].Result; r != partition.Elsewhere && r != partition.Full {
 				here++
 			}
 		}
+		if !undecided && a.Refused && room.mayGrow() {
+			if room, err = o.reserve(ctx, a, room); err != nil {
+				return err
+			}
+			a.RetryFull()
+			continue
+		}
 		if !undecided {
 			o.addsSeen(here)
+			if a.Overflowed {
+				o.dropOverflow(ctx)
+			}
 			if err := e.recallAnswers(ctx, o.id, a.Items); err != nil {
 				return err
 			}
@@ -335,54 +352,6 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 		return nil, err
 	}
 	return &v1.PartitionGetTaskResponse{Response: &v1.GetTaskResponse{Task: task}}, nil
-}
-
-// PartitionCancelTask implements v1.MatchingServiceServer.
-func (e *Engine) PartitionCancelTask(ctx context.Context, preq *v1.PartitionCancelTaskRequest) (*v1.PartitionCancelTaskResponse, error) {
-	req := preq.GetRequest()
-	at, err := partitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
-	if err != nil {
-		return nil, err
-	}
-	id, err := queues.ParseUUID(req.GetId())
-	if err != nil {
-		return nil, err
-	}
-	if unknown, err := e.unknownTask(ctx, at, id); err != nil || unknown {
-		return nil, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
-	}
-	resp := &v1.CancelTaskResponse{}
-	err = e.retryUnloaded(ctx, at, false, func(o *runner) error {
-		for {
-			var r *partition.Remove
-			f, err := lookAndDo(ctx, e, o, func(v *storage.View) (rows.Found, error) {
-				f, ok, err := rows.FindTask(v, o.uid, id)
-				switch {
-				case err != nil:
-					return f, err
-				case !ok:
-					return f, queues.TaskNotFound(req.GetQueue(), req.GetId())
-				case f.Gone:
-					return f, queues.GoneError(req.GetId(), f.Ended)
-				}
-				return f, nil
-			}, func(f rows.Found, look uint64) partition.AnyRequest {
-				r = &partition.Remove{Look: look, Tasks: []rows.StoredTask{f.StoredTask}}
-				return r
-			})
-			if err != nil {
-				return err
-			}
-			if !r.Tasks[0].Changed {
-				resp.State = taskProto(&f, o, e.now()).GetState()
-				return nil
-			}
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &v1.PartitionCancelTaskResponse{Response: resp}, nil
 }
 
 // viewDurable looks into the store when everything that was done to a partition before is durable.

@@ -1091,6 +1091,224 @@ func (x *LinkTasksResponse) GetReplies() [][]byte {
 	return nil
 }
 
+type TrimPartitionRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Dead tasks instead of waiting ones.
+	Dead bool `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
+	// This many stay, and so do those that were added, or died, after `until` (unix nanoseconds).
+	Keep          int64 `protobuf:"varint,5,opt,name=keep,proto3" json:"keep,omitempty"`
+	Until         int64 `protobuf:"varint,6,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrimPartitionRequest) Reset() {
+	*x = TrimPartitionRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrimPartitionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrimPartitionRequest) ProtoMessage() {}
+
+func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrimPartitionRequest.ProtoReflect.Descriptor instead.
+func (*TrimPartitionRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *TrimPartitionRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *TrimPartitionRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *TrimPartitionRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *TrimPartitionRequest) GetDead() bool {
+	if x != nil {
+		return x.Dead
+	}
+	return false
+}
+
+func (x *TrimPartitionRequest) GetKeep() int64 {
+	if x != nil {
+		return x.Keep
+	}
+	return 0
+}
+
+func (x *TrimPartitionRequest) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+type TrimPartitionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrimPartitionResponse) Reset() {
+	*x = TrimPartitionResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrimPartitionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrimPartitionResponse) ProtoMessage() {}
+
+func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrimPartitionResponse.ProtoReflect.Descriptor instead.
+func (*TrimPartitionResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{19}
+}
+
+type PartitionRescheduleTaskRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *RescheduleTaskRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionRescheduleTaskRequest) Reset() {
+	*x = PartitionRescheduleTaskRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionRescheduleTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionRescheduleTaskRequest) ProtoMessage() {}
+
+func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionRescheduleTaskRequest.ProtoReflect.Descriptor instead.
+func (*PartitionRescheduleTaskRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *PartitionRescheduleTaskRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionRescheduleTaskRequest) GetRequest() *RescheduleTaskRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionRescheduleTaskResponse struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Response      *RescheduleTaskResponse `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionRescheduleTaskResponse) Reset() {
+	*x = PartitionRescheduleTaskResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionRescheduleTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionRescheduleTaskResponse) ProtoMessage() {}
+
+func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionRescheduleTaskResponse.ProtoReflect.Descriptor instead.
+func (*PartitionRescheduleTaskResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *PartitionRescheduleTaskResponse) GetResponse() *RescheduleTaskResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
 type PartitionCancelTaskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1101,7 +1319,7 @@ type PartitionCancelTaskRequest struct {
 
 func (x *PartitionCancelTaskRequest) Reset() {
 	*x = PartitionCancelTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1331,7 @@ func (x *PartitionCancelTaskRequest) String() string {
 func (*PartitionCancelTaskRequest) ProtoMessage() {}
 
 func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1344,7 @@ func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PartitionCancelTaskRequest) GetHeader() *PartitionHeader {
@@ -1152,7 +1370,7 @@ type PartitionCancelTaskResponse struct {
 
 func (x *PartitionCancelTaskResponse) Reset() {
 	*x = PartitionCancelTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1164,7 +1382,7 @@ func (x *PartitionCancelTaskResponse) String() string {
 func (*PartitionCancelTaskResponse) ProtoMessage() {}
 
 func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1177,7 +1395,7 @@ func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PartitionCancelTaskResponse) GetResponse() *CancelTaskResponse {
@@ -1208,7 +1426,7 @@ type OfferTasksRequest struct {
 
 func (x *OfferTasksRequest) Reset() {
 	*x = OfferTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1438,7 @@ func (x *OfferTasksRequest) String() string {
 func (*OfferTasksRequest) ProtoMessage() {}
 
 func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1451,7 @@ func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksRequest.ProtoReflect.Descriptor instead.
 func (*OfferTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *OfferTasksRequest) GetNamespace() string {
@@ -1302,7 +1520,7 @@ type OfferTasksResponse struct {
 
 func (x *OfferTasksResponse) Reset() {
 	*x = OfferTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1532,7 @@ func (x *OfferTasksResponse) String() string {
 func (*OfferTasksResponse) ProtoMessage() {}
 
 func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1545,7 @@ func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksResponse.ProtoReflect.Descriptor instead.
 func (*OfferTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OfferTasksResponse) GetTaken() bool {
@@ -1351,7 +1569,7 @@ type AllowanceReport struct {
 
 func (x *AllowanceReport) Reset() {
 	*x = AllowanceReport{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1581,7 @@ func (x *AllowanceReport) String() string {
 func (*AllowanceReport) ProtoMessage() {}
 
 func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1594,7 @@ func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowanceReport.ProtoReflect.Descriptor instead.
 func (*AllowanceReport) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AllowanceReport) GetUid() uint64 {
@@ -1421,7 +1639,7 @@ type TakeAllowanceRequest struct {
 
 func (x *TakeAllowanceRequest) Reset() {
 	*x = TakeAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1651,7 @@ func (x *TakeAllowanceRequest) String() string {
 func (*TakeAllowanceRequest) ProtoMessage() {}
 
 func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1664,7 @@ func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TakeAllowanceRequest) GetNamespace() string {
@@ -1521,7 +1739,7 @@ type TakeAllowanceResponse struct {
 
 func (x *TakeAllowanceResponse) Reset() {
 	*x = TakeAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1533,7 +1751,7 @@ func (x *TakeAllowanceResponse) String() string {
 func (*TakeAllowanceResponse) ProtoMessage() {}
 
 func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1546,7 +1764,7 @@ func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TakeAllowanceResponse) GetGranted() uint64 {
@@ -1590,7 +1808,7 @@ type ReturnAllowanceRequest struct {
 
 func (x *ReturnAllowanceRequest) Reset() {
 	*x = ReturnAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1820,7 @@ func (x *ReturnAllowanceRequest) String() string {
 func (*ReturnAllowanceRequest) ProtoMessage() {}
 
 func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1833,7 @@ func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReturnAllowanceRequest) GetNamespace() string {
@@ -1655,7 +1873,7 @@ type ReturnAllowanceResponse struct {
 
 func (x *ReturnAllowanceResponse) Reset() {
 	*x = ReturnAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1885,7 @@ func (x *ReturnAllowanceResponse) String() string {
 func (*ReturnAllowanceResponse) ProtoMessage() {}
 
 func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1898,7 @@ func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReturnAllowanceResponse) GetReport() *AllowanceReport {
@@ -1708,7 +1926,7 @@ type ChangeScheduleRequest struct {
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1938,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1951,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ChangeScheduleRequest) GetNamespace() string {
@@ -1840,7 +2058,7 @@ type ChangeScheduleResponse struct {
 
 func (x *ChangeScheduleResponse) Reset() {
 	*x = ChangeScheduleResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1852,7 +2070,7 @@ func (x *ChangeScheduleResponse) String() string {
 func (*ChangeScheduleResponse) ProtoMessage() {}
 
 func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1865,7 +2083,7 @@ func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChangeScheduleResponse) GetSchedule() *Schedule {
@@ -1901,7 +2119,7 @@ type DeliverMessagesRequest struct {
 
 func (x *DeliverMessagesRequest) Reset() {
 	*x = DeliverMessagesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1913,7 +2131,7 @@ func (x *DeliverMessagesRequest) String() string {
 func (*DeliverMessagesRequest) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1926,7 +2144,7 @@ func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeliverMessagesRequest) GetNamespace() string {
@@ -1999,7 +2217,7 @@ type DeliverMessagesResponse struct {
 
 func (x *DeliverMessagesResponse) Reset() {
 	*x = DeliverMessagesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2229,7 @@ func (x *DeliverMessagesResponse) String() string {
 func (*DeliverMessagesResponse) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2242,7 @@ func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeliverMessagesResponse) GetTicket() uint64 {
@@ -2062,7 +2280,7 @@ type ShareSlotsRequest struct {
 
 func (x *ShareSlotsRequest) Reset() {
 	*x = ShareSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2292,7 @@ func (x *ShareSlotsRequest) String() string {
 func (*ShareSlotsRequest) ProtoMessage() {}
 
 func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2305,7 @@ func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsRequest.ProtoReflect.Descriptor instead.
 func (*ShareSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ShareSlotsRequest) GetNamespace() string {
@@ -2126,7 +2344,7 @@ type ShareSlotsResponse struct {
 
 func (x *ShareSlotsResponse) Reset() {
 	*x = ShareSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2356,7 @@ func (x *ShareSlotsResponse) String() string {
 func (*ShareSlotsResponse) ProtoMessage() {}
 
 func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2369,7 @@ func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsResponse.ProtoReflect.Descriptor instead.
 func (*ShareSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
 }
 
 type CollectSlotsRequest struct {
@@ -2167,7 +2385,7 @@ type CollectSlotsRequest struct {
 
 func (x *CollectSlotsRequest) Reset() {
 	*x = CollectSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2179,7 +2397,7 @@ func (x *CollectSlotsRequest) String() string {
 func (*CollectSlotsRequest) ProtoMessage() {}
 
 func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2192,7 +2410,7 @@ func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsRequest.ProtoReflect.Descriptor instead.
 func (*CollectSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CollectSlotsRequest) GetNamespace() string {
@@ -2240,7 +2458,7 @@ type CollectSlotsResponse struct {
 
 func (x *CollectSlotsResponse) Reset() {
 	*x = CollectSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2470,7 @@ func (x *CollectSlotsResponse) String() string {
 func (*CollectSlotsResponse) ProtoMessage() {}
 
 func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2483,7 @@ func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsResponse.ProtoReflect.Descriptor instead.
 func (*CollectSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CollectSlotsResponse) GetTicket() uint64 {
@@ -2321,7 +2539,7 @@ type GrantSlotsRequest struct {
 
 func (x *GrantSlotsRequest) Reset() {
 	*x = GrantSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2551,7 @@ func (x *GrantSlotsRequest) String() string {
 func (*GrantSlotsRequest) ProtoMessage() {}
 
 func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2564,7 @@ func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsRequest.ProtoReflect.Descriptor instead.
 func (*GrantSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GrantSlotsRequest) GetNamespace() string {
@@ -2408,7 +2626,7 @@ type GrantSlotsResponse struct {
 
 func (x *GrantSlotsResponse) Reset() {
 	*x = GrantSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2638,7 @@ func (x *GrantSlotsResponse) String() string {
 func (*GrantSlotsResponse) ProtoMessage() {}
 
 func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2651,7 @@ func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsResponse.ProtoReflect.Descriptor instead.
 func (*GrantSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GrantSlotsResponse) GetAccepted() bool {
@@ -2456,7 +2674,7 @@ type CancelPollRequest struct {
 
 func (x *CancelPollRequest) Reset() {
 	*x = CancelPollRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2686,7 @@ func (x *CancelPollRequest) String() string {
 func (*CancelPollRequest) ProtoMessage() {}
 
 func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2699,7 @@ func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollRequest.ProtoReflect.Descriptor instead.
 func (*CancelPollRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CancelPollRequest) GetNamespace() string {
@@ -2521,7 +2739,7 @@ type CancelPollResponse struct {
 
 func (x *CancelPollResponse) Reset() {
 	*x = CancelPollResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2751,7 @@ func (x *CancelPollResponse) String() string {
 func (*CancelPollResponse) ProtoMessage() {}
 
 func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2764,7 @@ func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollResponse.ProtoReflect.Descriptor instead.
 func (*CancelPollResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CancelPollResponse) GetFound() bool {
@@ -2571,7 +2789,7 @@ type CancelWorkerPollsRequest struct {
 
 func (x *CancelWorkerPollsRequest) Reset() {
 	*x = CancelWorkerPollsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2801,7 @@ func (x *CancelWorkerPollsRequest) String() string {
 func (*CancelWorkerPollsRequest) ProtoMessage() {}
 
 func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +2814,7 @@ func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CancelWorkerPollsRequest) GetNamespace() string {
@@ -2644,7 +2862,7 @@ type CancelWorkerPollsResponse struct {
 
 func (x *CancelWorkerPollsResponse) Reset() {
 	*x = CancelWorkerPollsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2874,7 @@ func (x *CancelWorkerPollsResponse) String() string {
 func (*CancelWorkerPollsResponse) ProtoMessage() {}
 
 func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2887,7 @@ func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CancelWorkerPollsResponse) GetCancelled() int32 {
@@ -2690,7 +2908,7 @@ type ForceLoadPartitionRequest struct {
 
 func (x *ForceLoadPartitionRequest) Reset() {
 	*x = ForceLoadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2702,7 +2920,7 @@ func (x *ForceLoadPartitionRequest) String() string {
 func (*ForceLoadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2715,7 +2933,7 @@ func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ForceLoadPartitionRequest) GetNamespace() string {
@@ -2751,7 +2969,7 @@ type ForceLoadPartitionResponse struct {
 
 func (x *ForceLoadPartitionResponse) Reset() {
 	*x = ForceLoadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +2981,7 @@ func (x *ForceLoadPartitionResponse) String() string {
 func (*ForceLoadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +2994,7 @@ func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ForceLoadPartitionResponse) GetWasLoaded() bool {
@@ -2805,7 +3023,7 @@ type ForceUnloadPartitionRequest struct {
 
 func (x *ForceUnloadPartitionRequest) Reset() {
 	*x = ForceUnloadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2817,7 +3035,7 @@ func (x *ForceUnloadPartitionRequest) String() string {
 func (*ForceUnloadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2830,7 +3048,7 @@ func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ForceUnloadPartitionRequest) GetNamespace() string {
@@ -2870,7 +3088,7 @@ type ForceUnloadPartitionResponse struct {
 
 func (x *ForceUnloadPartitionResponse) Reset() {
 	*x = ForceUnloadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +3100,7 @@ func (x *ForceUnloadPartitionResponse) String() string {
 func (*ForceUnloadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +3113,7 @@ func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ForceUnloadPartitionResponse) GetWasLoaded() bool {
@@ -2916,7 +3134,7 @@ type ConfigurePartitionRequest struct {
 
 func (x *ConfigurePartitionRequest) Reset() {
 	*x = ConfigurePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2928,7 +3146,7 @@ func (x *ConfigurePartitionRequest) String() string {
 func (*ConfigurePartitionRequest) ProtoMessage() {}
 
 func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2941,7 +3159,7 @@ func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ConfigurePartitionRequest) GetNamespace() string {
@@ -2973,7 +3191,7 @@ type ConfigurePartitionResponse struct {
 
 func (x *ConfigurePartitionResponse) Reset() {
 	*x = ConfigurePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3203,7 @@ func (x *ConfigurePartitionResponse) String() string {
 func (*ConfigurePartitionResponse) ProtoMessage() {}
 
 func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3216,7 @@ func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionResponse.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
 }
 
 type ConfirmPlacementRequest struct {
@@ -3014,7 +3232,7 @@ type ConfirmPlacementRequest struct {
 
 func (x *ConfirmPlacementRequest) Reset() {
 	*x = ConfirmPlacementRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3026,7 +3244,7 @@ func (x *ConfirmPlacementRequest) String() string {
 func (*ConfirmPlacementRequest) ProtoMessage() {}
 
 func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3039,7 +3257,7 @@ func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ConfirmPlacementRequest) GetNamespace() string {
@@ -3080,7 +3298,7 @@ type ConfirmPlacementResponse struct {
 
 func (x *ConfirmPlacementResponse) Reset() {
 	*x = ConfirmPlacementResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3310,7 @@ func (x *ConfirmPlacementResponse) String() string {
 func (*ConfirmPlacementResponse) ProtoMessage() {}
 
 func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3323,7 @@ func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ConfirmPlacementResponse) GetHighestId() []byte {
@@ -3132,7 +3350,7 @@ type FindKeysRequest struct {
 
 func (x *FindKeysRequest) Reset() {
 	*x = FindKeysRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3362,7 @@ func (x *FindKeysRequest) String() string {
 func (*FindKeysRequest) ProtoMessage() {}
 
 func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3375,7 @@ func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysRequest.ProtoReflect.Descriptor instead.
 func (*FindKeysRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FindKeysRequest) GetNamespace() string {
@@ -3217,7 +3435,7 @@ type FindKeysResponse struct {
 
 func (x *FindKeysResponse) Reset() {
 	*x = FindKeysResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3447,7 @@ func (x *FindKeysResponse) String() string {
 func (*FindKeysResponse) ProtoMessage() {}
 
 func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3460,7 @@ func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysResponse.ProtoReflect.Descriptor instead.
 func (*FindKeysResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FindKeysResponse) GetHeld() []string {
@@ -3285,7 +3503,7 @@ type PublishCountsRequest struct {
 
 func (x *PublishCountsRequest) Reset() {
 	*x = PublishCountsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3297,7 +3515,7 @@ func (x *PublishCountsRequest) String() string {
 func (*PublishCountsRequest) ProtoMessage() {}
 
 func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3310,7 +3528,7 @@ func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsRequest.ProtoReflect.Descriptor instead.
 func (*PublishCountsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PublishCountsRequest) GetNamespace() string {
@@ -3357,7 +3575,7 @@ type PublishCountsResponse struct {
 
 func (x *PublishCountsResponse) Reset() {
 	*x = PublishCountsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3587,7 @@ func (x *PublishCountsResponse) String() string {
 func (*PublishCountsResponse) ProtoMessage() {}
 
 func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3600,7 @@ func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsResponse.ProtoReflect.Descriptor instead.
 func (*PublishCountsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PublishCountsResponse) GetWasLoaded() bool {
@@ -3430,7 +3648,7 @@ type DropPartitionRequest struct {
 
 func (x *DropPartitionRequest) Reset() {
 	*x = DropPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3442,7 +3660,7 @@ func (x *DropPartitionRequest) String() string {
 func (*DropPartitionRequest) ProtoMessage() {}
 
 func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3455,7 +3673,7 @@ func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionRequest.ProtoReflect.Descriptor instead.
 func (*DropPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DropPartitionRequest) GetNamespace() string {
@@ -3510,7 +3728,7 @@ type DropPartitionResponse struct {
 
 func (x *DropPartitionResponse) Reset() {
 	*x = DropPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3740,7 @@ func (x *DropPartitionResponse) String() string {
 func (*DropPartitionResponse) ProtoMessage() {}
 
 func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3753,7 @@ func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionResponse.ProtoReflect.Descriptor instead.
 func (*DropPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DropPartitionResponse) GetTasks() int64 {
@@ -3559,7 +3777,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +3789,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +3802,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DescribePartitionRequest) GetNamespace() string {
@@ -3637,7 +3855,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3649,7 +3867,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3662,7 +3880,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DescribePartitionResponse) GetLoaded() bool {
@@ -3720,7 +3938,7 @@ type PurgePartitionRequest struct {
 
 func (x *PurgePartitionRequest) Reset() {
 	*x = PurgePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3732,7 +3950,7 @@ func (x *PurgePartitionRequest) String() string {
 func (*PurgePartitionRequest) ProtoMessage() {}
 
 func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3745,7 +3963,7 @@ func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionRequest.ProtoReflect.Descriptor instead.
 func (*PurgePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PurgePartitionRequest) GetNamespace() string {
@@ -3792,7 +4010,7 @@ type PurgePartitionResponse struct {
 
 func (x *PurgePartitionResponse) Reset() {
 	*x = PurgePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3804,7 +4022,7 @@ func (x *PurgePartitionResponse) String() string {
 func (*PurgePartitionResponse) ProtoMessage() {}
 
 func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3817,7 +4035,7 @@ func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionResponse.ProtoReflect.Descriptor instead.
 func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PurgePartitionResponse) GetPurged() int64 {
@@ -3838,7 +4056,7 @@ type ListPartitionDeadTasksRequest struct {
 
 func (x *ListPartitionDeadTasksRequest) Reset() {
 	*x = ListPartitionDeadTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +4068,7 @@ func (x *ListPartitionDeadTasksRequest) String() string {
 func (*ListPartitionDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +4081,7 @@ func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListPartitionDeadTasksRequest) GetPartition() int32 {
@@ -3889,7 +4107,7 @@ type ListPartitionDeadTasksResponse struct {
 
 func (x *ListPartitionDeadTasksResponse) Reset() {
 	*x = ListPartitionDeadTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3901,7 +4119,7 @@ func (x *ListPartitionDeadTasksResponse) String() string {
 func (*ListPartitionDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +4132,7 @@ func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListPartitionDeadTasksResponse) GetResponse() *ListDeadTasksResponse {
@@ -3937,7 +4155,7 @@ type RedrivePartitionRequest struct {
 
 func (x *RedrivePartitionRequest) Reset() {
 	*x = RedrivePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +4167,7 @@ func (x *RedrivePartitionRequest) String() string {
 func (*RedrivePartitionRequest) ProtoMessage() {}
 
 func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +4180,7 @@ func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionRequest.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RedrivePartitionRequest) GetPartition() int32 {
@@ -4003,7 +4221,7 @@ type RedrivePartitionResponse struct {
 
 func (x *RedrivePartitionResponse) Reset() {
 	*x = RedrivePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4015,7 +4233,7 @@ func (x *RedrivePartitionResponse) String() string {
 func (*RedrivePartitionResponse) ProtoMessage() {}
 
 func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4028,7 +4246,7 @@ func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionResponse.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RedrivePartitionResponse) GetRedriven() int64 {
@@ -4069,7 +4287,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4299,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4312,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -4121,7 +4339,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4133,7 +4351,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4146,7 +4364,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -4174,7 +4392,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4186,7 +4404,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4199,7 +4417,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -4233,7 +4451,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4245,7 +4463,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4258,7 +4476,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -4285,7 +4503,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4515,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4310,7 +4528,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -4336,7 +4554,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4566,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4579,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -4402,7 +4620,7 @@ type StoredQueue struct {
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4414,7 +4632,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4427,7 +4645,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -4542,7 +4760,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4772,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4785,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -4609,7 +4827,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4621,7 +4839,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4634,7 +4852,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -4686,7 +4904,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4698,7 +4916,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4711,7 +4929,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -4748,7 +4966,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4760,7 +4978,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4773,7 +4991,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -4820,7 +5038,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4832,7 +5050,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4845,7 +5063,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -4867,7 +5085,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4879,7 +5097,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4892,7 +5110,7 @@ func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest_Message.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest_Message) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *DeliverMessagesRequest_Message) GetNumber() uint64 {
@@ -4923,7 +5141,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4935,7 +5153,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4948,7 +5166,7 @@ func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse_Refusal.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse_Refusal) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *DeliverMessagesResponse_Refusal) GetNumber() uint64 {
@@ -5045,7 +5263,20 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x14\n" +
 	"\x05notes\x18\x04 \x03(\fR\x05notes\"-\n" +
 	"\x11LinkTasksResponse\x12\x18\n" +
-	"\areplies\x18\x01 \x03(\fR\areplies\"\x90\x01\n" +
+	"\areplies\x18\x01 \x03(\fR\areplies\"\xa6\x01\n" +
+	"\x14TrimPartitionRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x12\n" +
+	"\x04dead\x18\x04 \x01(\bR\x04dead\x12\x12\n" +
+	"\x04keep\x18\x05 \x01(\x03R\x04keep\x12\x14\n" +
+	"\x05until\x18\x06 \x01(\x03R\x05until\"\x17\n" +
+	"\x15TrimPartitionResponse\"\x98\x01\n" +
+	"\x1ePartitionRescheduleTaskRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12>\n" +
+	"\arequest\x18\x02 \x01(\v2$.switchyard.v1.RescheduleTaskRequestR\arequest\"d\n" +
+	"\x1fPartitionRescheduleTaskResponse\x12A\n" +
+	"\bresponse\x18\x01 \x01(\v2%.switchyard.v1.RescheduleTaskResponseR\bresponse\"\x90\x01\n" +
 	"\x1aPartitionCancelTaskRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12:\n" +
 	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.CancelTaskRequestR\arequest\"\\\n" +
@@ -5327,7 +5558,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xcb\x1a\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xa1\x1c\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -5335,7 +5566,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x12PartitionFailTasks\x12(.switchyard.v1.PartitionFailTasksRequest\x1a).switchyard.v1.PartitionFailTasksResponse\x12r\n" +
 	"\x15PartitionExtendLeases\x12+.switchyard.v1.PartitionExtendLeasesRequest\x1a,.switchyard.v1.PartitionExtendLeasesResponse\x12r\n" +
 	"\x15PartitionReleaseTasks\x12+.switchyard.v1.PartitionReleaseTasksRequest\x1a,.switchyard.v1.PartitionReleaseTasksResponse\x12c\n" +
-	"\x10PartitionGetTask\x12&.switchyard.v1.PartitionGetTaskRequest\x1a'.switchyard.v1.PartitionGetTaskResponse\x12l\n" +
+	"\x10PartitionGetTask\x12&.switchyard.v1.PartitionGetTaskRequest\x1a'.switchyard.v1.PartitionGetTaskResponse\x12x\n" +
+	"\x17PartitionRescheduleTask\x12-.switchyard.v1.PartitionRescheduleTaskRequest\x1a..switchyard.v1.PartitionRescheduleTaskResponse\x12l\n" +
 	"\x13PartitionCancelTask\x12).switchyard.v1.PartitionCancelTaskRequest\x1a*.switchyard.v1.PartitionCancelTaskResponse\x12N\n" +
 	"\tLinkTasks\x12\x1f.switchyard.v1.LinkTasksRequest\x1a .switchyard.v1.LinkTasksResponse\x12Q\n" +
 	"\n" +
@@ -5361,7 +5593,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\rDropPartition\x12#.switchyard.v1.DropPartitionRequest\x1a$.switchyard.v1.DropPartitionResponse\x12`\n" +
 	"\x0fRepairPartition\x12%.switchyard.v1.RepairPartitionRequest\x1a&.switchyard.v1.RepairPartitionResponse\x12f\n" +
 	"\x11DescribePartition\x12'.switchyard.v1.DescribePartitionRequest\x1a(.switchyard.v1.DescribePartitionResponse\x12]\n" +
-	"\x0ePurgePartition\x12$.switchyard.v1.PurgePartitionRequest\x1a%.switchyard.v1.PurgePartitionResponse\x12u\n" +
+	"\x0ePurgePartition\x12$.switchyard.v1.PurgePartitionRequest\x1a%.switchyard.v1.PurgePartitionResponse\x12Z\n" +
+	"\rTrimPartition\x12#.switchyard.v1.TrimPartitionRequest\x1a$.switchyard.v1.TrimPartitionResponse\x12u\n" +
 	"\x16ListPartitionDeadTasks\x12,.switchyard.v1.ListPartitionDeadTasksRequest\x1a-.switchyard.v1.ListPartitionDeadTasksResponse\x12c\n" +
 	"\x10RedrivePartition\x12&.switchyard.v1.RedrivePartitionRequest\x1a'.switchyard.v1.RedrivePartitionResponse\x12Z\n" +
 	"\rPartitionCall\x12#.switchyard.v1.PartitionCallRequest\x1a$.switchyard.v1.PartitionCallResponse\x12i\n" +
@@ -5381,7 +5614,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                            // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                 // 1: switchyard.v1.PartitionCounts
@@ -5402,243 +5635,256 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*PartitionGetTaskResponse)(nil),        // 16: switchyard.v1.PartitionGetTaskResponse
 	(*LinkTasksRequest)(nil),                // 17: switchyard.v1.LinkTasksRequest
 	(*LinkTasksResponse)(nil),               // 18: switchyard.v1.LinkTasksResponse
-	(*PartitionCancelTaskRequest)(nil),      // 19: switchyard.v1.PartitionCancelTaskRequest
-	(*PartitionCancelTaskResponse)(nil),     // 20: switchyard.v1.PartitionCancelTaskResponse
-	(*OfferTasksRequest)(nil),               // 21: switchyard.v1.OfferTasksRequest
-	(*OfferTasksResponse)(nil),              // 22: switchyard.v1.OfferTasksResponse
-	(*AllowanceReport)(nil),                 // 23: switchyard.v1.AllowanceReport
-	(*TakeAllowanceRequest)(nil),            // 24: switchyard.v1.TakeAllowanceRequest
-	(*TakeAllowanceResponse)(nil),           // 25: switchyard.v1.TakeAllowanceResponse
-	(*ReturnAllowanceRequest)(nil),          // 26: switchyard.v1.ReturnAllowanceRequest
-	(*ReturnAllowanceResponse)(nil),         // 27: switchyard.v1.ReturnAllowanceResponse
-	(*ChangeScheduleRequest)(nil),           // 28: switchyard.v1.ChangeScheduleRequest
-	(*ChangeScheduleResponse)(nil),          // 29: switchyard.v1.ChangeScheduleResponse
-	(*DeliverMessagesRequest)(nil),          // 30: switchyard.v1.DeliverMessagesRequest
-	(*DeliverMessagesResponse)(nil),         // 31: switchyard.v1.DeliverMessagesResponse
-	(*ShareSlotsRequest)(nil),               // 32: switchyard.v1.ShareSlotsRequest
-	(*ShareSlotsResponse)(nil),              // 33: switchyard.v1.ShareSlotsResponse
-	(*CollectSlotsRequest)(nil),             // 34: switchyard.v1.CollectSlotsRequest
-	(*CollectSlotsResponse)(nil),            // 35: switchyard.v1.CollectSlotsResponse
-	(*GrantSlotsRequest)(nil),               // 36: switchyard.v1.GrantSlotsRequest
-	(*GrantSlotsResponse)(nil),              // 37: switchyard.v1.GrantSlotsResponse
-	(*CancelPollRequest)(nil),               // 38: switchyard.v1.CancelPollRequest
-	(*CancelPollResponse)(nil),              // 39: switchyard.v1.CancelPollResponse
-	(*CancelWorkerPollsRequest)(nil),        // 40: switchyard.v1.CancelWorkerPollsRequest
-	(*CancelWorkerPollsResponse)(nil),       // 41: switchyard.v1.CancelWorkerPollsResponse
-	(*ForceLoadPartitionRequest)(nil),       // 42: switchyard.v1.ForceLoadPartitionRequest
-	(*ForceLoadPartitionResponse)(nil),      // 43: switchyard.v1.ForceLoadPartitionResponse
-	(*ForceUnloadPartitionRequest)(nil),     // 44: switchyard.v1.ForceUnloadPartitionRequest
-	(*ForceUnloadPartitionResponse)(nil),    // 45: switchyard.v1.ForceUnloadPartitionResponse
-	(*ConfigurePartitionRequest)(nil),       // 46: switchyard.v1.ConfigurePartitionRequest
-	(*ConfigurePartitionResponse)(nil),      // 47: switchyard.v1.ConfigurePartitionResponse
-	(*ConfirmPlacementRequest)(nil),         // 48: switchyard.v1.ConfirmPlacementRequest
-	(*ConfirmPlacementResponse)(nil),        // 49: switchyard.v1.ConfirmPlacementResponse
-	(*FindKeysRequest)(nil),                 // 50: switchyard.v1.FindKeysRequest
-	(*FindKeysResponse)(nil),                // 51: switchyard.v1.FindKeysResponse
-	(*PublishCountsRequest)(nil),            // 52: switchyard.v1.PublishCountsRequest
-	(*PublishCountsResponse)(nil),           // 53: switchyard.v1.PublishCountsResponse
-	(*DropPartitionRequest)(nil),            // 54: switchyard.v1.DropPartitionRequest
-	(*DropPartitionResponse)(nil),           // 55: switchyard.v1.DropPartitionResponse
-	(*DescribePartitionRequest)(nil),        // 56: switchyard.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),       // 57: switchyard.v1.DescribePartitionResponse
-	(*PurgePartitionRequest)(nil),           // 58: switchyard.v1.PurgePartitionRequest
-	(*PurgePartitionResponse)(nil),          // 59: switchyard.v1.PurgePartitionResponse
-	(*ListPartitionDeadTasksRequest)(nil),   // 60: switchyard.v1.ListPartitionDeadTasksRequest
-	(*ListPartitionDeadTasksResponse)(nil),  // 61: switchyard.v1.ListPartitionDeadTasksResponse
-	(*RedrivePartitionRequest)(nil),         // 62: switchyard.v1.RedrivePartitionRequest
-	(*RedrivePartitionResponse)(nil),        // 63: switchyard.v1.RedrivePartitionResponse
-	(*PartitionCallRequest)(nil),            // 64: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),           // 65: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),       // 66: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),      // 67: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),     // 68: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),    // 69: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                     // 70: switchyard.v1.StoredQueue
-	(*StoredPlacement)(nil),                 // 71: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),              // 72: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                  // 73: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),          // 74: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),         // 75: switchyard.v1.RepairPartitionResponse
-	(*DeliverMessagesRequest_Message)(nil),  // 76: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil), // 77: switchyard.v1.DeliverMessagesResponse.Refusal
-	(*AddTasksRequest)(nil),                 // 78: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                // 79: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                // 80: switchyard.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),               // 81: switchyard.v1.PollTasksResponse
-	(*CompleteTasksRequest)(nil),            // 82: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),           // 83: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                // 84: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),               // 85: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),             // 86: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),            // 87: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),             // 88: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),            // 89: switchyard.v1.ReleaseTasksResponse
-	(*GetTaskRequest)(nil),                  // 90: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                 // 91: switchyard.v1.GetTaskResponse
-	(*CancelTaskRequest)(nil),               // 92: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),              // 93: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),             // 94: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                    // 95: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                        // 96: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),            // 97: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                      // 98: switchyard.v1.QueueStats
-	(*Poller)(nil),                          // 99: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),              // 100: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),            // 101: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),           // 102: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),         // 103: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                     // 104: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                    // 105: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                // 106: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),               // 107: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),              // 108: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),             // 109: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                     // 110: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),           // 111: google.protobuf.Timestamp
-	(*RepairReport)(nil),                    // 112: switchyard.v1.RepairReport
-	(*ItemError)(nil),                       // 113: switchyard.v1.ItemError
+	(*TrimPartitionRequest)(nil),            // 19: switchyard.v1.TrimPartitionRequest
+	(*TrimPartitionResponse)(nil),           // 20: switchyard.v1.TrimPartitionResponse
+	(*PartitionRescheduleTaskRequest)(nil),  // 21: switchyard.v1.PartitionRescheduleTaskRequest
+	(*PartitionRescheduleTaskResponse)(nil), // 22: switchyard.v1.PartitionRescheduleTaskResponse
+	(*PartitionCancelTaskRequest)(nil),      // 23: switchyard.v1.PartitionCancelTaskRequest
+	(*PartitionCancelTaskResponse)(nil),     // 24: switchyard.v1.PartitionCancelTaskResponse
+	(*OfferTasksRequest)(nil),               // 25: switchyard.v1.OfferTasksRequest
+	(*OfferTasksResponse)(nil),              // 26: switchyard.v1.OfferTasksResponse
+	(*AllowanceReport)(nil),                 // 27: switchyard.v1.AllowanceReport
+	(*TakeAllowanceRequest)(nil),            // 28: switchyard.v1.TakeAllowanceRequest
+	(*TakeAllowanceResponse)(nil),           // 29: switchyard.v1.TakeAllowanceResponse
+	(*ReturnAllowanceRequest)(nil),          // 30: switchyard.v1.ReturnAllowanceRequest
+	(*ReturnAllowanceResponse)(nil),         // 31: switchyard.v1.ReturnAllowanceResponse
+	(*ChangeScheduleRequest)(nil),           // 32: switchyard.v1.ChangeScheduleRequest
+	(*ChangeScheduleResponse)(nil),          // 33: switchyard.v1.ChangeScheduleResponse
+	(*DeliverMessagesRequest)(nil),          // 34: switchyard.v1.DeliverMessagesRequest
+	(*DeliverMessagesResponse)(nil),         // 35: switchyard.v1.DeliverMessagesResponse
+	(*ShareSlotsRequest)(nil),               // 36: switchyard.v1.ShareSlotsRequest
+	(*ShareSlotsResponse)(nil),              // 37: switchyard.v1.ShareSlotsResponse
+	(*CollectSlotsRequest)(nil),             // 38: switchyard.v1.CollectSlotsRequest
+	(*CollectSlotsResponse)(nil),            // 39: switchyard.v1.CollectSlotsResponse
+	(*GrantSlotsRequest)(nil),               // 40: switchyard.v1.GrantSlotsRequest
+	(*GrantSlotsResponse)(nil),              // 41: switchyard.v1.GrantSlotsResponse
+	(*CancelPollRequest)(nil),               // 42: switchyard.v1.CancelPollRequest
+	(*CancelPollResponse)(nil),              // 43: switchyard.v1.CancelPollResponse
+	(*CancelWorkerPollsRequest)(nil),        // 44: switchyard.v1.CancelWorkerPollsRequest
+	(*CancelWorkerPollsResponse)(nil),       // 45: switchyard.v1.CancelWorkerPollsResponse
+	(*ForceLoadPartitionRequest)(nil),       // 46: switchyard.v1.ForceLoadPartitionRequest
+	(*ForceLoadPartitionResponse)(nil),      // 47: switchyard.v1.ForceLoadPartitionResponse
+	(*ForceUnloadPartitionRequest)(nil),     // 48: switchyard.v1.ForceUnloadPartitionRequest
+	(*ForceUnloadPartitionResponse)(nil),    // 49: switchyard.v1.ForceUnloadPartitionResponse
+	(*ConfigurePartitionRequest)(nil),       // 50: switchyard.v1.ConfigurePartitionRequest
+	(*ConfigurePartitionResponse)(nil),      // 51: switchyard.v1.ConfigurePartitionResponse
+	(*ConfirmPlacementRequest)(nil),         // 52: switchyard.v1.ConfirmPlacementRequest
+	(*ConfirmPlacementResponse)(nil),        // 53: switchyard.v1.ConfirmPlacementResponse
+	(*FindKeysRequest)(nil),                 // 54: switchyard.v1.FindKeysRequest
+	(*FindKeysResponse)(nil),                // 55: switchyard.v1.FindKeysResponse
+	(*PublishCountsRequest)(nil),            // 56: switchyard.v1.PublishCountsRequest
+	(*PublishCountsResponse)(nil),           // 57: switchyard.v1.PublishCountsResponse
+	(*DropPartitionRequest)(nil),            // 58: switchyard.v1.DropPartitionRequest
+	(*DropPartitionResponse)(nil),           // 59: switchyard.v1.DropPartitionResponse
+	(*DescribePartitionRequest)(nil),        // 60: switchyard.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),       // 61: switchyard.v1.DescribePartitionResponse
+	(*PurgePartitionRequest)(nil),           // 62: switchyard.v1.PurgePartitionRequest
+	(*PurgePartitionResponse)(nil),          // 63: switchyard.v1.PurgePartitionResponse
+	(*ListPartitionDeadTasksRequest)(nil),   // 64: switchyard.v1.ListPartitionDeadTasksRequest
+	(*ListPartitionDeadTasksResponse)(nil),  // 65: switchyard.v1.ListPartitionDeadTasksResponse
+	(*RedrivePartitionRequest)(nil),         // 66: switchyard.v1.RedrivePartitionRequest
+	(*RedrivePartitionResponse)(nil),        // 67: switchyard.v1.RedrivePartitionResponse
+	(*PartitionCallRequest)(nil),            // 68: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),           // 69: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),       // 70: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),      // 71: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),     // 72: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),    // 73: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                     // 74: switchyard.v1.StoredQueue
+	(*StoredPlacement)(nil),                 // 75: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),              // 76: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                  // 77: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),          // 78: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),         // 79: switchyard.v1.RepairPartitionResponse
+	(*DeliverMessagesRequest_Message)(nil),  // 80: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil), // 81: switchyard.v1.DeliverMessagesResponse.Refusal
+	(*AddTasksRequest)(nil),                 // 82: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                // 83: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                // 84: switchyard.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),               // 85: switchyard.v1.PollTasksResponse
+	(*CompleteTasksRequest)(nil),            // 86: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),           // 87: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                // 88: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),               // 89: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),             // 90: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),            // 91: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),             // 92: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),            // 93: switchyard.v1.ReleaseTasksResponse
+	(*GetTaskRequest)(nil),                  // 94: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                 // 95: switchyard.v1.GetTaskResponse
+	(*RescheduleTaskRequest)(nil),           // 96: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),          // 97: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),               // 98: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),              // 99: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),             // 100: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                    // 101: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                        // 102: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),            // 103: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                      // 104: switchyard.v1.QueueStats
+	(*Poller)(nil),                          // 105: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),              // 106: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),            // 107: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),           // 108: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),         // 109: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                     // 110: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                    // 111: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                // 112: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),               // 113: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),              // 114: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),             // 115: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                     // 116: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),           // 117: google.protobuf.Timestamp
+	(*RepairReport)(nil),                    // 118: switchyard.v1.RepairReport
+	(*ItemError)(nil),                       // 119: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	78,  // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	79,  // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	82,  // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	83,  // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	80,  // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	81,  // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	84,  // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	85,  // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 9: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 10: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	82,  // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	83,  // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	86,  // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	87,  // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 13: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	84,  // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	85,  // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	88,  // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	89,  // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 16: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	86,  // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	87,  // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	90,  // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	91,  // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 19: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	88,  // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	89,  // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	92,  // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	93,  // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 22: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	90,  // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	91,  // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
-	2,   // 25: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	92,  // 26: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	93,  // 27: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	94,  // 28: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	94,  // 29: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
-	23,  // 30: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	94,  // 31: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
-	23,  // 32: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	95,  // 33: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	96,  // 34: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	76,  // 35: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	77,  // 36: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
-	1,   // 37: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	97,  // 38: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	98,  // 39: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	99,  // 40: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
-	1,   // 41: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	100, // 42: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	101, // 43: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	102, // 44: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	103, // 45: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
-	2,   // 46: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	104, // 47: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	105, // 48: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
-	1,   // 49: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 50: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	106, // 51: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	107, // 52: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
-	1,   // 53: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 54: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	108, // 55: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	109, // 56: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	110, // 57: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	111, // 58: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	111, // 59: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	73,  // 60: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	71,  // 61: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	72,  // 62: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	111, // 63: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	111, // 64: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	112, // 65: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	113, // 66: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 67: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 68: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 69: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 70: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 71: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 72: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	15,  // 73: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	19,  // 74: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	17,  // 75: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	21,  // 76: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	24,  // 77: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	26,  // 78: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	32,  // 79: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	34,  // 80: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	36,  // 81: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	28,  // 82: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	30,  // 83: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	38,  // 84: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	40,  // 85: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	42,  // 86: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	44,  // 87: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	46,  // 88: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	48,  // 89: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	50,  // 90: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	52,  // 91: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	54,  // 92: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	74,  // 93: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	56,  // 94: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	58,  // 95: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	60,  // 96: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	62,  // 97: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	64,  // 98: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	66,  // 99: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	68,  // 100: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 101: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 102: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 103: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 104: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 105: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 106: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	16,  // 107: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	20,  // 108: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	18,  // 109: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	22,  // 110: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	25,  // 111: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	27,  // 112: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	33,  // 113: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	35,  // 114: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	37,  // 115: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	29,  // 116: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	31,  // 117: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	39,  // 118: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	41,  // 119: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	43,  // 120: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	45,  // 121: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	47,  // 122: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	49,  // 123: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	51,  // 124: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	53,  // 125: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	55,  // 126: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	75,  // 127: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	57,  // 128: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	59,  // 129: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	61,  // 130: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	63,  // 131: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	65,  // 132: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	67,  // 133: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	69,  // 134: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	101, // [101:135] is the sub-list for method output_type
-	67,  // [67:101] is the sub-list for method input_type
-	67,  // [67:67] is the sub-list for extension type_name
-	67,  // [67:67] is the sub-list for extension extendee
-	0,   // [0:67] is the sub-list for field type_name
+	94,  // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	95,  // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	2,   // 25: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	96,  // 26: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	97,  // 27: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	2,   // 28: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	98,  // 29: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	99,  // 30: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	100, // 31: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	100, // 32: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	27,  // 33: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
+	100, // 34: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	27,  // 35: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
+	101, // 36: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	102, // 37: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	80,  // 38: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	81,  // 39: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	1,   // 40: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
+	103, // 41: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	104, // 42: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	105, // 43: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	1,   // 44: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	106, // 45: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	107, // 46: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	108, // 47: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	109, // 48: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	2,   // 49: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
+	110, // 50: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	111, // 51: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	1,   // 52: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 53: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	112, // 54: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	113, // 55: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	1,   // 56: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 57: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	114, // 58: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	115, // 59: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	116, // 60: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	117, // 61: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	117, // 62: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	77,  // 63: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	75,  // 64: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	76,  // 65: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	117, // 66: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	117, // 67: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	118, // 68: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	119, // 69: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 70: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 71: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 72: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 73: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 74: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 75: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	15,  // 76: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	21,  // 77: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	23,  // 78: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	17,  // 79: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	25,  // 80: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	28,  // 81: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	30,  // 82: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	36,  // 83: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	38,  // 84: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	40,  // 85: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	32,  // 86: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	34,  // 87: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	42,  // 88: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	44,  // 89: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	46,  // 90: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	48,  // 91: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	50,  // 92: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	52,  // 93: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	54,  // 94: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	56,  // 95: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	58,  // 96: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	78,  // 97: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	60,  // 98: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	62,  // 99: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	19,  // 100: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	64,  // 101: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	66,  // 102: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	68,  // 103: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	70,  // 104: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	72,  // 105: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 106: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 107: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 108: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 109: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 110: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 111: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	16,  // 112: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	22,  // 113: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	24,  // 114: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	18,  // 115: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	26,  // 116: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	29,  // 117: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	31,  // 118: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	37,  // 119: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	39,  // 120: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	41,  // 121: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	33,  // 122: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	35,  // 123: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	43,  // 124: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	45,  // 125: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	47,  // 126: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	49,  // 127: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	51,  // 128: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	53,  // 129: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	55,  // 130: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	57,  // 131: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	59,  // 132: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	79,  // 133: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	61,  // 134: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	63,  // 135: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	20,  // 136: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	65,  // 137: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	67,  // 138: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	69,  // 139: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	71,  // 140: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	73,  // 141: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	106, // [106:142] is the sub-list for method output_type
+	70,  // [70:106] is the sub-list for method input_type
+	70,  // [70:70] is the sub-list for extension type_name
+	70,  // [70:70] is the sub-list for extension extendee
+	0,   // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -5651,20 +5897,20 @@ func file_switchyard_v1_matching_proto_init() {
 	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_schedule_proto_init()
 	file_switchyard_v1_task_proto_init()
-	file_switchyard_v1_matching_proto_msgTypes[27].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[31].OneofWrappers = []any{
 		(*ChangeScheduleRequest_Put)(nil),
 		(*ChangeScheduleRequest_Paused)(nil),
 		(*ChangeScheduleRequest_Run)(nil),
 		(*ChangeScheduleRequest_Delete)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[76].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[80].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   77,
+			NumMessages:   81,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

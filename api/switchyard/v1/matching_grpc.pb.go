@@ -19,40 +19,42 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	MatchingService_PartitionAddTasks_FullMethodName      = "/switchyard.v1.MatchingService/PartitionAddTasks"
-	MatchingService_PartitionPollTasks_FullMethodName     = "/switchyard.v1.MatchingService/PartitionPollTasks"
-	MatchingService_PartitionCompleteTasks_FullMethodName = "/switchyard.v1.MatchingService/PartitionCompleteTasks"
-	MatchingService_PartitionFailTasks_FullMethodName     = "/switchyard.v1.MatchingService/PartitionFailTasks"
-	MatchingService_PartitionExtendLeases_FullMethodName  = "/switchyard.v1.MatchingService/PartitionExtendLeases"
-	MatchingService_PartitionReleaseTasks_FullMethodName  = "/switchyard.v1.MatchingService/PartitionReleaseTasks"
-	MatchingService_PartitionGetTask_FullMethodName       = "/switchyard.v1.MatchingService/PartitionGetTask"
-	MatchingService_PartitionCancelTask_FullMethodName    = "/switchyard.v1.MatchingService/PartitionCancelTask"
-	MatchingService_LinkTasks_FullMethodName              = "/switchyard.v1.MatchingService/LinkTasks"
-	MatchingService_OfferTasks_FullMethodName             = "/switchyard.v1.MatchingService/OfferTasks"
-	MatchingService_TakeAllowance_FullMethodName          = "/switchyard.v1.MatchingService/TakeAllowance"
-	MatchingService_ReturnAllowance_FullMethodName        = "/switchyard.v1.MatchingService/ReturnAllowance"
-	MatchingService_ShareSlots_FullMethodName             = "/switchyard.v1.MatchingService/ShareSlots"
-	MatchingService_CollectSlots_FullMethodName           = "/switchyard.v1.MatchingService/CollectSlots"
-	MatchingService_GrantSlots_FullMethodName             = "/switchyard.v1.MatchingService/GrantSlots"
-	MatchingService_ChangeSchedule_FullMethodName         = "/switchyard.v1.MatchingService/ChangeSchedule"
-	MatchingService_DeliverMessages_FullMethodName        = "/switchyard.v1.MatchingService/DeliverMessages"
-	MatchingService_CancelPoll_FullMethodName             = "/switchyard.v1.MatchingService/CancelPoll"
-	MatchingService_CancelWorkerPolls_FullMethodName      = "/switchyard.v1.MatchingService/CancelWorkerPolls"
-	MatchingService_ForceLoadPartition_FullMethodName     = "/switchyard.v1.MatchingService/ForceLoadPartition"
-	MatchingService_ForceUnloadPartition_FullMethodName   = "/switchyard.v1.MatchingService/ForceUnloadPartition"
-	MatchingService_ConfigurePartition_FullMethodName     = "/switchyard.v1.MatchingService/ConfigurePartition"
-	MatchingService_ConfirmPlacement_FullMethodName       = "/switchyard.v1.MatchingService/ConfirmPlacement"
-	MatchingService_FindKeys_FullMethodName               = "/switchyard.v1.MatchingService/FindKeys"
-	MatchingService_PublishCounts_FullMethodName          = "/switchyard.v1.MatchingService/PublishCounts"
-	MatchingService_DropPartition_FullMethodName          = "/switchyard.v1.MatchingService/DropPartition"
-	MatchingService_RepairPartition_FullMethodName        = "/switchyard.v1.MatchingService/RepairPartition"
-	MatchingService_DescribePartition_FullMethodName      = "/switchyard.v1.MatchingService/DescribePartition"
-	MatchingService_PurgePartition_FullMethodName         = "/switchyard.v1.MatchingService/PurgePartition"
-	MatchingService_ListPartitionDeadTasks_FullMethodName = "/switchyard.v1.MatchingService/ListPartitionDeadTasks"
-	MatchingService_RedrivePartition_FullMethodName       = "/switchyard.v1.MatchingService/RedrivePartition"
-	MatchingService_PartitionCall_FullMethodName          = "/switchyard.v1.MatchingService/PartitionCall"
-	MatchingService_PartitionPollCalls_FullMethodName     = "/switchyard.v1.MatchingService/PartitionPollCalls"
-	MatchingService_PartitionAnswerCalls_FullMethodName   = "/switchyard.v1.MatchingService/PartitionAnswerCalls"
+	MatchingService_PartitionAddTasks_FullMethodName       = "/switchyard.v1.MatchingService/PartitionAddTasks"
+	MatchingService_PartitionPollTasks_FullMethodName      = "/switchyard.v1.MatchingService/PartitionPollTasks"
+	MatchingService_PartitionCompleteTasks_FullMethodName  = "/switchyard.v1.MatchingService/PartitionCompleteTasks"
+	MatchingService_PartitionFailTasks_FullMethodName      = "/switchyard.v1.MatchingService/PartitionFailTasks"
+	MatchingService_PartitionExtendLeases_FullMethodName   = "/switchyard.v1.MatchingService/PartitionExtendLeases"
+	MatchingService_PartitionReleaseTasks_FullMethodName   = "/switchyard.v1.MatchingService/PartitionReleaseTasks"
+	MatchingService_PartitionGetTask_FullMethodName        = "/switchyard.v1.MatchingService/PartitionGetTask"
+	MatchingService_PartitionRescheduleTask_FullMethodName = "/switchyard.v1.MatchingService/PartitionRescheduleTask"
+	MatchingService_PartitionCancelTask_FullMethodName     = "/switchyard.v1.MatchingService/PartitionCancelTask"
+	MatchingService_LinkTasks_FullMethodName               = "/switchyard.v1.MatchingService/LinkTasks"
+	MatchingService_OfferTasks_FullMethodName              = "/switchyard.v1.MatchingService/OfferTasks"
+	MatchingService_TakeAllowance_FullMethodName           = "/switchyard.v1.MatchingService/TakeAllowance"
+	MatchingService_ReturnAllowance_FullMethodName         = "/switchyard.v1.MatchingService/ReturnAllowance"
+	MatchingService_ShareSlots_FullMethodName              = "/switchyard.v1.MatchingService/ShareSlots"
+	MatchingService_CollectSlots_FullMethodName            = "/switchyard.v1.MatchingService/CollectSlots"
+	MatchingService_GrantSlots_FullMethodName              = "/switchyard.v1.MatchingService/GrantSlots"
+	MatchingService_ChangeSchedule_FullMethodName          = "/switchyard.v1.MatchingService/ChangeSchedule"
+	MatchingService_DeliverMessages_FullMethodName         = "/switchyard.v1.MatchingService/DeliverMessages"
+	MatchingService_CancelPoll_FullMethodName              = "/switchyard.v1.MatchingService/CancelPoll"
+	MatchingService_CancelWorkerPolls_FullMethodName       = "/switchyard.v1.MatchingService/CancelWorkerPolls"
+	MatchingService_ForceLoadPartition_FullMethodName      = "/switchyard.v1.MatchingService/ForceLoadPartition"
+	MatchingService_ForceUnloadPartition_FullMethodName    = "/switchyard.v1.MatchingService/ForceUnloadPartition"
+	MatchingService_ConfigurePartition_FullMethodName      = "/switchyard.v1.MatchingService/ConfigurePartition"
+	MatchingService_ConfirmPlacement_FullMethodName        = "/switchyard.v1.MatchingService/ConfirmPlacement"
+	MatchingService_FindKeys_FullMethodName                = "/switchyard.v1.MatchingService/FindKeys"
+	MatchingService_PublishCounts_FullMethodName           = "/switchyard.v1.MatchingService/PublishCounts"
+	MatchingService_DropPartition_FullMethodName           = "/switchyard.v1.MatchingService/DropPartition"
+	MatchingService_RepairPartition_FullMethodName         = "/switchyard.v1.MatchingService/RepairPartition"
+	MatchingService_DescribePartition_FullMethodName       = "/switchyard.v1.MatchingService/DescribePartition"
+	MatchingService_PurgePartition_FullMethodName          = "/switchyard.v1.MatchingService/PurgePartition"
+	MatchingService_TrimPartition_FullMethodName           = "/switchyard.v1.MatchingService/TrimPartition"
+	MatchingService_ListPartitionDeadTasks_FullMethodName  = "/switchyard.v1.MatchingService/ListPartitionDeadTasks"
+	MatchingService_RedrivePartition_FullMethodName        = "/switchyard.v1.MatchingService/RedrivePartition"
+	MatchingService_PartitionCall_FullMethodName           = "/switchyard.v1.MatchingService/PartitionCall"
+	MatchingService_PartitionPollCalls_FullMethodName      = "/switchyard.v1.MatchingService/PartitionPollCalls"
+	MatchingService_PartitionAnswerCalls_FullMethodName    = "/switchyard.v1.MatchingService/PartitionAnswerCalls"
 )
 
 // MatchingServiceClient is the client API for MatchingService service.
@@ -74,6 +76,7 @@ type MatchingServiceClient interface {
 	PartitionExtendLeases(ctx context.Context, in *PartitionExtendLeasesRequest, opts ...grpc.CallOption) (*PartitionExtendLeasesResponse, error)
 	PartitionReleaseTasks(ctx context.Context, in *PartitionReleaseTasksRequest, opts ...grpc.CallOption) (*PartitionReleaseTasksResponse, error)
 	PartitionGetTask(ctx context.Context, in *PartitionGetTaskRequest, opts ...grpc.CallOption) (*PartitionGetTaskResponse, error)
+	PartitionRescheduleTask(ctx context.Context, in *PartitionRescheduleTaskRequest, opts ...grpc.CallOption) (*PartitionRescheduleTaskResponse, error)
 	PartitionCancelTask(ctx context.Context, in *PartitionCancelTaskRequest, opts ...grpc.CallOption) (*PartitionCancelTaskResponse, error)
 	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
 	LinkTasks(ctx context.Context, in *LinkTasksRequest, opts ...grpc.CallOption) (*LinkTasksResponse, error)
@@ -122,6 +125,8 @@ type MatchingServiceClient interface {
 	// Parts of the queue-wide calls of QueueService.
 	DescribePartition(ctx context.Context, in *DescribePartitionRequest, opts ...grpc.CallOption) (*DescribePartitionResponse, error)
 	PurgePartition(ctx context.Context, in *PurgePartitionRequest, opts ...grpc.CallOption) (*PurgePartitionResponse, error)
+	// TrimPartition removes the oldest tasks of a partition, because its queue has too many.
+	TrimPartition(ctx context.Context, in *TrimPartitionRequest, opts ...grpc.CallOption) (*TrimPartitionResponse, error)
 	ListPartitionDeadTasks(ctx context.Context, in *ListPartitionDeadTasksRequest, opts ...grpc.CallOption) (*ListPartitionDeadTasksResponse, error)
 	RedrivePartition(ctx context.Context, in *RedrivePartitionRequest, opts ...grpc.CallOption) (*RedrivePartitionResponse, error)
 	// The calls of CallService, aimed at one partition.
@@ -202,6 +207,16 @@ func (c *matchingServiceClient) PartitionGetTask(ctx context.Context, in *Partit
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionGetTaskResponse)
 	err := c.cc.Invoke(ctx, MatchingService_PartitionGetTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionRescheduleTask(ctx context.Context, in *PartitionRescheduleTaskRequest, opts ...grpc.CallOption) (*PartitionRescheduleTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionRescheduleTaskResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionRescheduleTask_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -428,6 +443,16 @@ func (c *matchingServiceClient) PurgePartition(ctx context.Context, in *PurgePar
 	return out, nil
 }
 
+func (c *matchingServiceClient) TrimPartition(ctx context.Context, in *TrimPartitionRequest, opts ...grpc.CallOption) (*TrimPartitionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrimPartitionResponse)
+	err := c.cc.Invoke(ctx, MatchingService_TrimPartition_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) ListPartitionDeadTasks(ctx context.Context, in *ListPartitionDeadTasksRequest, opts ...grpc.CallOption) (*ListPartitionDeadTasksResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListPartitionDeadTasksResponse)
@@ -497,6 +522,7 @@ type MatchingServiceServer interface {
 	PartitionExtendLeases(context.Context, *PartitionExtendLeasesRequest) (*PartitionExtendLeasesResponse, error)
 	PartitionReleaseTasks(context.Context, *PartitionReleaseTasksRequest) (*PartitionReleaseTasksResponse, error)
 	PartitionGetTask(context.Context, *PartitionGetTaskRequest) (*PartitionGetTaskResponse, error)
+	PartitionRescheduleTask(context.Context, *PartitionRescheduleTaskRequest) (*PartitionRescheduleTaskResponse, error)
 	PartitionCancelTask(context.Context, *PartitionCancelTaskRequest) (*PartitionCancelTaskResponse, error)
 	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
 	LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error)
@@ -545,6 +571,8 @@ type MatchingServiceServer interface {
 	// Parts of the queue-wide calls of QueueService.
 	DescribePartition(context.Context, *DescribePartitionRequest) (*DescribePartitionResponse, error)
 	PurgePartition(context.Context, *PurgePartitionRequest) (*PurgePartitionResponse, error)
+	// TrimPartition removes the oldest tasks of a partition, because its queue has too many.
+	TrimPartition(context.Context, *TrimPartitionRequest) (*TrimPartitionResponse, error)
 	ListPartitionDeadTasks(context.Context, *ListPartitionDeadTasksRequest) (*ListPartitionDeadTasksResponse, error)
 	RedrivePartition(context.Context, *RedrivePartitionRequest) (*RedrivePartitionResponse, error)
 	// The calls of CallService, aimed at one partition.
@@ -581,6 +609,9 @@ func (UnimplementedMatchingServiceServer) PartitionReleaseTasks(context.Context,
 }
 func (UnimplementedMatchingServiceServer) PartitionGetTask(context.Context, *PartitionGetTaskRequest) (*PartitionGetTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionGetTask not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionRescheduleTask(context.Context, *PartitionRescheduleTaskRequest) (*PartitionRescheduleTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionRescheduleTask not implemented")
 }
 func (UnimplementedMatchingServiceServer) PartitionCancelTask(context.Context, *PartitionCancelTaskRequest) (*PartitionCancelTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionCancelTask not implemented")
@@ -647,6 +678,9 @@ func (UnimplementedMatchingServiceServer) DescribePartition(context.Context, *De
 }
 func (UnimplementedMatchingServiceServer) PurgePartition(context.Context, *PurgePartitionRequest) (*PurgePartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PurgePartition not implemented")
+}
+func (UnimplementedMatchingServiceServer) TrimPartition(context.Context, *TrimPartitionRequest) (*TrimPartitionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TrimPartition not implemented")
 }
 func (UnimplementedMatchingServiceServer) ListPartitionDeadTasks(context.Context, *ListPartitionDeadTasksRequest) (*ListPartitionDeadTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPartitionDeadTasks not implemented")
@@ -806,6 +840,24 @@ func _MatchingService_PartitionGetTask_Handler(srv interface{}, ctx context.Cont
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).PartitionGetTask(ctx, req.(*PartitionGetTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionRescheduleTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionRescheduleTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionRescheduleTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionRescheduleTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionRescheduleTask(ctx, req.(*PartitionRescheduleTaskRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1206,6 +1258,24 @@ func _MatchingService_PurgePartition_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_TrimPartition_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TrimPartitionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).TrimPartition(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_TrimPartition_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).TrimPartition(ctx, req.(*TrimPartitionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_ListPartitionDeadTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListPartitionDeadTasksRequest)
 	if err := dec(in); err != nil {
@@ -1332,6 +1402,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _MatchingService_PartitionGetTask_Handler,
 		},
 		{
+			MethodName: "PartitionRescheduleTask",
+			Handler:    _MatchingService_PartitionRescheduleTask_Handler,
+		},
+		{
 			MethodName: "PartitionCancelTask",
 			Handler:    _MatchingService_PartitionCancelTask_Handler,
 		},
@@ -1418,6 +1492,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PurgePartition",
 			Handler:    _MatchingService_PurgePartition_Handler,
+		},
+		{
+			MethodName: "TrimPartition",
+			Handler:    _MatchingService_TrimPartition_Handler,
 		},
 		{
 			MethodName: "ListPartitionDeadTasks",

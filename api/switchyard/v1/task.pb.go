@@ -96,7 +96,7 @@ const (
 	TaskState_TASK_STATE_DEAD TaskState = 5
 	// Completed. Remembered for 10 minutes after the task was added.
 	TaskState_TASK_STATE_COMPLETED TaskState = 6
-	// Removed by CancelTask or PurgeQueue. Remembered as long as COMPLETED.
+	// Removed by CancelTask, PurgeQueue or a limit of its queue. Remembered as long as COMPLETED.
 	TaskState_TASK_STATE_CANCELLED TaskState = 7
 	// Dropped because its time to live ended. Remembered as long as COMPLETED.
 	TaskState_TASK_STATE_EXPIRED TaskState = 8
@@ -2111,6 +2111,137 @@ func (x *GetTaskResponse) GetTask() *Task {
 	return nil
 }
 
+type RescheduleTaskRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The task's key, if it has one. Optional; it saves a search in all partitions.
+	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// The new start, as in TaskSpec: the later of the two applies. If both are empty, it is now.
+	RunAt         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
+	Delay         *durationpb.Duration   `protobuf:"bytes,6,opt,name=delay,proto3" json:"delay,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RescheduleTaskRequest) Reset() {
+	*x = RescheduleTaskRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RescheduleTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RescheduleTaskRequest) ProtoMessage() {}
+
+func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
+func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *RescheduleTaskRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *RescheduleTaskRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *RescheduleTaskRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RescheduleTaskRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *RescheduleTaskRequest) GetRunAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RunAt
+	}
+	return nil
+}
+
+func (x *RescheduleTaskRequest) GetDelay() *durationpb.Duration {
+	if x != nil {
+		return x.Delay
+	}
+	return nil
+}
+
+type RescheduleTaskResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// State of the task before it was rescheduled.
+	State         TaskState `protobuf:"varint,1,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RescheduleTaskResponse) Reset() {
+	*x = RescheduleTaskResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RescheduleTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RescheduleTaskResponse) ProtoMessage() {}
+
+func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
+func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *RescheduleTaskResponse) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
+}
+
 type CancelTaskRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2124,7 +2255,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2136,7 +2267,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2149,7 +2280,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -2190,7 +2321,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2333,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2346,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -2240,7 +2371,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2383,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2396,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -2311,7 +2442,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2454,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2467,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 type AddTasksResponse_Result struct {
@@ -2356,7 +2487,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2499,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2566,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2578,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +2635,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2516,7 +2647,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2695,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2576,7 +2707,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2747,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2628,7 +2759,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +2999,16 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\":\n" +
 	"\x0fGetTaskResponse\x12'\n" +
-	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"i\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\xd1\x01\n" +
+	"\x15RescheduleTaskRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x121\n" +
+	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12/\n" +
+	"\x05delay\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"H\n" +
+	"\x16RescheduleTaskResponse\x12.\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\"i\n" +
 	"\x11CancelTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -2906,7 +3046,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x1bHOLD_REASON_KEY_CONCURRENCY\x10\x01\x12\x15\n" +
 	"\x11HOLD_REASON_GROUP\x10\x02\x12\x1a\n" +
 	"\x16HOLD_REASON_DEPENDENCY\x10\x03\x12\x19\n" +
-	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xf8\x05\n" +
+	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xd7\x06\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -2914,7 +3054,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\tFailTasks\x12\x1f.switchyard.v1.FailTasksRequest\x1a .switchyard.v1.FailTasksResponse\x12W\n" +
 	"\fExtendLeases\x12\".switchyard.v1.ExtendLeasesRequest\x1a#.switchyard.v1.ExtendLeasesResponse\x12W\n" +
 	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12H\n" +
-	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12Q\n" +
+	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12]\n" +
+	"\x0eRescheduleTask\x12$.switchyard.v1.RescheduleTaskRequest\x1a%.switchyard.v1.RescheduleTaskResponse\x12Q\n" +
 	"\n" +
 	"CancelTask\x12 .switchyard.v1.CancelTaskRequest\x1a!.switchyard.v1.CancelTaskResponse\x12Q\n" +
 	"\n" +
@@ -2933,7 +3074,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(TaskState)(0),                        // 1: switchyard.v1.TaskState
@@ -2961,99 +3102,106 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*Task)(nil),                          // 23: switchyard.v1.Task
 	(*GetTaskRequest)(nil),                // 24: switchyard.v1.GetTaskRequest
 	(*GetTaskResponse)(nil),               // 25: switchyard.v1.GetTaskResponse
-	(*CancelTaskRequest)(nil),             // 26: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 27: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 28: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 29: switchyard.v1.CloseBatchResponse
-	nil,                                   // 30: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 31: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 32: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 33: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 34: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 35: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 36: switchyard.v1.ExtendLeasesResponse.Result
-	nil,                                   // 37: switchyard.v1.Task.HeadersEntry
-	(*durationpb.Duration)(nil),           // 38: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 39: google.protobuf.Timestamp
+	(*RescheduleTaskRequest)(nil),         // 26: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 27: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 28: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 29: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 30: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 31: switchyard.v1.CloseBatchResponse
+	nil,                                   // 32: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 33: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 34: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 35: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 36: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 37: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 38: switchyard.v1.ExtendLeasesResponse.Result
+	nil,                                   // 39: switchyard.v1.Task.HeadersEntry
+	(*durationpb.Duration)(nil),           // 40: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 41: google.protobuf.Timestamp
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	38, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	38, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	30, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	39, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	38, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	40, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	40, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	32, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	41, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	40, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	4,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	38, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	40, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	38, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	40, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	7,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	6,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	6,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
 	3,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	38, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	38, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	38, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	38, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	40, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	40, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	40, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	40, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	5,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	31, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	38, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	38, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	32, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	39, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	39, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	33, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	40, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	40, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	34, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	41, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	41, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,  // 24: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
 	12, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	39, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	41, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
 	8,  // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
 	14, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	33, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	34, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	35, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	36, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	38, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	35, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	36, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	37, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	38, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	40, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
 	14, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	37, // 35: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	39, // 35: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	1,  // 36: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	39, // 37: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	39, // 38: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	39, // 39: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	39, // 40: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	39, // 41: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	41, // 37: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	41, // 38: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	41, // 39: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	41, // 40: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	41, // 41: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,  // 42: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	2,  // 43: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
 	23, // 44: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	1,  // 45: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	8,  // 46: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	38, // 47: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 48: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	39, // 49: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	8,  // 50: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	38, // 51: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	39, // 52: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	8,  // 53: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	9,  // 54: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	11, // 55: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	15, // 56: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	17, // 57: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	19, // 58: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	21, // 59: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	24, // 60: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	26, // 61: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	28, // 62: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	10, // 63: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	13, // 64: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	16, // 65: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	18, // 66: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	20, // 67: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	22, // 68: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	25, // 69: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	27, // 70: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	29, // 71: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	63, // [63:72] is the sub-list for method output_type
-	54, // [54:63] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	41, // 45: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	40, // 46: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	1,  // 47: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	1,  // 48: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	8,  // 49: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	40, // 50: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 51: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	41, // 52: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	8,  // 53: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	40, // 54: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	41, // 55: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	8,  // 56: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	9,  // 57: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	11, // 58: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	15, // 59: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	17, // 60: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	19, // 61: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	21, // 62: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	24, // 63: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	26, // 64: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	28, // 65: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	30, // 66: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	10, // 67: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	13, // 68: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	16, // 69: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	18, // 70: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	20, // 71: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	22, // 72: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	25, // 73: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	27, // 74: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	29, // 75: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	31, // 76: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	67, // [67:77] is the sub-list for method output_type
+	57, // [57:67] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -3071,7 +3219,7 @@ func file_switchyard_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

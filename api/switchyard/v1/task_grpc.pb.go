@@ -19,15 +19,16 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	TaskService_AddTasks_FullMethodName      = "/switchyard.v1.TaskService/AddTasks"
-	TaskService_PollTasks_FullMethodName     = "/switchyard.v1.TaskService/PollTasks"
-	TaskService_CompleteTasks_FullMethodName = "/switchyard.v1.TaskService/CompleteTasks"
-	TaskService_FailTasks_FullMethodName     = "/switchyard.v1.TaskService/FailTasks"
-	TaskService_ExtendLeases_FullMethodName  = "/switchyard.v1.TaskService/ExtendLeases"
-	TaskService_ReleaseTasks_FullMethodName  = "/switchyard.v1.TaskService/ReleaseTasks"
-	TaskService_GetTask_FullMethodName       = "/switchyard.v1.TaskService/GetTask"
-	TaskService_CancelTask_FullMethodName    = "/switchyard.v1.TaskService/CancelTask"
-	TaskService_CloseBatch_FullMethodName    = "/switchyard.v1.TaskService/CloseBatch"
+	TaskService_AddTasks_FullMethodName       = "/switchyard.v1.TaskService/AddTasks"
+	TaskService_PollTasks_FullMethodName      = "/switchyard.v1.TaskService/PollTasks"
+	TaskService_CompleteTasks_FullMethodName  = "/switchyard.v1.TaskService/CompleteTasks"
+	TaskService_FailTasks_FullMethodName      = "/switchyard.v1.TaskService/FailTasks"
+	TaskService_ExtendLeases_FullMethodName   = "/switchyard.v1.TaskService/ExtendLeases"
+	TaskService_ReleaseTasks_FullMethodName   = "/switchyard.v1.TaskService/ReleaseTasks"
+	TaskService_GetTask_FullMethodName        = "/switchyard.v1.TaskService/GetTask"
+	TaskService_RescheduleTask_FullMethodName = "/switchyard.v1.TaskService/RescheduleTask"
+	TaskService_CancelTask_FullMethodName     = "/switchyard.v1.TaskService/CancelTask"
+	TaskService_CloseBatch_FullMethodName     = "/switchyard.v1.TaskService/CloseBatch"
 )
 
 // TaskServiceClient is the client API for TaskService service.
@@ -59,6 +60,9 @@ type TaskServiceClient interface {
 	ReleaseTasks(ctx context.Context, in *ReleaseTasksRequest, opts ...grpc.CallOption) (*ReleaseTasksResponse, error)
 	// GetTask returns a task by its ID.
 	GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error)
+	// RescheduleTask changes when a waiting task can start. The task keeps its attempts and its place
+	// in its group, and still waits for its dependencies and its key.
+	RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error)
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
 	// the task, it is notified when it completes, fails or extends it.
 	CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error)
@@ -145,6 +149,16 @@ func (c *taskServiceClient) GetTask(ctx context.Context, in *GetTaskRequest, opt
 	return out, nil
 }
 
+func (c *taskServiceClient) RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RescheduleTaskResponse)
+	err := c.cc.Invoke(ctx, TaskService_RescheduleTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *taskServiceClient) CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CancelTaskResponse)
@@ -194,6 +208,9 @@ type TaskServiceServer interface {
 	ReleaseTasks(context.Context, *ReleaseTasksRequest) (*ReleaseTasksResponse, error)
 	// GetTask returns a task by its ID.
 	GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error)
+	// RescheduleTask changes when a waiting task can start. The task keeps its attempts and its place
+	// in its group, and still waits for its dependencies and its key.
+	RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error)
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
 	// the task, it is notified when it completes, fails or extends it.
 	CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error)
@@ -230,6 +247,9 @@ func (UnimplementedTaskServiceServer) ReleaseTasks(context.Context, *ReleaseTask
 }
 func (UnimplementedTaskServiceServer) GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTask not implemented")
+}
+func (UnimplementedTaskServiceServer) RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RescheduleTask not implemented")
 }
 func (UnimplementedTaskServiceServer) CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelTask not implemented")
@@ -384,6 +404,24 @@ func _TaskService_GetTask_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_RescheduleTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RescheduleTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).RescheduleTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_RescheduleTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).RescheduleTask(ctx, req.(*RescheduleTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_CancelTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CancelTaskRequest)
 	if err := dec(in); err != nil {
@@ -454,6 +492,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetTask",
 			Handler:    _TaskService_GetTask_Handler,
+		},
+		{
+			MethodName: "RescheduleTask",
+			Handler:    _TaskService_RescheduleTask_Handler,
 		},
 		{
 			MethodName: "CancelTask",

@@ -14,6 +14,10 @@ type Add struct {
 	One   [1]AddItem // memory for Items, since most calls have one
 	// Placement is the version of the placement by which the caller found this partition to be the home of the items.
 	Placement int64
+	// Reserved is the part of Bounds.RefuseAt that other partitions have used, or may use.
+	Reserved int64
+	// Results: an item is Full; the partition has more tasks than Bounds.DropAbove.
+	Refused, Overflowed bool
 }
 
 // AddItem is one task to add.
@@ -55,12 +59,17 @@ type AddItem struct {
 // Anew prepares a repetition of the call, possibly with another owner of the partition. What was decided and found so
 // far may rest on writes that have failed since, or miss some that have arrived.
 func (a *Add) Anew() {
+	a.Refused = false
 	for i := range a.Items {
-		a.Items[i].Result, a.Items[i].Looked = NeedsLookup, false
-		a.Items[i].Into = nil
-		if l := a.Items[i].Linking; l != nil {
-			*l = Linking{Needs: l.Needs}
-		}
+		a.Items[i].anew()
+	}
+}
+
+func (it *AddItem) anew() {
+	it.Result, it.Looked = NeedsLookup, false
+	it.Into = nil
+	if l := it.Linking; l != nil {
+		*l = Linking{Needs: l.Needs}
 	}
 }
 
@@ -75,6 +84,8 @@ const (
 	AlreadyAdded
 	// Elsewhere is set by the caller for a task that it adds to another partition.
 	Elsewhere
+	// Full means that the task was refused because the queue has no room.
+	Full
 	// Merged means that another task with the same unique value stands for this one.
 	Merged
 	// Unlinked means that the task was refused because of one that it names; see depend.Links.Refusal.
@@ -115,9 +126,14 @@ func (c *Partition) add(a *Add) {
 			continue
 		}
 		if it.Ties.GetUnique() == "" {
+			if c.refuses(a, it) {
+				continue
+			}
 			c.addOne(it)
 		} else if merged, sure := c.merge(it); merged || !sure {
 			behind, it.generation = !sure, c.ids.generation
+			continue
+		} else if c.refuses(a, it) {
 			continue
 		} else {
 			c.addUnique(it)
@@ -126,6 +142,7 @@ func (c *Partition) add(a *Add) {
 		n++
 	}
 	c.stats.count(c.now, StatAdded, n)
+	a.Overflowed = c.bounds.DropAbove > 0 && c.m.Counts.Waiting() > c.bounds.DropAbove
 	// Even if nothing was added: "already added" may rest on an earlier add that is not durable yet, and the producer
 	// would not send the task again.
 	c.answerOnceDurable(a)

@@ -31,6 +31,7 @@ func (c *Partition) dueAt() int64 {
 		return rows.Never
 	}
 	at := c.errandsDueAt()
+	at = min(at, c.deadDueAt())
 	at = min(at, c.delaysDueAt())
 	at = min(at, c.crons.dueAt())
 	at = min(at, c.lapsesDueAt())

@@ -21,6 +21,9 @@ type ErrandKind uint8
 const (
 	SendMessages  ErrandKind = iota // empties a lane of the outbox
 	SweepReceipts                   // deletes the receipts that their sources no longer need
+	TrimWaiting                     // enforces Bounds.DropAbove
+	TrimDead                        // enforces Bounds.DeadCount
+	ExpireDead                      // enforces Bounds.DeadAge
 	MoveDead                        // moves dead tasks to the dead-letter queue
 	FollowUp                        // tells dependents and parents what has become of a task
 )

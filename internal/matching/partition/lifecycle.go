@@ -37,6 +37,7 @@ func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 func (c *Partition) onLeased(b *Batch, l *heldLease) {
 	c.startClaim(b, l)
 	c.countLease(l.Ties)
+	c.supersedeLate(b, l)
 }
 
 // onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.
@@ -46,6 +47,7 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 
 // onDied runs when a task has become dead.
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
+	c.noteDeath(row.DeadAt)
 	c.moveClaim(b, t, rows.ClaimDead)
 	c.wakeKey(b, t.ties)
 	c.noteFate(b, t, rows.FateDead)

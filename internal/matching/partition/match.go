@@ -2,6 +2,7 @@ package partition
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"time"
 
@@ -140,7 +141,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	}
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
 	l := &heldLease{seq: t.seq, Lease: rows.Lease{
-		Attempt: t.attempt + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
+		Attempt: min(t.attempt, math.MaxInt32-1) + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
 		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties,
 	}}
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,

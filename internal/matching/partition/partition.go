@@ -64,6 +64,7 @@ type Partition struct {
 	ids        recentIDs
 	knowsTasks bool // see begun
 	expiry     expiry
+	bounds     bounds
 	unique     uniques
 	watches    watches
 	returning  []returned
@@ -153,7 +154,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 
 // configure applies the settings of the queue and the partition's share of its rate limits.
 func (c *Partition) configure(q Settings, share float64) {
-	lowered := q.MaxAttempts < c.queue.MaxAttempts
+	lowered := q.MaxAttempts < c.queue.MaxAttempts || c.queue.MaxAttempts < 0 && q.MaxAttempts > 0
 	c.queue = q
 	if lowered {
 		c.markSpentDead()
@@ -162,6 +163,7 @@ func (c *Partition) configure(q Settings, share float64) {
 	if c.m.Counts.Dead > 0 {
 		c.deadLetter(0)
 	}
+	c.setBounds(q.Bounds)
 	c.setQueueLimit(q.Limit)
 	c.setConcurrency(q.Concurrency)
 	c.ready.setRates(q.Fairness, share)

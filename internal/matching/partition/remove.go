@@ -72,12 +72,13 @@ type Barrier struct {
 	Placement int64
 }
 
-// Remove ends tasks in any state. They count as cancelled.
+// Remove ends tasks in any state. They count as cancelled, unless Complete is set.
 type Remove struct {
 	Request
-	Look    uint64            // BeginLookup.Number
-	Tasks   []rows.StoredTask // found by the lookup; result: Changed
-	Removed int               // result
+	Look     uint64            // BeginLookup.Number
+	Tasks    []rows.StoredTask // found by the lookup; result: Changed
+	Complete bool
+	Removed  int // result
 }
 
 func (c *Partition) remove(r *Remove) {
@@ -86,7 +87,12 @@ func (c *Partition) remove(r *Remove) {
 		if t.Changed = c.changedSince(r.Look, t.Seq); t.Changed {
 			continue
 		}
-		c.endStored(t, rows.EndingCancelled)
+		if r.Complete {
+			c.endStored(t, rows.EndingNone)
+			c.stats.count(c.now, StatCompleted, 1)
+		} else {
+			c.endStored(t, rows.EndingCancelled)
+		}
 		r.Removed++
 	}
 	c.endLookup()
@@ -97,6 +103,7 @@ func (c *Partition) remove(r *Remove) {
 func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) {
 	b := c.open()
 	c.leaveState(b, t)
+	c.forgetLate(b, t)
 	c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)
 }
 
@@ -130,6 +137,7 @@ func (c *Partition) redrive(r *Redrive) {
 		}
 		b := c.open()
 		c.leaveState(b, t)
+		c.forgetLate(b, t)
 		c.countBytes(-t.ErrorSize)
 		if t.Ties.Has(rows.TieWaits) {
 			// Only the store knows whether it still has parents. If it has none, its outcome releases it.

@@ -49,16 +49,7 @@ func (c *Partition) debounce(b *Batch, t *waitingTask, at int64) {
 	if at == max(t.At, t.Held.At, c.wall) || t.Body.ExpiresAt != 0 && at >= t.Body.ExpiresAt {
 		return
 	}
-	c.leaveState(b, &t.StoredTask)
-	c.deferBody(b, &t.StoredTask)
-	// The tasks that it waits for come before its time, and its key comes after.
-	if t.Held.Reasons&^rows.HeldByKey != 0 {
-		t.Held.At = at
-		c.hold(b, t.Seq, &t.Held)
-		return
-	}
-	t.State, t.At, t.Held, t.Admitted = rows.StoredScheduled, at, rows.Held{}, false
-	c.schedule(b, t.Seq, at, rows.Scheduled{})
+	c.startAt(b, &t.StoredTask, at, rows.Scheduled{})
 }
 
 // replaceBody changes the body of a task, if it is here.

@@ -33,6 +33,9 @@ import (
 //	WORKER leaves                                           its poll is cancelled
 //	WORKER completes TASK, WORKER releases TASK, WORKER extends TASK
 //	WORKER fails TASK [for-good]
+//	WORKER releases TASK for=TIME                           a snooze
+//	reschedule TASK [in=TIME]
+//	configure max-length=N
 //	cancel TASK
 //	cron NAME [every=TIME]                                  puts a schedule, or deletes it
 //	move TASK                                               to another queue
@@ -227,6 +230,8 @@ func (s *script) step(t *testing.T, line string) {
 		s.settle(first, second, a)
 	case first == "cron":
 		s.cron(r, second, a.duration(a.value["every"]))
+	case first == "reschedule":
+		s.reschedule(r, second, a.duration(a.value["in"]))
 	case first == "cancel":
 		s.cancel(r, second)
 	case first == "move":
@@ -303,6 +308,8 @@ func (s *script) add(r *partitiontest.Runner, a arguments) {
 		for i := range call.Items {
 			if it := &call.Items[i]; it.Added() {
 				added = append(added, s.names[it.ID.String()])
+			} else if it.Result == partition.Full {
+				s.say("there is no room for %s", s.names[it.ID.String()])
 			} else if it.Result == partition.Merged {
 				s.say("%s is merged into %s", s.names[it.ID.String()], s.names[it.Into.ID.String()])
 			} else {
@@ -361,6 +368,7 @@ func (s *script) settle(worker, how string, a arguments) {
 		e.Items[0].NotRetryable = slices.Contains(a.words, "for-good")
 	case "releases":
 		e.Kind = partition.SettleRelease
+		e.Items[0].RetryDelay = a.duration(a.value["for"])
 	case "extends":
 		e.Kind = partition.SettleExtend
 	}
@@ -418,6 +426,7 @@ func (s *script) configure(a arguments) {
 		return ptr(a.number(name, 0))
 	}
 	s.Settings.KeyLimits, s.Settings.SkipDead = a.keyLimits(), slices.Contains(a.words, "skip-dead")
+	s.Settings.Bounds.RefuseAt = int64(a.number("max-length", 0))
 	s.Settings.Paused = slices.Contains(a.words, "paused")
 	s.Settings.Fairness = partition.Fairness{Limit: rate("limit"), KeyLimit: rate("key-limit")}
 	for _, r := range s.All() {

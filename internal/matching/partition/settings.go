@@ -10,7 +10,7 @@ import (
 // Settings are the configuration of a queue with all defaults filled in. A task's own settings take precedence.
 type Settings struct {
 	LeaseTime   time.Duration
-	MaxAttempts int32
+	MaxAttempts int32 // negative: unlimited
 	Retry       rows.RetryPolicy
 	// TimeToLive is how long a task may wait for its first lease; 0 means indefinitely. The runner applies it when it
 	// encodes a task.
@@ -24,6 +24,7 @@ type Settings struct {
 	Ordered, SkipDead bool
 	// DeadLetterQueue is where dead tasks are moved, or empty.
 	DeadLetterQueue string
+	Bounds          Bounds
 	Fairness
 }
 

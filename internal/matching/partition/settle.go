@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -21,9 +22,11 @@ const (
 // Settle ends leases, or extends them.
 type Settle struct {
 	Request
-	Kind  settleKind
-	Items []settleItem
-	one   [1]settleItem // memory for Items, since most calls have one
+	Kind settleKind
+	// AcceptExpired is for the caller, which then completes the tasks of Lost items with Remove if it can.
+	AcceptExpired bool
+	Items         []settleItem
+	one           [1]settleItem // memory for Items, since most calls have one
 }
 
 // Make makes Items with n elements.
@@ -41,7 +44,7 @@ type settleItem struct {
 	Invalid    bool // the token is not one of this partition; the item is ignored
 
 	ErrorText    string        // for SettleFail; cut to maxErrorText
-	RetryDelay   time.Duration // for SettleFail, if HasDelay: overrides the retry policy
+	RetryDelay   time.Duration // for SettleFail, if HasDelay: overrides the retry policy; for SettleRelease: a snooze
 	HasDelay     bool
 	NotRetryable bool          // for SettleFail: the task becomes dead, whatever attempts are left
 	LeaseTime    time.Duration // for SettleExtend; 0: as long as before
@@ -87,7 +90,7 @@ func (c *Partition) settle(e *Settle) {
 			}
 			failed++
 		case SettleRelease:
-			back = append(back, c.release(l))
+			back = append(back, c.release(l, it.RetryDelay))
 		case SettleExtend:
 			c.extend(l, it)
 		}
@@ -135,7 +138,7 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 	}
 	b := c.open()
 	c.endLease(b, l)
-	if it.NotRetryable || l.Attempt >= c.maxAttempts(l) {
+	if it.NotRetryable || lastAttempt(l.Attempt, c.maxAttempts(l)) {
 		c.markDead(b, l, text)
 		it.Dead = true
 		return nil
@@ -172,10 +175,13 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	return u
 }
 
-// release puts a task back into its old place. The attempt does not count, because the worker has not tried.
-func (c *Partition) release(l *heldLease) *upcomingTask {
+// release puts a task back into its old place, or snoozes it. The attempt does not count.
+func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 	b := c.open()
 	c.endLease(b, l)
+	if snooze > 0 {
+		return c.reschedule(b, l, l.Attempt-1, c.time()+int64(snooze), l.LastError)
+	}
 	// The old place is a time on the wall clock. If that has jumped since, converting it can lead far away: below 1 it
 	// would be outside the range of the partition's times, and beyond the present it would delay the task.
 	at := max(l.ReadyAt-c.drift, 1)
@@ -195,6 +201,23 @@ func (c *Partition) extend(l *heldLease, it *settleItem) {
 	it.At = c.now + l.Duration
 }
 
+// leaseRanOut begins the last error of a task whose lease has expired.
+const leaseRanOut = "lease ran out: "
+
+// supersedeLate keeps the worker of an expired lease from completing a task that has been leased again.
+func (c *Partition) supersedeLate(b *Batch, l *heldLease) {
+	if strings.HasPrefix(l.LastError, leaseRanOut) {
+		b.DeleteRow(rows.SpaceLate, c.m.UID, l.seq)
+	}
+}
+
+// forgetLate does the same for a task that ends or is redriven. Only one with a last error can have the row.
+func (c *Partition) forgetLate(b *Batch, t *rows.StoredTask) {
+	if t.ErrorSize > len(leaseRanOut) {
+		b.DeleteRow(rows.SpaceLate, c.m.UID, t.Seq)
+	}
+}
+
 // expireLeases takes back the tasks of workers that did not answer in time.
 func (c *Partition) expireLeases() {
 	for {
@@ -204,12 +227,13 @@ func (c *Partition) expireLeases() {
 		}
 		l := c.leases.heap[0]
 		c.endStalePolls(l.Identity, d-c.ahead)
-		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration))
+		text := fmt.Sprintf(leaseRanOut+"worker %q did not answer within %v", l.Identity, time.Duration(l.Duration))
 		b := c.open()
 		c.endLease(b, l)
+		b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
 		c.stats.count(c.now, StatLeaseExpired, 1)
 		// The attempt counts. Otherwise a task that crashes its workers would do so indefinitely.
-		if l.Attempt >= c.maxAttempts(l) {
+		if lastAttempt(l.Attempt, c.maxAttempts(l)) {
 			c.markDead(b, l, text)
 			continue
 		}
@@ -219,8 +243,11 @@ func (c *Partition) expireLeases() {
 }
 
 func (c *Partition) maxAttempts(l *heldLease) int32 {
-	if l.Policy.MaxAttempts > 0 {
+	if l.Policy.MaxAttempts != 0 {
 		return l.Policy.MaxAttempts
 	}
 	return c.queue.MaxAttempts
 }
+
+// lastAttempt reports whether a limit allows no attempt after this one. A negative limit allows any number.
+func lastAttempt(attempt, limit int32) bool { return limit >= 0 && attempt >= limit }

@@ -247,6 +247,8 @@ func (s *sim) drain() {
 			switch space {
 			case rows.SpaceIDs, rows.SpaceDead, rows.SpaceDeferred:
 				want = r.Observe().Counts.Dead
+			case rows.SpaceLate:
+				want = diedOfExpiry(s.Store, r.UID)
 			case rows.SpaceClock:
 				continue
 			case rows.SpacePasses:

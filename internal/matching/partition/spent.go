@@ -10,7 +10,7 @@ import (
 // isSpent reports whether a ready task has used up its attempts. That happens when the queue's limit is lowered while
 // the task waits; its own limit never changes.
 func (c *Partition) isSpent(t *task) bool {
-	return t.attempt >= c.queue.MaxAttempts && t.attempt > 0 && t.body[1]&rows.BodyMaxAttempts == 0
+	return lastAttempt(t.attempt, c.queue.MaxAttempts) && t.attempt > 0 && t.body[1]&rows.BodyMaxAttempts == 0
 }
 
 // markSpentDead marks the ready tasks as dead that have used up their attempts.

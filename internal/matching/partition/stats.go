@@ -24,6 +24,8 @@ const (
 	StatMoved                        // tasks that were moved to another queue
 	StatDependenciesMet              // held tasks whose last parent has ended
 	StatDependencyFailed             // tasks that became dead because of a parent
+	StatDropped                      // waiting tasks that were removed because of Bounds
+	StatDeadRemoved                  // dead ones
 	NumStats                         // the number of stats
 )
 

@@ -137,6 +137,12 @@ func (c *Partition) handle(ev any) {
 		c.answerOnceDurable(ev)
 	case *Remove:
 		c.remove(ev)
+	case *Trim:
+		c.trim(ev)
+	case OldestDeath:
+		c.noteDeath(ev.At)
+	case *Reschedule:
+		c.changeStart(ev)
 	case *Redrive:
 		c.redrive(ev)
 	case *Move:
@@ -183,6 +189,7 @@ func (c *Partition) Ready(w *Work) {
 		c.tick()
 		c.match()
 		c.forward()
+		c.checkBounds()
 		c.tickAlarm()
 		for !c.writesDelayed() {
 			b := c.take()
@@ -257,6 +264,9 @@ func (c *Partition) wake() time.Duration {
 		return time.Duration(sweepEvery)
 	}
 	w := min(c.nextSweep-c.now, c.alarmWake(), c.cronWake())
+	if at := c.deadDueAt(); at != rows.Never {
+		w = min(w, at-c.early())
+	}
 	if !c.expiry.busy {
 		w = min(w, max(c.expiry.at-c.early(), 0))
 	}

@@ -104,6 +104,16 @@ func (c *Client) PartitionGetTask(ctx context.Context, req *v1.PartitionGetTaskR
 	return call(ctx, CallTimeout, c.client.PartitionGetTask, req)
 }
 
+// PartitionRescheduleTask implements v1.MatchingServiceServer.
+func (c *Client) PartitionRescheduleTask(ctx context.Context, req *v1.PartitionRescheduleTaskRequest) (*v1.PartitionRescheduleTaskResponse, error) {
+	return change(ctx, CallTimeout, c.client.PartitionRescheduleTask, req)
+}
+
+// TrimPartition implements v1.MatchingServiceServer.
+func (c *Client) TrimPartition(ctx context.Context, req *v1.TrimPartitionRequest) (*v1.TrimPartitionResponse, error) {
+	return change(ctx, CallTimeout, c.client.TrimPartition, req)
+}
+
 // PartitionCancelTask implements v1.MatchingServiceServer.
 func (c *Client) PartitionCancelTask(ctx context.Context, req *v1.PartitionCancelTaskRequest) (*v1.PartitionCancelTaskResponse, error) {
 	return change(ctx, CallTimeout, c.client.PartitionCancelTask, req)

@@ -30,11 +30,16 @@ func (q *Queues) checkDeadLetterQueue(ctx context.Context, namespace, queue, tar
 	return nil
 }
 
-// loadDead loads the partitions of a queue that have dead tasks, so that they act on a new setting.
-func (q *Queues) loadDead(ctx context.Context, row *v1.StoredQueue) {
+// loadAffected loads the partitions whose tasks the settings of a queue may move or remove.
+func (q *Queues) loadAffected(ctx context.Context, row *v1.StoredQueue) {
+	c := row.GetConfig()
+	dead := c.GetDeadLetterQueue() != "" || c.GetDeadMaxAge() != nil || c.GetDeadMaxCount() > 0
+	if !dead && !c.GetDropOldest() {
+		return
+	}
 	_ = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		id := routing.Root(row.GetNamespace(), row.GetName()).Sibling(n)
-		if m, _, err := q.StoredMeta(ctx, id); err == nil && m.Counts.Dead > 0 {
+		if m, _, err := q.StoredMeta(ctx, id); err == nil && (dead && m.Counts.Dead > 0 || c.GetDropOldest() && m.Counts.Waiting() > 0) {
 			q.LoadPartitions(ctx, []routing.Partition{id})
 		}
 		return nil // One that is missed acts when it is next used.

@@ -168,9 +168,7 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	if req.GetConfig().GetDeadLetterQueue() != "" {
-		q.loadDead(ctx, row)
-	}
+	q.loadAffected(ctx, row)
 	return &v1.UpdateQueueResponse{Queue: public(row)}, nil
 }
 

@@ -257,7 +257,7 @@ func (q *Queues) CompleteTasks(ctx context.Context, req *v1.CompleteTasksRequest
 		func(peer v1.MatchingServiceServer, h *v1.PartitionHeader, items []int) ([]*v1.ItemResult, error) {
 			part := req
 			if items != nil {
-				part = &v1.CompleteTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseTokens: pick(all, items)}
+				part = &v1.CompleteTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseTokens: pick(all, items), AcceptExpired: req.GetAcceptExpired()}
 			}
 			resp, err := peer.PartitionCompleteTasks(ctx, &v1.PartitionCompleteTasksRequest{Header: h, Request: part})
 			return resp.GetResponse().GetResults(), err
@@ -273,7 +273,7 @@ func (q *Queues) ReleaseTasks(ctx context.Context, req *v1.ReleaseTasksRequest) 
 	all := req.GetLeaseTokens()
 	results, err := ends(ctx, q, req.GetNamespace(), req.GetQueue(), len(all), func(i int) []byte { return all[i] },
 		func(peer v1.MatchingServiceServer, h *v1.PartitionHeader, items []int) ([]*v1.ItemResult, error) {
-			part := &v1.ReleaseTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseTokens: pick(all, items)}
+			part := &v1.ReleaseTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseTokens: pick(all, items), Delay: req.GetDelay()}
 			resp, err := peer.PartitionReleaseTasks(ctx, &v1.PartitionReleaseTasksRequest{Header: h, Request: part})
 			return resp.GetResponse().GetResults(), err
 		}, refusedItem, repeatedRelease)
@@ -405,14 +405,26 @@ func (q *Queues) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (res
 		unsure = unsure || reason.Of(err) == reason.OutcomeUnknown
 		return err
 	})
+	return resp, q.orGone(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), err)
+}
+
+// RescheduleTask changes when a task can start; see TaskService.
+func (q *Queues) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskRequest) (resp *v1.RescheduleTaskResponse, err error) {
+	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
+		r, err := peer.PartitionRescheduleTask(ctx, &v1.PartitionRescheduleTaskRequest{Header: h, Request: req})
+		resp = r.GetResponse()
+		return err
+	})
+	return resp, q.orGone(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), err)
+}
+
+// orGone returns the error of find, or how the task has ended if a partition that was given up remembers it.
+func (q *Queues) orGone(ctx context.Context, namespace, queue, task string, err error) error {
 	if reason.Of(err) == reason.TaskNotFound {
-		id, _ := ParseUUID(req.GetId()) // find has parsed it
-		if f, ok, _ := q.leftBehind(ctx, req.GetNamespace(), req.GetQueue(), id); ok {
-			return nil, GoneError(req.GetId(), f.Ended)
+		id, _ := ParseUUID(task) // find has parsed it
+		if f, ok, _ := q.leftBehind(ctx, namespace, queue, id); ok {
+			return GoneError(task, f.Ended)
 		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return err
 }

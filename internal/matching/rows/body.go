@@ -40,6 +40,9 @@ type RetryPolicy struct {
 	Multiplier, Jitter float64
 }
 
+// NoBackoff is the Initial of a policy without pauses.
+const NoBackoff time.Duration = -1
+
 // Flags in the second byte of a stored body say which optional fields it has. The exported ones let the partition see
 // from one byte that a task has no settings of its own, which saves decoding most bodies.
 const (
@@ -247,7 +250,7 @@ func (t *Body) Decode(b []byte) error {
 
 // Over returns q with every field replaced that p sets.
 func (p *RetryPolicy) Over(q RetryPolicy) RetryPolicy {
-	if p.Initial > 0 {
+	if p.Initial != 0 {
 		q.Initial = p.Initial
 	}
 	if p.Max > 0 {

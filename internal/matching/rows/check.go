@@ -91,6 +91,7 @@ var steps = []struct {
 	{"when", SpaceWhen, (*checker).state},
 	{"dead", SpaceDead, (*checker).state},
 	{"held", SpaceHeld, (*checker).state},
+	{"late", SpaceLate, (*checker).late},
 	{"ids", SpaceIDs, (*checker).id},
 	{"claims", SpaceClaims, (*checker).claim},
 	{"lapses", SpaceLapses, (*checker).lapse},

@@ -8,6 +8,7 @@
 //	backlog   uid priority pass seq       body of a task that was ready when it was added
 //	deferred  uid seq                     body of a task that was delayed when it was added, or that outlived its first lease
 //	leases    uid seq                     lease: attempt, deadline, nonce, worker
+//	late      uid seq                     the nonce of a task's last lease, if that has expired
 //	schedule  uid time seq                a task that waits for a time: attempt, last error
 //	when      uid seq                     the time under which the task is in schedule
 //	dead      uid seq                     a dead task: attempts, error, time of death

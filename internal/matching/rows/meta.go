@@ -53,6 +53,9 @@ type Counts struct {
 // Tasks returns the number of all tasks, dead ones included.
 func (c Counts) Tasks() int64 { return c.Fresh + c.Scheduled + c.Leased + c.Dead + c.Held }
 
+// Waiting returns the number of tasks that are neither leased nor dead.
+func (c Counts) Waiting() int64 { return c.Fresh + c.Scheduled + c.Held }
+
 func (c Counts) String() string {
 	return fmt.Sprintf("%d fresh, %d scheduled, %d held, %d leased and %d dead tasks", c.Fresh, c.Scheduled, c.Held, c.Leased, c.Dead)
 }

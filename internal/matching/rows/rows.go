@@ -22,6 +22,7 @@ const (
 	SpacePasses   keyspace.Space = 0x1a
 	SpaceClock    keyspace.Space = 0x1b
 	SpaceExpiry   keyspace.Space = 0x1c
+	SpaceLate     keyspace.Space = 0x3d
 	SpaceHeld     keyspace.Space = 0x1d
 	SpaceKeys     keyspace.Space = 0x1e
 	SpaceClaims   keyspace.Space = 0x36
@@ -41,7 +42,7 @@ const (
 // in each of them, so a new space must be added here or its rows outlive their partition.
 var PartitionSpaces = []keyspace.Space{
 	SpaceBacklog, SpaceDeferred, SpaceSchedule, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
-	SpaceExpiry, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses, SpaceLines,
+	SpaceExpiry, SpaceLate, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses, SpaceLines,
 	SpaceOutbox, SpaceReceipts, SpaceAlarms,
 	SpaceCrons, SpaceFires,
 	SpaceWaits, SpaceWatches, SpaceOutcomes,

@@ -124,14 +124,14 @@ func LongestDead(v View, uid uint64, limit int) ([]DeadSince, error) {
 	return all[:min(len(all), limit)], cmp.Or(err, bad)
 }
 
-// DeadBySeq returns those of some tasks that are still dead.
+// DeadBySeq returns those of some tasks that have been dead ever since they were listed.
 func DeadBySeq(v View, uid uint64, tasks []DeadSince) ([]StoredTask, error) {
 	out := make([]StoredTask, 0, len(tasks))
 	for _, t := range tasks {
 		// The task may have been redriven or removed after it was listed.
 		if f, ok, err := findDead(v, uid, t.Seq); err != nil {
 			return nil, err
-		} else if ok {
+		} else if ok && f.DeadAt == t.At {
 			out = append(out, f.StoredTask)
 		}
 	}

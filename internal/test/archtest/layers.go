@@ -51,6 +51,7 @@ var Switchyard = Rules{
 		"internal/matching/allowance": 4,
 		"internal/matching/keyhome":   4,
 		"internal/matching/slots":     4,
+		"internal/matching/bound":     4,
 		"internal/matching/keygate":   4,
 		"internal/matching/rows":      4,
 		"internal/matching/unique":    4,
@@ -152,7 +153,7 @@ var Switchyard = Rules{
 		"internal/membership":       {"internal/membership", "internal/port"},
 		"internal/matching": {
 			"internal/matching/keyhome", "internal/matching/slots", "internal/matching/depend",
-			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
+			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/bound", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
 			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique", "internal/matching/schedules",
 			"internal/matching/alarm", "internal/matching/delivery",
 		},
@@ -182,7 +183,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/bound", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

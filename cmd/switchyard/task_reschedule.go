@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func newTaskRescheduleCommand(a *app) *cobra.Command {
+	var key string
+	var delay time.Duration
+	var at time.Time
+	c := &cobra.Command{
+		Use:   "reschedule QUEUE ID",
+		Short: "Run a waiting task now, or later",
+		Long: `Change when a waiting task can start: now, unless --delay or --run-at is given.
+The task keeps its attempts, and still waits for its dependencies and its key.`,
+		Example: "  switchyard task reschedule mail 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10",
+		Args:    exactArgs("QUEUE", "ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			req := &v1.RescheduleTaskRequest{Namespace: a.namespace, Queue: args[0], Id: args[1], Key: key, Delay: durationpb.New(delay)}
+			if !at.IsZero() {
+				req.RunAt = timestamppb.New(at)
+			}
+			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
+				resp, err := conn.tasks.RescheduleTask(ctx, req)
+				if err != nil {
+					return err
+				}
+				return a.printChanged("rescheduled", args[1], resp.GetState())
+			})
+		},
+	}
+	c.Flags().DurationVar(&delay, "delay", 0, "wait this long before the task is ready")
+	c.Flags().TimeVar(&at, "run-at", time.Time{}, []string{time.RFC3339}, "`TIME` at which the task is ready (RFC 3339: 2030-01-02T15:04:05Z)")
+	keyFlag(c, &key)
+	return c
+}
+
+// printChanged reports what was done to a task.
+func (a *app) printChanged(done, id string, was v1.TaskState) error {
+	if a.json() {
+		return a.printJSON(map[string]string{"id": id, "was": stateName(was)})
+	}
+	_, err := fmt.Fprintf(a.stdout, "%s task %s, which was %s\n", done, id, stateName(was))
+	return err
+}

@@ -1,0 +1,129 @@
+package matching
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// PartitionCancelTask implements v1.MatchingServiceServer.
+func (e *Engine) PartitionCancelTask(ctx context.Context, preq *v1.PartitionCancelTaskRequest) (*v1.PartitionCancelTaskResponse, error) {
+	was, err := e.changeTask(ctx, preq.GetHeader(), preq.GetRequest(), func(f rows.Found, look uint64) (partition.AnyRequest, *rows.StoredTask, error) {
+		r := &partition.Remove{Look: look, Tasks: []rows.StoredTask{f.StoredTask}}
+		return r, &r.Tasks[0], nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &v1.PartitionCancelTaskResponse{Response: &v1.CancelTaskResponse{State: was}}, nil
+}
+
+// PartitionRescheduleTask implements v1.MatchingServiceServer.
+func (e *Engine) PartitionRescheduleTask(ctx context.Context, preq *v1.PartitionRescheduleTaskRequest) (*v1.PartitionRescheduleTaskResponse, error) {
+	req := preq.GetRequest()
+	at := startOf(req.GetRunAt(), req.GetDelay(), e.now())
+	was, err := e.changeTask(ctx, preq.GetHeader(), req, func(f rows.Found, look uint64) (partition.AnyRequest, *rows.StoredTask, error) {
+		if err := checkStart(&f, at); err != nil {
+			return nil, nil, err
+		}
+		r := &partition.Reschedule{Look: look, Task: f, At: at}
+		return r, &r.Task.StoredTask, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &v1.PartitionRescheduleTaskResponse{Response: &v1.RescheduleTaskResponse{State: was}}, nil
+}
+
+// startOf returns the later of a time and the end of a delay, in unix nanoseconds, or 0 if neither is in the future.
+func startOf(at *timestamppb.Timestamp, delay *durationpb.Duration, now int64) (start int64) {
+	// Far times do not fit into nanoseconds; the frontend refuses those to come.
+	if at != nil && at.AsTime().After(time.Unix(0, now)) {
+		start = at.AsTime().UnixNano()
+	}
+	if d := delay.AsDuration(); d > 0 {
+		start = max(start, now+int64(d))
+	}
+	return start
+}
+
+// checkStart explains why a task cannot be rescheduled to a time.
+func checkStart(f *rows.Found, at int64) error {
+	meta := map[string]string{"task": f.ID.String()}
+	switch expires := f.Body.ExpiresAt; {
+	case f.State == rows.StoredLeased:
+		return reason.New(codes.FailedPrecondition, reason.TaskLeased, meta, "task %s is running; only its worker can postpone it, with a snooze", f.ID)
+	case f.State == rows.StoredDead:
+		return reason.New(codes.FailedPrecondition, reason.TaskDead, meta, "task %s is dead; redrive it to run it again", f.ID)
+	case expires != 0 && at >= expires && !f.Started():
+		return reason.New(codes.InvalidArgument, reason.InvalidTime, meta, "task %s expires at %s and could never start; choose an earlier time",
+			f.ID, time.Unix(0, expires).UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// namedTask is a request about one task.
+type namedTask interface {
+	GetNamespace() string
+	GetQueue() string
+	GetId() string
+}
+
+// taskChange makes the request for a task that a lookup has found. It also returns the request's copy of the task, in
+// which the partition sets Changed.
+type taskChange func(f rows.Found, look uint64) (partition.AnyRequest, *rows.StoredTask, error)
+
+// changeTask repeats a change until it meets the task as it was found, and returns the state that the task had then.
+func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req namedTask, change taskChange) (was v1.TaskState, err error) {
+	at, err := partitionOf(h, req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return was, err
+	}
+	id, err := queues.ParseUUID(req.GetId())
+	if err != nil {
+		return was, err
+	}
+	if unknown, err := e.unknownTask(ctx, at, id); err != nil || unknown {
+		return was, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
+	}
+	err = e.retryUnloaded(ctx, at, false, func(o *runner) error {
+		for {
+			var task *rows.StoredTask
+			var refusal error
+			f, err := lookAndDo(ctx, e, o, func(v *storage.View) (rows.Found, error) {
+				f, ok, err := rows.FindTask(v, o.uid, id)
+				switch {
+				case err != nil:
+					return f, err
+				case !ok:
+					return f, queues.TaskNotFound(req.GetQueue(), req.GetId())
+				case f.Gone:
+					return f, queues.GoneError(req.GetId(), f.Ended)
+				}
+				return f, nil
+			}, func(f rows.Found, look uint64) (r partition.AnyRequest) {
+				r, task, refusal = change(f, look)
+				return r
+			})
+			if err = cmp.Or(err, refusal); err != nil {
+				return err
+			}
+			if !task.Changed {
+				was = taskProto(&f, o, e.now()).GetState()
+				return nil
+			}
+		}
+	})
+	return was, err
+}

@@ -1,0 +1,113 @@
+package partition
+
+import (
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Bounds limit the tasks of the whole queue; 0 means no limit. A partition knows neither its oldest tasks nor those of
+// other partitions, so it only notices when a limit may be exceeded, and leaves the rest to errands.
+type Bounds struct {
+	RefuseAt, DropAbove int64 // waiting tasks
+	DeadCount           int64
+	DeadAge             time.Duration
+}
+
+type bounds struct {
+	Bounds
+	seen rows.Counts // at the end of the last turn
+	// oldestDeath is no later than any death that ExpireDead is not about to look at; wall clock.
+	oldestDeath int64
+}
+
+func (c *Partition) setBounds(b Bounds) {
+	// Starting from nothing has all tasks looked at again.
+	if b != c.bounds.Bounds && c.id.Sticky == "" {
+		c.bounds = bounds{Bounds: b}
+	}
+}
+
+// refuses marks a new task as Full if there is no room for it. The rest of its call is then refused too, so that none
+// overtakes it.
+func (c *Partition) refuses(a *Add, it *AddItem) bool {
+	limit := c.bounds.RefuseAt
+	if !a.Refused && (limit == 0 || c.m.Counts.Waiting() < limit-a.Reserved) || it.arrivesDead() {
+		return false
+	}
+	it.Result, a.Refused = Full, true
+	return true
+}
+
+// RetryFull makes the items undecided that were Full.
+func (a *Add) RetryFull() {
+	a.Refused = false
+	for i := range a.Items {
+		if it := &a.Items[i]; it.Result == Full {
+			it.anew()
+		}
+	}
+}
+
+// checkBounds begins the errands that the changes of a turn call for.
+func (c *Partition) checkBounds() {
+	b, now := &c.bounds, &c.m.Counts
+	if b.Bounds == (Bounds{}) {
+		return
+	}
+	if b.DropAbove > 0 && now.Waiting() > b.seen.Waiting() {
+		c.needErrand(Errand{Kind: TrimWaiting}, 0)
+	}
+	if b.DeadCount > 0 && now.Dead > b.seen.Dead {
+		c.needErrand(Errand{Kind: TrimDead}, 0)
+	}
+	if c.deadDueAt() <= c.early() {
+		b.oldestDeath = rows.Never
+		c.needErrand(Errand{Kind: ExpireDead}, 0)
+	}
+	b.seen = *now
+}
+
+// OldestDeath reports when the oldest task died that ExpireDead has left, in unix nanoseconds.
+type OldestDeath struct{ At int64 }
+
+func (c *Partition) noteDeath(at int64) { c.bounds.oldestDeath = min(c.bounds.oldestDeath, at) }
+
+// deadDueAt returns when a dead task may be too old, or rows.Never.
+func (c *Partition) deadDueAt() int64 {
+	b := &c.bounds
+	if b.DeadAge == 0 || c.m.Counts.Dead == 0 || b.oldestDeath > rows.Never-int64(b.DeadAge) {
+		return rows.Never
+	}
+	return b.oldestDeath + int64(b.DeadAge)
+}
+
+// Trim is a Remove of either waiting or dead tasks that stops when only Keep of them are left. Workers may have made
+// room since the lookup.
+type Trim struct {
+	Remove
+	Keep int64
+	// InOrder also stops it at a task that has changed, which may still be the oldest.
+	InOrder bool
+}
+
+func (c *Partition) trim(r *Trim) {
+	for i := range r.Tasks {
+		t := &r.Tasks[i]
+		left, seen, what := c.m.Counts.Waiting(), &c.bounds.seen.Fresh, StatDropped
+		if t.State == rows.StoredDead {
+			left, seen, what = c.m.Counts.Dead, &c.bounds.seen.Dead, StatDeadRemoved
+		}
+		if t.Changed = c.changedSince(r.Look, t.Seq); left <= r.Keep || t.Changed && r.InOrder {
+			break
+		}
+		if !t.Changed {
+			c.endStored(t, rows.EndingCancelled)
+			c.stats.count(c.now, what, 1)
+			r.Removed++
+			*seen-- // This must not hide a task that arrives in the same turn.
+		}
+	}
+	c.endLookup()
+	c.answerOnceDurable(r)
+}

@@ -1,0 +1,45 @@
+package partition
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Reschedule changes when a waiting task can start.
+type Reschedule struct {
+	Request
+	Look uint64     // BeginLookup.Number
+	Task rows.Found // found by the lookup; result: Changed
+	At   int64      // wall clock, in unix nanoseconds; a past time means now
+}
+
+func (c *Partition) changeStart(r *Reschedule) {
+	t := &r.Task.StoredTask
+	t.Changed = c.changedSince(r.Look, t.Seq)
+	c.endLookup()
+	due := t.State == rows.StoredFresh || t.Held.Reasons == rows.HeldByKey ||
+		t.State == rows.StoredScheduled && t.At <= c.scheduleNow(c.scheduleOf(t.At))
+	// Asking for a task to run now must not cost it its place.
+	if !t.Changed && (!due || r.At > c.wall) {
+		at := max(r.At, c.wall)
+		// The clock of a task also says whether its time to live still applies.
+		if t.Started() {
+			at += c.scheduleNow(&c.pauses) - c.wall
+		}
+		c.startAt(c.open(), t, at, rows.Scheduled{Attempt: r.Task.Attempt, LastError: r.Task.LastError})
+	}
+	c.answerOnceDurable(r)
+}
+
+// startAt gives a waiting task another time of the schedule, and updates t to match.
+func (c *Partition) startAt(b *Batch, t *rows.StoredTask, at int64, row rows.Scheduled) {
+	c.leaveState(b, t)
+	c.deferBody(b, t)
+	// The tasks that it waits for come before its time, and its key comes after.
+	if t.Held.Reasons&^rows.HeldByKey != 0 {
+		t.Held.At = at
+		c.hold(b, t.Seq, &t.Held)
+		return
+	}
+	t.State, t.At, t.Held, t.Admitted = rows.StoredScheduled, at, rows.Held{}, false
+	c.schedule(b, t.Seq, at, row)
+}

@@ -1,0 +1,48 @@
+package rows
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// OldestWaiting returns up to limit waiting tasks, the oldest first. Of the fresh ones it considers only the front of
+// each priority, which has the oldest unless fairness or a key has reordered them. m is the meta row in the same view.
+func OldestWaiting(v View, m *Meta, limit int) (tasks []StoredTask, err error) {
+	for p := range m.Priorities {
+		if m.Priorities[p].Fresh == 0 || err != nil {
+			continue
+		}
+		// With their low marks at the end, the other priorities are skipped.
+		only := *m
+		for other := range only.Priorities {
+			if other != p {
+				only.Priorities[other].Low = math.MaxUint64
+			}
+		}
+		tasks, err = waitingFresh(v, &only, m.NextSeq, len(tasks)+limit, tasks)
+	}
+	if m.Counts.Held > 0 && err == nil {
+		tasks, err = waitingHeld(v, m.UID, m.NextSeq, len(tasks)+limit, tasks)
+	}
+	if m.Counts.Scheduled > 0 && err == nil {
+		tasks, err = oldestScheduled(v, m.UID, len(tasks)+limit, tasks)
+	}
+	slices.SortFunc(tasks, func(a, b StoredTask) int { return cmp.Compare(a.Seq, b.Seq) })
+	return tasks[:min(len(tasks), limit)], err
+}
+
+// oldestScheduled appends scheduled tasks in the order in which they were added.
+func oldestScheduled(v View, uid uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
+	var bad error
+	err := v.Scan(SpaceWhen, appendSeqKey(nil, uid, 0), UIDEnd(uid), false, func(key, _ []byte) bool {
+		f := Found{StoredTask: StoredTask{Seq: LastSeq(key), Loc: deferred}}
+		if bad = f.findState(v, uid); bad == nil {
+			_, bad = f.readBody(v, uid)
+		}
+		f.ErrorSize = len(f.LastError)
+		tasks = append(tasks, f.StoredTask)
+		return bad == nil && len(tasks) < limit
+	})
+	return tasks, cmp.Or(err, bad)
+}
