@@ -49,6 +49,17 @@ func TestHeldTasks_areShownCountedAndPurged(t *testing.T) {
 	require.Empty(t, f.holders("a"))
 }
 
+// Whoever scales workers by the backlog would otherwise never start one.
+func TestRaisedKeyLimit_releasesTasksThatNobodyPollsFor(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.createWith("q", &v1.QueueConfig{KeyConcurrency: proto.Int32(0)})
+	f.add("q", tasksOfKeys("a", "a")...)
+	f.unloadAll("q", 1)
+	f.update("q", &v1.QueueConfig{KeyConcurrency: proto.Int32(1)}, "key_concurrency")
+	require.True(t, f.isLoaded("q", 0))
+	require.EqualValues(t, 1, f.describe("q").Counts.Ready)
+}
+
 func TestSequence_growsWhenAKeyChangesItsHome(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	f.createWith("q", &v1.QueueConfig{Partitions: 4, Ordered: true})

@@ -30,16 +30,13 @@ func (q *Queues) checkDeadLetterQueue(ctx context.Context, namespace, queue, tar
 	return nil
 }
 
-// loadAffected loads the partitions whose tasks the settings of a queue may move or remove.
+// loadAffected loads the partitions whose tasks the settings of a queue may release, move or remove.
 func (q *Queues) loadAffected(ctx context.Context, row *v1.StoredQueue) {
 	c := row.GetConfig()
 	dead := c.GetDeadLetterQueue() != "" || c.GetDeadMaxAge() != nil || c.GetDeadMaxCount() > 0
-	if !dead && !c.GetDropOldest() {
-		return
-	}
 	_ = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		id := routing.Root(row.GetNamespace(), row.GetName()).Sibling(n)
-		if m, _, err := q.StoredMeta(ctx, id); err == nil && (dead && m.Counts.Dead > 0 || c.GetDropOldest() && m.Counts.Waiting() > 0) {
+		if m, _, err := q.StoredMeta(ctx, id); err == nil && (m.Counts.Held > 0 || dead && m.Counts.Dead > 0 || c.GetDropOldest() && m.Counts.Waiting() > 0) {
 			q.LoadPartitions(ctx, []routing.Partition{id})
 		}
 		return nil // One that is missed acts when it is next used.
