@@ -119,7 +119,12 @@ func (e *Engine) withPage(ctx context.Context, fn func() error) error {
 
 // wakeUp loads a partition whose alarm has rung.
 func (e *Engine) wakeUp(ctx context.Context, id routing.Partition) error {
-	if _, err := e.runner(ctx, id, loadUse); !noSuchPartition(err, id) {
+	_, err := e.runner(ctx, id, loadUse)
+	if givenUp(err, id) {
+		// Only the root deletes what is left of the partition. In an idle queue, the alarm would ring for ever.
+		e.LoadPartitions(ctx, []routing.Partition{id.Sibling(0)})
+	}
+	if !noSuchPartition(err, id) {
 		return err
 	}
 	return nil
