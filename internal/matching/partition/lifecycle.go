@@ -48,15 +48,15 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 // onDied runs when a task has become dead.
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.noteDeath(row.DeadAt)
-	c.moveClaim(b, t, rows.ClaimDead)
+	c.moveClaim(b, t, rows.ClaimDead, 0)
 	c.wakeKey(b, t.ties)
 	c.noteFate(b, t, rows.FateDead)
 	c.deadLetter(t.seq)
 }
 
 // onRedriven runs when a dead task has been scheduled or held again.
-func (c *Partition) onRedriven(b *Batch, t taskRef) {
-	c.moveClaim(b, t, rows.ClaimLive)
+func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64) {
+	c.moveClaim(b, t, rows.ClaimLive, addedAt)
 	c.joinGroup(b, t)
 	c.noteFate(b, t, rows.FateRedriven)
 }

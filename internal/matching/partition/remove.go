@@ -147,7 +147,7 @@ func (c *Partition) redrive(r *Redrive) {
 			// bodies of due tasks is what the schedule does.
 			back = append(back, c.schedule(b, t.Seq, c.time()+rows.OwnTime, rows.Scheduled{}))
 		}
-		c.onRedriven(b, refOf(t))
+		c.onRedriven(b, refOf(t), t.AddedAt)
 		r.Redriven++
 	}
 	c.endLookup()

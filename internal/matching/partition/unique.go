@@ -119,11 +119,12 @@ func (c *Partition) startClaim(b *Batch, l *heldLease) {
 }
 
 // moveClaim makes the claim of a task dead, or live again. A task that has taken the value in between keeps its own.
-func (c *Partition) moveClaim(b *Batch, t taskRef, to rows.ClaimKind) {
+// Only a live claim needs addedAt, for adds with a window.
+func (c *Partition) moveClaim(b *Batch, t taskRef, to rows.ClaimKind, addedAt int64) {
 	if t.ties.GetUnique() != "" {
 		c.releaseValue(b, t, false)
 		claim := claimOf(t, to)
-		claim.Started = true
+		claim.Started, claim.AddedAt = true, addedAt
 		c.putClaim(b, claim)
 	}
 }
