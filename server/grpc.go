@@ -42,6 +42,9 @@ const (
 	pingEvery     = 5 * time.Second // how often a client may ping
 	helloTimeout  = 10 * time.Second
 	maxHeaderList = 24 << 10 // room for the longest token; a poll keeps its headers while it waits
+
+	// clientReadBuffer is small, because each of thousands of connections keeps one outside the budget. It holds a TLS record.
+	clientReadBuffer = 16 << 10
 )
 
 // newGRPCServer makes the gRPC server with the services of the API, health and
@@ -53,7 +56,7 @@ func newGRPCServer(f *frontend.Frontend, cluster v1.ClusterServiceServer, gate g
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.WriteBufferSize(writeBuffer),
-		grpc.ReadBufferSize(readBuffer),
+		grpc.ReadBufferSize(clientReadBuffer),
 		grpc.MaxRecvMsgSize(receiveBytes(f.Limits())),
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxSendMsgSize(math.MaxInt32),

@@ -107,6 +107,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.WriteBufferSize(writeBuffer),
 		grpc.ReadBufferSize(readBuffer),
+		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxRecvMsgSize(storagerpc.MaxMessage),
 		grpc.MaxSendMsgSize(storagerpc.MaxMessage),
 		grpc.MaxConcurrentStreams(maxStreams),
@@ -332,7 +333,7 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer) (err 
 	n.Backend, n.queues = n.engine, n.engine.Queues
 	n.quotas.Start(n.router, n.engine.Queues)
 	n.peers.Attach(n.engine)
-	peers.Register(n.grpc, n.engine, n.logger)
+	registerPartitions(n.grpc, n.engine, n.config.Connections.MemoryBytes, n.logger)
 	return nil
 }
 

@@ -26,7 +26,7 @@ func answerBytes(resp any) (n int) {
 	switch r := resp.(type) {
 	case *v1.PollTasksResponse: // This is the hot path, so it avoids proto.Size.
 		for _, t := range r.GetTasks() {
-			n += leasedTaskBytes + len(t.GetPayload()) + len(t.GetKind()) + len(t.GetFairnessKey()) + len(t.GetLastError())
+			n += leasedTaskBytes + len(t.GetPayload()) + len(t.GetKind()) + len(t.GetKey()) + len(t.GetFairnessKey()) + len(t.GetLastError())
 			for name, value := range t.GetHeaders() {
 				n += len(name) + len(value)
 			}

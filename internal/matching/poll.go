@@ -145,6 +145,18 @@ func (e *Engine) giveBack(ctx context.Context, id routing.Partition, tasks []*v1
 	}
 }
 
+// UndoPoll hands back, in the background, the tasks and calls of a response that will not be sent.
+func (e *Engine) UndoPoll(namespace, queue string, tasks []*v1.LeasedTask, calls []*v1.WaitingCall) {
+	id := routing.Root(namespace, queue)
+	// The payloads must not stay in memory while the store is slow.
+	leases := make([]*v1.LeasedTask, len(tasks))
+	for i, t := range tasks {
+		leases[i] = &v1.LeasedTask{LeaseToken: t.GetLeaseToken()}
+	}
+	e.background(func(ctx context.Context) { e.giveBack(ctx, id, leases) })
+	e.decline(id, calls)
+}
+
 // timedTask is a task with its times, in one piece of memory.
 type timedTask struct {
 	v1.LeasedTask

@@ -21,7 +21,8 @@ type lineReads struct {
 	// changed has the tasks whose last change a read may miss, with a batch that is no earlier than that change.
 	changed map[uint64]uint64
 	// runs wait for a read, or are part of the round under way; see key_runs.go.
-	runs []groupRun
+	runs      []groupRun
+	pollBytes int // of the bodies that their polls have so far
 	// askers are requests that wait until slots have been handed on.
 	askers []asker
 }

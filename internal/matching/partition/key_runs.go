@@ -35,10 +35,9 @@ func (c *Partition) beginRun(p *Poll, seq uint64, ties *rows.Ties) {
 
 // finishRun leases the tasks that were found behind the head, as far as they may start.
 func (c *Partition) finishRun(r groupRun, line []rows.InLine) {
-	p, room := r.poll, c.limits.PollBytes
-	for i := range p.Granted {
-		room -= len(p.Granted[i].Body)
-	}
+	p, granted := r.poll, r.poll.grantedBytes()
+	room := c.limits.PollBytes - granted
+	c.lines.pollBytes -= granted
 	// If the lease of the head has ended already, the group may have gone on to another poll.
 	if c.leases.bySeq[r.head.seq] == r.head && !c.queue.Paused && !c.closing {
 		c.advanceLine(r.key, line, func(t *rows.InLine) bool {
@@ -48,7 +47,16 @@ func (c *Partition) finishRun(r groupRun, line []rows.InLine) {
 	}
 	if p.reserved -= int32(r.tasks); p.reserved == 0 {
 		c.answerServed(p)
+	} else {
+		c.lines.pollBytes += p.grantedBytes()
 	}
+}
+
+func (p *Poll) grantedBytes() (n int) {
+	for i := range p.Granted {
+		n += len(p.Granted[i].Body)
+	}
+	return n
 }
 
 // leaseFollower leases a held task, under the same conditions as a ready one.

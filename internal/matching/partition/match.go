@@ -26,6 +26,8 @@ func (c *Partition) match() {
 		c.endPoll(p)
 		if p.reserved == 0 {
 			c.answerServed(p)
+		} else {
+			c.lines.pollBytes += p.grantedBytes()
 		}
 	}
 	c.serveOffers(false)
@@ -59,9 +61,10 @@ func (c *Partition) match() {
 }
 
 // congested reports whether polls have to wait for writes. A body stays in memory until its lease is durable, so
-// otherwise many polls could pull a whole backlog into memory while the store is slow.
+// otherwise many polls could pull a whole backlog into memory while the store is slow. The same goes for polls that
+// wait for the rest of a run.
 func (c *Partition) congested() bool {
-	return c.grantedBytes >= max(c.limits.WindowBytes, c.limits.PollBytes)
+	return max(c.grantedBytes, c.lines.pollBytes) >= max(c.limits.WindowBytes, c.limits.PollBytes)
 }
 
 // answerServed answers a poll that has got all its tasks.

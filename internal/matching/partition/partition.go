@@ -56,8 +56,9 @@ type Partition struct {
 	// which the partition's own clock measures. fetching are those that came due and whose bodies are being read.
 	delays, pauses scheduleIndex
 	fetching       map[uint64]*upcomingTask
-	fetches        int // reads of bodies under way
-	fetchBytes     int // what they will bring, as far as that is known
+	fetches        int             // reads of bodies under way
+	fetchBytes     int             // what they will bring, as far as that is known
+	unfetched      []*upcomingTask // those of fetching that wait for room, and some that are gone
 
 	grantedBytes int // of the bodies whose leases are not durable yet
 

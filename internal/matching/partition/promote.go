@@ -1,15 +1,24 @@
 package partition
 
-import "github.com/switchyard-dev/switchyard/internal/matching/rows"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
 
 // How scheduled tasks become ready: the schedule knows only their times, so when one comes due, its body is read from
 // the store. The row in the schedule stays until the task is leased.
 
 // FetchBodies asks for the bodies of tasks that came due. Of the requests in Work.Reads, it alone is exported, so that
 // tests of the runner can let this read fail.
-type FetchBodies struct{ tasks []*upcomingTask }
+type FetchBodies struct {
+	tasks []*upcomingTask
+	bytes int // the read ends with the body that reaches this size
+}
 
-// fetchedBodies answers FetchBodies. bodies[i] is nil if the store has none.
+// fetchedBodies answers FetchBodies. bodies[i] is nil if the store has none. There are fewer bodies than tasks if
+// they were too large.
 type fetchedBodies struct {
 	tasks  []*upcomingTask
 	bodies [][]byte
@@ -60,10 +69,36 @@ func (c *Partition) popDue() *upcomingTask {
 // roomForDue reports whether more due tasks may be read into memory. They have room of their own, half as much as fresh
 // ones: if they shared it, a backlog could keep retries out, or a storm of retries new tasks.
 func (c *Partition) roomForDue() bool {
-	return c.ready.dueCount()+len(c.fetching) < (c.limits.WindowTasks+1)/2 && c.ready.dueBytes+c.fetchBytes < c.limits.WindowBytes/2
+	return len(c.unfetched) == 0 && c.ready.dueCount()+len(c.fetching) < (c.limits.WindowTasks+1)/2 && c.fetchBytes < c.dueBytesLeft()
+}
+
+func (c *Partition) dueBytesLeft() int { return c.limits.WindowBytes/2 - c.ready.dueBytes }
+
+// roomForUnfetched reports whether there are tasks whose bodies did not fit earlier, and room for one of them.
+func (c *Partition) roomForUnfetched() bool { return len(c.unfetched) > 0 && c.dueBytesLeft() > 0 }
+
+// planUnfetched reads these bodies. They are probably large, so one read at a time gets all the room.
+func (c *Partition) planUnfetched() {
+	if c.fetches > 0 || !c.roomForUnfetched() {
+		return
+	}
+	slices.SortFunc(c.unfetched, func(a, b *upcomingTask) int {
+		return cmp.Or(cmp.Compare(rows.WallTime(a.at, c.drift), rows.WallTime(b.at, c.drift)), cmp.Compare(a.seq, b.seq))
+	})
+	n := min(len(c.unfetched), fetchTasks)
+	c.fetch(FetchBodies{tasks: slices.Clone(c.unfetched[:n])})
+	c.unfetched = slices.Delete(c.unfetched, 0, n)
+}
+
+// unfetch drops the body of a task that came due, until there is room to read it again.
+func (c *Partition) unfetch(t *task) {
+	c.ready.removeDue(t.seq)
+	u := &upcomingTask{at: t.dueAt, seq: t.seq, Scheduled: rows.Scheduled{Loc: t.loc, Admitted: !t.outside, Attempt: t.attempt, LastError: t.lastError}}
+	c.fetching[t.seq], c.unfetched = u, append(c.unfetched, u)
 }
 
 func (c *Partition) fetch(f FetchBodies) {
+	f.bytes = c.dueBytesLeft()
 	c.fetches++
 	c.reads = append(c.reads, f)
 }
@@ -73,7 +108,8 @@ func (c *Partition) gotBodies(r fetchedBodies) {
 		return
 	}
 	c.fetches--
-	for i, u := range r.tasks {
+	c.unfetched = append(c.unfetched, r.tasks[len(r.bodies):]...)
+	for i, u := range r.tasks[:len(r.bodies)] {
 		c.fetchBytes -= int(u.size)
 		// The task was removed while its body was read.
 		if c.fetching[u.seq] != u {

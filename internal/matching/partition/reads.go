@@ -137,6 +137,10 @@ func viewBodies(v rows.View, uid uint64, r FetchBodies) (fetchedBodies, error) {
 			return out, err
 		}
 		out.bodies[i] = mem.copy(value)
+		if r.bytes -= len(value); r.bytes <= 0 {
+			out.bodies = out.bodies[:i+1]
+			break
+		}
 	}
 	return out, nil
 }

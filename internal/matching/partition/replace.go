@@ -27,8 +27,12 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	t.Size = len(body)
 
 	// The task stays wherever it is, in memory or on its way there. If it had to be read again instead, a steady stream
-	// of adds could keep it from ever being handed out.
+	// of adds could keep it from ever being handed out. Only bodies that outgrow the memory have to leave.
+	if due := c.ready.due[t.Seq]; due != nil && len(body) > len(due.body) && c.ready.dueBytes-due.size() > c.limits.WindowBytes/2 {
+		c.unfetch(due)
+	}
 	c.ready.replaceBody(&t.StoredTask, body)
+	c.trimWindow()
 	if c.unique.replaced == nil {
 		c.unique.replaced = map[uint64]replacedBody{}
 	}
@@ -79,6 +83,8 @@ func (c *Partition) trimReplaced() {
 		if c.lines.reading > 0 {
 			seen = c.lines.from
 		}
-		maps.DeleteFunc(c.unique.replaced, func(seq uint64, r replacedBody) bool { return r.batch <= seen && c.fetching[seq] == nil })
+		maps.DeleteFunc(c.unique.replaced, func(seq uint64, r replacedBody) bool {
+			return r.batch <= seen && (c.fetches == 0 || c.fetching[seq] == nil)
+		})
 	}
 }

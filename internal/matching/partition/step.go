@@ -236,6 +236,7 @@ func (c *Partition) tick() {
 // plan asks for the reads that keep the ready tasks and the schedule in memory filled.
 func (c *Partition) plan() {
 	c.planFresh()
+	c.planUnfetched()
 	c.planValues()
 	c.planLines()
 	c.planExpiry()
@@ -251,7 +252,7 @@ func (c *Partition) plan() {
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
 	return c.freshComing() || c.linesMoving() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() || c.successorComing() ||
-		(c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.scheduleNow(&c.pauses))) && c.roomForDue()
+		c.roomForUnfetched() || (c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.scheduleNow(&c.pauses))) && c.roomForDue()
 }
 
 // wake returns how long the partition can do without an event. It is asked at the end of a turn and must mirror

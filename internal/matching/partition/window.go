@@ -76,8 +76,13 @@ func (c *Partition) keepFresh(t *task, key []byte, weight float32) {
 			c.leaveToStore(last)
 		}
 	}
+	c.trimWindow()
+}
+
+// trimWindow evicts tasks if the window has grown too large.
+func (c *Partition) trimWindow() {
 	// An eviction sorts all tasks in memory. The slack lets it remove many at a time.
-	slack := c.limits.WindowTasks / 8
+	q, slack := &c.ready, c.limits.WindowTasks/8
 	if q.fresh > c.limits.WindowTasks+slack || q.bytes > c.limits.WindowBytes+c.limits.WindowBytes/8 {
 		c.evict()
 	}

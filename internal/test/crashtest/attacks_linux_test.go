@@ -159,12 +159,15 @@ func (v victim) attack(connections int, m manner, data []byte) {
 	}
 }
 
-// withstand measures an attack, and fails if memory grows beyond the budget.
-func (v victim) withstand(connections int, m manner, data []byte) {
+// withstand measures an attack, and fails if memory grows beyond the budget. The attack goes on during the checks.
+func (v victim) withstand(connections int, m manner, data []byte, checks ...func()) {
 	calm, _ := v.latency(calmTime)
 	before := v.mib("VmRSS")
 	v.attack(connections, m, data)
 	attacked, slowest := v.latency(attackTime)
+	for _, check := range checks {
+		check()
+	}
 	operator, grown := v.operate(), v.mib("VmHWM")-before
 	v.t.Logf("resident: %d MiB + %d MiB; p99 of others: %v, attacked %v (%.1fx, slowest %v); operator: %v",
 		before, grown, calm, attacked, float64(attacked)/float64(calm), slowest, operator)
@@ -272,8 +275,33 @@ func TestAttacks_unreadPollsStayWithinTheBudget(t *testing.T) {
 			for range 200 {
 				v.addTask("q", task)
 			}
-			v.withstand(1500, hold, a.data)
+			v.withstand(1500, hold, a.data, v.othersGetTasks)
 		})
+	}
+}
+
+// othersGetTasks checks that another owner gets large tasks without any error: in its own namespace, and from the attacked queue.
+func (v victim) othersGetTasks() {
+	conn, err := grpc.NewClient(v.addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			return elsewhere.DialContext(ctx, "tcp", addr)
+		}))
+	require.NoError(v.t, err)
+	defer conn.Close()
+	// In the attacked queue, a worker may have to outlast the attacker's polls and leases.
+	ctx, cancel := context.WithTimeout(v.t.Context(), 2*time.Minute+await.Limit)
+	defer cancel()
+	tasks := v1.NewTaskServiceClient(conn)
+	for _, namespace := range []string{"tenant", "default"} {
+		begin := time.Now()
+		_, err := tasks.AddTasks(ctx, &v1.AddTasksRequest{Namespace: namespace, Queue: "q", Tasks: []*v1.TaskSpec{{Kind: "k", Payload: make([]byte, 1<<20)}}})
+		require.NoError(v.t, err)
+		var polled *v1.PollTasksResponse
+		for len(polled.GetTasks()) == 0 {
+			polled, err = tasks.PollTasks(ctx, &v1.PollTasksRequest{Namespace: namespace, Queue: "q", Identity: "honest", MaxTasks: 1})
+			require.NoError(v.t, err)
+		}
+		v.t.Logf("a worker in the namespace %s got a task after %v", namespace, time.Since(begin).Round(time.Millisecond))
 	}
 }
 
@@ -302,9 +330,11 @@ func TestAttacks_connectionsLeaveDescriptorsForTheStore(t *testing.T) {
 	}
 }
 
-// sendFromElsewhere sends data from another address, which makes it another owner's on a node without credentials.
+// elsewhere dials from another address, which makes it another owner on a node without credentials.
+var elsewhere = &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+
 func (v victim) sendFromElsewhere(data []byte) net.Conn {
-	c, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).Dial("tcp", v.addr)
+	c, err := elsewhere.Dial("tcp", v.addr)
 	require.NoError(v.t, err)
 	v.t.Cleanup(func() { c.Close() })
 	require.NoError(v.t, c.SetDeadline(time.Now().Add(await.Limit)))
