@@ -146,8 +146,9 @@ mutants: ## Put known faults back, one at a time: the scenarios must catch each 
 	$(GO) run ./internal/test/faults -mutants
 
 .PHONY: model
-model: ## Random programs over all features of a queue against a small model, on one node and on three, 5 minutes each
-	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -model.time 5m
+model: ## Random programs over all features of a queue against a small model, on one node and on three
+	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run Programs -model.time 5m
+	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run Features -model.programs 1000 -model.pairs -v
 
 .PHONY: schedules
 schedules: ## 10,000 schedules on real processes, a kill every minute, each fire once: make schedules DURATION=1h

@@ -7,10 +7,18 @@
 // are the real ones and run in virtual time, so minutes pass in milliseconds, and every answer can be
 // judged by an exact time.
 //
+// A second kind of program (world*_test.go) is about tasks that affect each other: through keys, unique
+// values, dependencies, schedules, dead letters and the limits of two queues. Nodes are killed in the middle
+// of a write. Much of this happens in the background, so after each step the model follows the changes that
+// the server shows, as far as they have a cause, and waits for those that are owed. A poll has to get a task
+// whenever one may start. In the end the rows have to be consistent, and empty queues must leave none behind.
+// The test counts how often each two features have met.
+//
 // Most operations are chosen by their own seeds from what is there. A program that fails can
 // therefore be made smaller by leaving out operations. The test prints what is left, with all
 // requests and answers, and the seed that repeats it:
 //
 //	go test ./internal/test/model -model.seed 4711 -model.programs 1
-//	go test ./internal/test/model -model.time 10m -timeout 0
+//	go test ./internal/test/model -run Programs -model.time 10m -timeout 0
+//	go test ./internal/test/model -run Features -model.pairs -timeout 0 -v
 package model

@@ -26,9 +26,10 @@ const buckets = 4
 
 // cluster is some nodes over one store in memory.
 type cluster struct {
-	storage *storage.Storage
-	router  *router.Router
-	idle    time.Duration // after which partitions leave memory
+	storage  *storage.Storage
+	fuse     fuse
+	restarts sync.WaitGroup // of killed nodes
+	idle     time.Duration  // after which partitions leave memory
 
 	mu    sync.Mutex
 	nodes []*node
@@ -38,6 +39,14 @@ type cluster struct {
 type node struct {
 	*frontend.Frontend
 	engine *matching.Engine
+	store  *mortalStore
+}
+
+// node returns one of the nodes for any number.
+func (c *cluster) node(i int) *node {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodes[i%len(c.nodes)]
 }
 
 func newCluster(n int, idle time.Duration) (*cluster, error) {
@@ -54,9 +63,7 @@ func newCluster(n int, idle time.Duration) (*cluster, error) {
 		return nil, err
 	}
 	c := &cluster{storage: s, idle: idle, nodes: make([]*node, n)}
-	if err = s.Bootstrap(ctx); err == nil {
-		c.router, err = router.New(router.Options{ReplicaSets: []router.ReplicaSet{s}})
-	}
+	err = s.Bootstrap(ctx)
 	for i := range n {
 		if err == nil {
 			err = c.start(i)
@@ -67,16 +74,21 @@ func newCluster(n int, idle time.Duration) (*cluster, error) {
 
 // start puts a new node in the place of one.
 func (c *cluster) start(i int) error {
+	store := &mortalStore{Storage: c.storage, c: c, node: i}
+	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{store}})
+	if err != nil {
+		return err
+	}
 	e, err := matching.New(matching.Options{
-		Router: c.router, AutoCreateQueues: true, Partitions: 1, IdleTime: c.idle, Logger: slog.New(slog.DiscardHandler),
-		Peers: seenFrom{c, i}, Owns: func(id routing.Partition) bool { return c.ownerOf(id) == i },
+		Router: r, AutoCreateQueues: true, Partitions: 1, IdleTime: c.idle, Logger: slog.New(slog.DiscardHandler),
+		Peers: seenFrom{c, i}, Owns: func(id routing.Partition) bool { return !store.killed.Load() && c.ownerOf(id) == i },
 	})
 	if err != nil {
 		return err
 	}
 	f, err := frontend.New(frontend.Options{Backend: e})
 	c.mu.Lock()
-	c.nodes[i] = &node{f, e}
+	c.nodes[i] = &node{f, e, store}
 	c.mu.Unlock()
 	return err
 }
@@ -84,7 +96,7 @@ func (c *cluster) start(i int) error {
 // restart replaces a node. With kill, the new one begins while the old one still believes that its partitions are its
 // own; otherwise it begins after an orderly stop.
 func (c *cluster) restart(i int, kill bool) error {
-	old := c.nodes[i]
+	old := c.node(i)
 	if kill {
 		if err := c.start(i); err != nil {
 			return err
@@ -112,6 +124,8 @@ func (c *cluster) move(back bool) {
 }
 
 func (c *cluster) close() error {
+	c.fuse.writesLeft.Store(0)
+	c.restarts.Wait()
 	var err error
 	for _, n := range c.nodes {
 		err = errors.Join(err, n.engine.Stop(context.Background()))

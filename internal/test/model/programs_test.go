@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +14,8 @@ import (
 
 var (
 	seedFlag     = flag.Uint64("model.seed", 1, "seed of the first program; the next one has the next")
-	programsFlag = flag.Int("model.programs", 0, "number of programs; 0: as many as there is time for")
+	programsFlag = flag.Int("model.programs", 0, "number of programs; 0: as many as there is time for, or a few in TestFeatures")
+	shrinkFlag   = flag.Int("model.shrink", 300, "how often a failing program is run to make it smaller")
 	timeFlag     = flag.Duration("model.time", 5*time.Second, "time for each size of cluster")
 )
 
@@ -25,19 +27,22 @@ func TestPrograms_on_one_node_and_on_three(t *testing.T) {
 	half, whole := make(chan struct{}), make(chan struct{})
 	defer time.AfterFunc(*timeFlag, func() { close(half) }).Stop()
 	defer time.AfterFunc(2**timeFlag, func() { close(whole) }).Stop()
-	// The server keeps timers and channels for reuse, which cannot leave a bubble. So there is one for everything.
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		test(t, 1, half)
 		test(t, 3, whole)
 	})
 }
 
-// perCluster is how many programs run on one cluster, and shrinkTries how often a failing program is run to make it
-// smaller.
-const (
-	perCluster  = 20
-	shrinkTries = 300
-)
+// inBubble runs a test in virtual time. The server keeps timers and channels in pools, and these cannot pass from one
+// bubble to the next. Two collections empty a sync.Pool.
+func inBubble(t *testing.T, test func(*testing.T)) {
+	runtime.GC()
+	runtime.GC()
+	synctest.Test(t, test)
+}
+
+// perCluster is how many programs run on one cluster.
+const perCluster = 20
 
 // test runs programs until elapsed is closed.
 func test(t *testing.T, nodes int, elapsed <-chan struct{}) {
@@ -62,10 +67,16 @@ func test(t *testing.T, nodes int, elapsed <-chan struct{}) {
 			t.Fatal(err)
 		}
 		for range perCluster {
-			ops := program(seed)
+			ops := program(seed, operations, 10)
 			r, err := carryOut(c, seed, ops)
 			if err != nil {
-				r, ops, err = shrink(c, seed, ops, r, err)
+				ops = shrink(ops, func(less []operation) bool {
+					smaller, fault := carryOut(c, seed, less)
+					if fault != nil {
+						r, err = smaller, fault
+					}
+					return fault != nil
+				})
 				t.Errorf("seed %d: %v\n%d operations:\n%s", seed, err, len(ops), strings.Join(r.log, "\n"))
 				break
 			}
@@ -110,17 +121,17 @@ func carryOut(c *cluster, seed uint64, ops []operation) (*run, error) {
 }
 
 // shrink leaves out the operations that a failing program does not need.
-func shrink(c *cluster, seed uint64, ops []operation, r *run, err error) (*run, []operation, error) {
+func shrink(ops []operation, fails func([]operation) bool) []operation {
 	tries := 0
 	for size := max(len(ops)/2, 1); size > 0; size /= 2 {
-		for i := 0; i < len(ops) && tries < shrinkTries; tries++ {
+		for i := 0; i < len(ops) && tries < *shrinkFlag; tries++ {
 			less := slices.Concat(ops[:i], ops[min(i+size, len(ops)):])
-			if smaller, fault := carryOut(c, seed, less); fault != nil {
-				r, ops, err = smaller, less, fault
+			if fails(less) {
+				ops = less
 			} else {
 				i += size
 			}
 		}
 	}
-	return r, ops, err
+	return ops
 }

@@ -41,8 +41,8 @@ var operations = map[string]int{
 	"repeat": 2, "race": 3, "crowd": 1,
 }
 
-// program makes a random program.
-func program(seed uint64) []operation {
+// program makes a random program with at least so many operations.
+func program(seed uint64, operations map[string]int, least int) []operation {
 	r := rand.New(rand.NewPCG(seed, 0))
 	kinds := make([]string, 0, len(operations))
 	for kind := range operations {
@@ -58,7 +58,7 @@ func program(seed uint64) []operation {
 		}
 		deck = append(deck, slices.Repeat([]string{kind}, n)...)
 	}
-	out := make([]operation, 10+r.IntN(40))
+	out := make([]operation, least+r.IntN(40))
 	for i := range out {
 		out[i] = operation{deck[r.IntN(len(deck))], r.Uint64()}
 	}

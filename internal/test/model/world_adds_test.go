@@ -1,0 +1,248 @@
+package model
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// idPrefix makes a UUID of three digits. Logs leave it out.
+const idPrefix = "00000000-0000-4000-8000-000000000"
+
+// uses decides whether a job gets a feature.
+func (t *trial) uses(j *job, feature string) bool {
+	if n := t.r.IntN(20); n == 0 || n < 8 && t.likes[feature] {
+		j.met[feature] = true
+	}
+	return j.met[feature]
+}
+
+// newJob makes a job with the options that the task of a schedule can have too.
+func (t *trial) newJob(s *site) *job {
+	j := &job{site: s, added: time.Now(), met: map[string]bool{}, TaskSpec: &v1.TaskSpec{
+		Kind: "k", Payload: fmt.Append(nil, t.r.IntN(1000)), Key: pick(t.r, "", "x", "x", "x", "y", "z"),
+		MaxAttempts: pick[int32](t.r, 1, 2, 3, api.UnlimitedAttempts), Retry: pick(t.r, nil, &v1.RetryPolicy{NoBackoff: true}),
+	}}
+	if t.uses(j, "priority") {
+		j.Priority = pick[int32](t.r, 1, 5)
+	}
+	if t.uses(j, "fairness") {
+		j.FairnessKey = pick(t.r, "f", "g")
+	}
+	return j
+}
+
+// unique picks a unique mode, or none. Modes share a value if the docs say what that means.
+func (t *trial) unique(j *job) *v1.Unique {
+	modes := map[string]*v1.Unique{
+		"keep first":    {Value: "u", Mode: v1.Unique_MODE_KEEP_FIRST},
+		"until started": {Value: "u", Mode: v1.Unique_MODE_KEEP_FIRST, UntilStarted: true},
+		"window":        {Value: "w", Mode: v1.Unique_MODE_KEEP_FIRST, Window: durationpb.New(20 * time.Second)},
+		"replace":       {Value: "u", Mode: v1.Unique_MODE_REPLACE},
+		"debounce":      {Value: "u", Mode: v1.Unique_MODE_DEBOUNCE, Debounce: durationpb.New(6 * time.Second), MaxDelay: durationpb.New(10 * time.Second)},
+		"run again":     {Value: "r", Mode: v1.Unique_MODE_RUN_AGAIN},
+	}
+	for _, name := range some(t.r, slices.Sorted(maps.Keys(modes)), 4) {
+		if t.uses(j, name) {
+			return modes[name]
+		}
+	}
+	return nil
+}
+
+func (t *trial) ref(j *job) *v1.TaskRef {
+	return &v1.TaskRef{Queue: j.site.name, Id: j.Id, Key: pick(t.r, "", j.Key)}
+}
+
+// tie makes a job depend on others, or on its unique value. It returns the final task of the batch that the job joins.
+func (t *trial) tie(j *job) (final *job) {
+	final = cmp.Or(t.where(func(f *job) bool {
+		return f.state == waiting && f.members != f.BatchSize && !(f.site.Ordered && slices.Contains(t.group(j), f))
+	})...)
+	if final != nil && t.r.IntN(2) == 0 {
+		j.Batch, j.met["batch"] = t.ref(final), true
+		return final
+	}
+	if j.Unique = t.unique(j); j.Unique == nil && t.uses(j, "batch") {
+		j.BatchSize = pick[int64](t.r, 1, 2, api.OpenBatch)
+	}
+	if parents := t.where(func(p *job) bool { return p.state < moved }); len(parents) > 0 && t.uses(j, "dependency") {
+		j.parents = some(t.r, parents, 1+t.r.IntN(2))
+		for _, p := range j.parents {
+			j.After = append(j.After, t.ref(p))
+		}
+	}
+	j.IgnoreFailedDependencies = j.waitingFor() != 0 && t.r.IntN(3) == 0
+	return nil
+}
+
+// timedJob is newJob with an id and times.
+func (t *trial) timedJob(s *site) *job {
+	j := t.newJob(s)
+	t.ids++
+	j.Id = fmt.Sprintf("%s%03d", idPrefix, t.ids)
+	if t.uses(j, "delay") {
+		j.Delay = t.seconds()
+		j.due = j.added.Add(j.Delay.AsDuration())
+	}
+	if t.uses(j, "time to live") {
+		j.TimeToLive = durationpb.New(j.Delay.AsDuration() + t.seconds().AsDuration() + 5*time.Second)
+		j.expires = j.added.Add(j.TimeToLive.AsDuration())
+	}
+	return j
+}
+
+func (t *trial) add() {
+	j := t.timedJob(t.site())
+	final := t.tie(j)
+	t.added(j, final, t.sendAdds(j.site, j.TaskSpec)[0])
+}
+
+// addMany adds several tasks in one request, in whose order they take effect.
+func (t *trial) addMany() {
+	s := t.site()
+	if s.MaxLength > 0 {
+		return // which of them fit would depend on their partitions
+	}
+	var jobs []*job
+	var specs []*v1.TaskSpec
+	for range 2 + t.r.IntN(3) {
+		j := t.timedJob(s)
+		j.Unique = t.unique(j)
+		jobs, specs = append(jobs, j), append(specs, j.TaskSpec)
+	}
+	for i, result := range t.sendAdds(s, specs...) {
+		t.added(jobs[i], nil, result)
+	}
+}
+
+func (t *trial) sendAdds(s *site, specs ...*v1.TaskSpec) []*v1.AddTasksResponse_Result {
+	results := send(t, (*node).AddTasks, &v1.AddTasksRequest{Queue: s.name, Tasks: specs}).GetResults()
+	t.require(len(results) == len(specs), "%d results for %d tasks", len(results), len(specs))
+	return results
+}
+
+// pastAdd is an add that has succeeded.
+type pastAdd struct {
+	site   *site
+	spec   *v1.TaskSpec
+	result *v1.AddTasksResponse_Result
+}
+
+// repeat sends past adds again, which has to change nothing.
+func (t *trial) repeat() {
+	for _, a := range some(t.r, t.adds, 3) {
+		got := t.sendAdds(a.site, a.spec)[0]
+		t.require(got.Id == a.result.Id && got.Merged == a.result.Merged && (got.AlreadyAdded || got.Merged), "the first answer was %v", a.result)
+	}
+}
+
+// added judges the result of an add.
+func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
+	if result.Error == nil {
+		t.adds = append(t.adds, pastAdd{j.site, proto.CloneOf(j.TaskSpec), result})
+	}
+	if standIns := t.standIns(j); len(standIns) > 0 {
+		i := slices.IndexFunc(standIns, func(o *job) bool { return o.Id == result.GetId() })
+		t.require(result.GetMerged() && i >= 0, "%v should be merged into one of %v", j, standIns)
+		standIns[i].merge(j)
+		return
+	}
+	// Several partitions learn of each other's lengths with a delay.
+	if result.GetError().GetReason() == reason.QueueFull && (t.full(j.site) || j.site.Partitions > 1 && time.Since(j.site.fullAt) < margin) {
+		return
+	}
+	t.require(result.GetId() == j.Id && result.Error == nil && (!result.AlreadyAdded || t.shaken()), "%v should be added", j)
+	t.require(!t.full(j.site) || j.site.Partitions > 1, "%v is added to a full queue", j)
+	j.sequence = result.Sequence
+	for _, o := range t.where(func(o *job) bool { return o.site == j.site && o.Key == j.Key && j.Key != "" }) {
+		t.require(o.sequence < j.sequence, "the sequence of %v is not above that of %v", j, o)
+	}
+	t.admit(j, final)
+}
+
+// admit puts a job that was added into the world.
+func (w *world) admit(j, final *job) {
+	w.jobs = append(w.jobs, j)
+	j.behind = w.running(j)
+	j.debounce(j.Unique, j.added)
+	if d := j.Unique.GetWindow(); d != nil {
+		j.window = j.added.Add(d.AsDuration())
+	}
+	for _, p := range slices.Clone(j.parents) {
+		if !p.live() {
+			j.hear(p)
+		}
+	}
+	if final != nil {
+		final.parents, final.members = append(final.parents, j), final.members+1
+	}
+}
+
+func (t *trial) closeBatch() {
+	if j := cmp.Or(t.where(func(j *job) bool { return j.stored() && j.BatchSize == api.OpenBatch })...); j != nil {
+		j.BatchSize = j.members + t.r.Int64N(2)
+		send(t, (*node).CloseBatch, &v1.CloseBatchRequest{Queue: j.site.name, Id: j.Id, Size: j.BatchSize})
+	}
+}
+
+// firing is a fire of the schedule that has not been seen yet.
+type firing struct {
+	*job
+	overlap v1.ScheduleSpec_Overlap
+}
+
+// putSchedule lets the schedule fire once more. It shows only its last task, so there is one fire at a time.
+func (t *trial) putSchedule() {
+	s := t.sites[0]
+	if t.fire != nil || len(t.in(s, onTheWay)) > 0 {
+		return
+	}
+	t.fire = &firing{t.newJob(s), v1.ScheduleSpec_Overlap(t.r.IntN(4))}
+	at := timestamppb.New(time.Now().Add(time.Second))
+	send(t, (*node).PutSchedule, &v1.PutScheduleRequest{Queue: s.name, Name: "s", Spec: &v1.ScheduleSpec{
+		Every: durationpb.New(time.Hour), StartAt: at, EndAt: at, Overlap: t.fire.overlap, Task: t.fire.TaskSpec,
+	}})
+	time.Sleep(time.Until(at.AsTime()))
+}
+
+// lookAtSchedule takes over the fire that is owed, or reports that it is missing.
+func (t *trial) lookAtSchedule() error {
+	if t.fire == nil {
+		return nil
+	}
+	resp, err := ask(t, (*node).GetSchedule, &v1.GetScheduleRequest{Queue: "a", Name: "s"})
+	s, f := resp.GetSchedule(), t.fire
+	fired, skipped := s.GetFired()-t.schedule.GetFired(), s.GetSkipped()-t.schedule.GetSkipped()
+	if err != nil || fired+skipped != 1 {
+		return errors.Join(err, fmt.Errorf("the schedule does not fire once: %v", s))
+	}
+	t.fire, t.schedule = nil, s
+	overlaps := t.lastFired != nil && t.lastFired.live()
+	t.require((skipped == 1) == (overlaps && f.overlap == v1.ScheduleSpec_OVERLAP_SKIP), "the schedule ignores its overlap policy: %v", s)
+	if overlaps && f.overlap == v1.ScheduleSpec_OVERLAP_REPLACE {
+		// In another partition, the new task can arrive before the old one is cancelled.
+		if all := t.in(f.site, waiting); f.site.DropOldest && len(all) >= int(f.site.MaxLength) {
+			for _, j := range all {
+				j.surplus = true
+			}
+		}
+		t.end(t.lastFired, cancelled)
+	}
+	if fired == 1 {
+		f.Id, f.state, f.met["schedule"] = s.LastTaskId, onTheWay, true
+		t.jobs, t.lastFired = append(t.jobs, f.job), f.job
+	}
+	return nil
+}

@@ -1,0 +1,293 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// The model of tasks that affect each other. It follows the docs and the comments in proto/.
+
+// More states, for tasks that change queues or come from a schedule.
+const (
+	moved = expired + 1 + iota
+	onTheWay
+)
+
+func (s state) String() string {
+	return [...]string{"waiting", "leased", "dead", "completed", "cancelled", "expired", "moved", "on the way"}[s]
+}
+
+// world is two queues. The second can be the dead-letter queue of the first.
+type world struct {
+	sites [2]*site
+	jobs  []*job
+}
+
+// site is a queue of the world.
+type site struct {
+	*v1.QueueConfig
+	name    string
+	paused  bool
+	purging bool      // a task that arrives now may be purged too
+	fullAt  time.Time // when it was last at its max_length
+}
+
+// job is a task during its stay in one queue.
+type job struct {
+	*v1.TaskSpec
+	site     *site
+	state    state
+	sequence uint64
+	attempt  int32
+	token    []byte
+
+	added, due, died time.Time
+	expires, window  time.Time // zero: none
+
+	started, redriven bool
+	failed            bool   // it has been dead, or has ended without being completed
+	parents           []*job // those that it still waits for, including the members of its batch
+	members           int64  // that have joined its batch
+	behind            []*job // what was running when it was added to run again
+
+	// What the server has yet to do, or is free to do, in the background.
+	doomed    bool // a parent has failed
+	abandoned bool // the lease is running out
+	purged    bool
+	surplus   bool // it may be removed, but need not be
+
+	gone bool // the server has shown its end
+	met  map[string]bool
+	near []*job // its parents, the jobs that had its key at the same time, and those merged into it
+}
+
+func (j *job) String() string { return j.site.name + "/" + j.Id }
+func (j *job) live() bool     { return j.state == waiting || j.state == leased }
+func (j *job) stored() bool   { return j.state <= dead }
+
+// waitingFor is the number of parents and members that have not ended.
+func (j *job) waitingFor() int64 {
+	if j.BatchSize == api.OpenBatch {
+		return api.OpenBatch
+	}
+	return int64(len(j.parents)) + j.BatchSize - j.members
+}
+
+// free reports whether at most its key and its queue keep the job from starting.
+func (j *job) free() bool {
+	return j.state == waiting && !j.doomed && j.waitingFor() == 0 && j.behind == nil && !time.Now().Before(j.due)
+}
+
+func (w *world) where(match func(*job) bool) []*job {
+	return slices.DeleteFunc(slices.Clone(w.jobs), func(j *job) bool { return !match(j) })
+}
+
+func (w *world) in(s *site, st state) []*job {
+	return w.where(func(j *job) bool { return j.site == s && j.state == st })
+}
+
+// group returns the stored jobs with the key of j, in order.
+func (w *world) group(j *job) []*job {
+	g := w.where(func(o *job) bool { return o.site == j.site && j.Key != "" && o.Key == j.Key && o.stored() })
+	slices.SortFunc(g, func(a, b *job) int { return cmp.Compare(a.sequence, b.sequence) })
+	return g
+}
+
+// twins returns the other jobs with the unique value of j that match.
+func (w *world) twins(j *job, match func(*job) bool) []*job {
+	return w.where(func(o *job) bool {
+		return o != j && j.Unique != nil && o.site == j.site && o.Key == j.Key && o.Unique.GetValue() == j.Unique.Value && match(o)
+	})
+}
+
+// running returns the jobs that j would have to run after.
+func (w *world) running(j *job) []*job {
+	if g := w.twins(j, func(o *job) bool { return o.live() && o.started }); len(g) > 0 && j.Unique.Mode == v1.Unique_MODE_RUN_AGAIN {
+		return g
+	}
+	return nil
+}
+
+// standIns returns the jobs that a new one can be merged into.
+func (w *world) standIns(j *job) []*job {
+	return w.twins(j, func(o *job) bool {
+		if j.Unique.Window != nil {
+			return j.added.Before(o.window) && (o.live() || !o.failed)
+		}
+		return o.live() && (!o.started || j.Unique.Mode == v1.Unique_MODE_KEEP_FIRST && !j.Unique.UntilStarted)
+	})
+}
+
+// merge lets j stand for a newer job.
+func (j *job) merge(newer *job) {
+	if newer.Unique.Mode != v1.Unique_MODE_KEEP_FIRST {
+		j.Payload = newer.Payload
+	}
+	j.near = append(j.near, newer)
+	j.debounce(newer.Unique, newer.added)
+}
+
+func (j *job) debounce(u *v1.Unique, now time.Time) {
+	if u.GetMode() != v1.Unique_MODE_DEBOUNCE {
+		return
+	}
+	wait := min(now.Sub(j.added)+u.Debounce.AsDuration(), u.MaxDelay.AsDuration())
+	if due := j.added.Add(max(wait, j.Delay.AsDuration())); j.expires.IsZero() || due.Before(j.expires) {
+		j.due = due
+	}
+}
+
+// mayStart reports whether a poll may get j after those that it has got already. Where the docs leave a choice, it is
+// not certain that it will.
+func (w *world) mayStart(j *job, got []*job, perKey int32) (may, certain bool) {
+	s := j.site
+	if !j.free() || s.paused || s.Concurrency != nil && len(w.in(s, leased)) >= int(*s.Concurrency) {
+		return false, false
+	}
+	certain = j.started || w.running(j) == nil
+	limit, slots := s.KeyConcurrency, int32(0)
+	for _, o := range s.KeyOverrides {
+		if o.Key == j.Key {
+			limit = o.Concurrency
+		}
+	}
+	// A task that was skipped and redriven has no fixed place in its group.
+	loose := func(j *job) bool { return s.SkipDead && j.redriven }
+	for _, o := range w.group(j) {
+		switch {
+		case o.state == leased:
+			if slots++; s.Ordered && (!slices.Contains(got, o) || slots >= perKey) {
+				return false, false
+			}
+		case !s.Ordered || o == j || o.state == dead && s.SkipDead:
+		case loose(j) || loose(o):
+			certain = certain && o.free()
+		case o.sequence < j.sequence:
+			return false, false
+		}
+	}
+	may = j.Key == "" || limit == nil || slots < *limit
+	return may, may && certain
+}
+
+// startable returns the jobs of which a poll has to get one.
+func (w *world) startable(s *site) []*job {
+	return w.where(func(j *job) bool { _, certain := w.mayStart(j, nil, 1); return j.site == s && certain })
+}
+
+// end makes a job dead, or ends it.
+func (w *world) end(j *job, how state) {
+	j.state, j.died, j.doomed, j.abandoned, j.behind = how, time.Now(), false, false, nil
+	j.failed = j.failed || how != completed
+	for _, o := range w.jobs {
+		if slices.Contains(o.parents, j) {
+			o.hear(j)
+		}
+		if slices.Contains(o.behind, j) {
+			o.behind = nil
+		}
+	}
+}
+
+// hear tells a job that its parent is dead or has ended.
+func (j *job) hear(parent *job) {
+	failed := parent.state != completed && !j.IgnoreFailedDependencies
+	j.doomed = j.doomed || failed && j.state == waiting
+	// After a redrive, the job waits for a dead parent again.
+	if !failed || parent.state != dead {
+		j.parents = slices.DeleteFunc(j.parents, func(p *job) bool { return p == parent })
+	}
+}
+
+// retry ends a failed attempt.
+func (w *world) retry(j *job, at time.Time) {
+	if j.state, j.due, j.abandoned = waiting, at, false; j.attempt == j.MaxAttempts {
+		w.end(j, dead)
+	}
+}
+
+// move sends a dead job to another queue.
+func (w *world) move(j *job, to *site) {
+	w.end(j, moved)
+	spec := &v1.TaskSpec{Id: j.Id, Key: j.Key, Payload: j.Payload, MaxAttempts: j.MaxAttempts, Retry: j.Retry}
+	w.jobs = append(w.jobs, &job{TaskSpec: spec, site: to, state: onTheWay, met: j.met})
+}
+
+// full reports whether the queue refuses tasks.
+func (w *world) full(s *site) bool {
+	return s.MaxLength > 0 && !s.DropOldest && len(w.in(s, waiting)) >= int(s.MaxLength)
+}
+
+// overLimit reports whether j is among the jobs of which a limit has to remove some.
+func (w *world) overLimit(j *job) bool {
+	s := j.site
+	if j.state == waiting {
+		return s.DropOldest && len(w.in(s, waiting)) > int(s.MaxLength)
+	}
+	if j.state != dead || s.DeadLetterQueue != "" {
+		return false
+	}
+	// The model learns of deaths late, so it does not know the order of those that are close.
+	younger := slices.DeleteFunc(w.in(s, dead), func(o *job) bool { return o.died.Before(j.died.Add(-margin)) })
+	return s.DeadMaxCount > 0 && len(younger) > int(s.DeadMaxCount) ||
+		s.DeadMaxAge != nil && time.Since(j.died) > s.DeadMaxAge.AsDuration()-margin
+}
+
+func (j *job) overdue() bool {
+	return j.state == waiting && !j.expires.IsZero() && !time.Now().Before(j.expires)
+}
+
+// follow takes one step towards the state in which the server shows a job, if there is a cause for it.
+func (w *world) follow(j *job, seen state) bool {
+	switch {
+	case seen == j.state:
+		return false
+	case j.state == onTheWay && seen != moved: // "moved" is left from an earlier stay
+		j.state, j.added, j.surplus = waiting, time.Now(), j.site.purging
+	case j.abandoned:
+		w.retry(j, time.Time{})
+	case seen == expired && j.overdue(), seen == cancelled && j.stored() && (j.purged || j.surplus):
+		w.end(j, seen)
+	case j.doomed && seen != leased:
+		w.end(j, dead)
+	case seen == moved && j.state == dead && j.site.DeadLetterQueue != "":
+		j.met["dead letter"] = true
+		w.move(j, w.sites[1])
+	default:
+		return false
+	}
+	return true
+}
+
+// owed says what the server still has to do with a job by itself.
+func (w *world) owed(j *job) string {
+	switch {
+	case j.state == onTheWay && !w.full(j.site):
+		return "arrive"
+	case j.abandoned:
+		return "lose its lease"
+	case j.overdue():
+		return "expire"
+	case j.doomed:
+		return "die of its parent"
+	case j.state == waiting && j.purged, w.overLimit(j):
+		return "be removed"
+	case j.state == dead && j.site.DeadLetterQueue != "":
+		return "move to the dead-letter queue"
+	}
+	return ""
+}
+
+// moments returns the times at which time alone changes something.
+func (w *world) moments() (out []time.Time) {
+	for _, j := range w.jobs {
+		if out = append(out, j.window); j.state == waiting {
+			out = append(out, j.due, j.expires)
+		}
+	}
+	return out
+}

@@ -1,0 +1,99 @@
+package model
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// worldFeatures are the features of which every two have to meet.
+var worldFeatures = []string{
+	"key limit", "concurrency", "keep first", "until started", "window", "replace", "debounce", "run again", "group", "schedule",
+	"dependency", "batch", "delay", "time to live", "retry", "abandon", "snooze", "reschedule", "priority", "fairness", "pause", "purge",
+	"cancel", "redrive", "move", "dead letter", "retention", "max length", "partitions", "kill",
+}
+
+// meet records a feature in the lives of the tasks of the first queue.
+func (w *world) meet(feature string) {
+	for _, j := range w.where(func(j *job) bool { return j.stored() && j.site == w.sites[0] }) {
+		j.met[feature] = true
+	}
+}
+
+// meetSettings records the settings that apply to each task, and its neighbours.
+func (w *world) meetSettings() {
+	for _, j := range w.where((*job).stored) {
+		s := j.site
+		for feature, on := range map[string]bool{
+			"key limit": j.Key != "" && s.KeyConcurrency != nil, "concurrency": s.Concurrency != nil, "group": j.Key != "" && s.Ordered,
+			"pause": s.paused, "retention": s.DeadMaxCount > 0 || s.DeadMaxAge != nil, "max length": s.MaxLength > 0,
+		} {
+			j.met[feature] = j.met[feature] || on
+		}
+		for _, o := range append(w.group(j), j.parents...) {
+			if !slices.Contains(j.near, o) {
+				j.near = append(j.near, o)
+			}
+		}
+	}
+}
+
+// countPairs counts the features that met in one task, or in two of which one could hold up the other.
+func (w *world) countPairs(pairs map[[2]string]int) {
+	for pair := range pairs {
+		a, b := pair[0], pair[1]
+		if slices.ContainsFunc(w.jobs, func(j *job) bool {
+			return slices.ContainsFunc(append(j.near, j), func(o *job) bool { return j.met[a] && o.met[b] || j.met[b] && o.met[a] })
+		}) {
+			pairs[pair]++
+		}
+	}
+}
+
+var pairsFlag = flag.Bool("model.pairs", false, "run further programs until every two features have met")
+
+// mostPrograms is the number of further programs within which all pairs have to meet.
+const mostPrograms = 2000
+
+func TestFeatures_workTogether(t *testing.T) {
+	pairs := map[[2]string]int{}
+	for i, a := range worldFeatures {
+		for _, b := range worldFeatures[:i] {
+			pairs[[2]string{a, b}] = 0
+		}
+	}
+	unmet := func() [][2]string {
+		return slices.DeleteFunc(slices.Collect(maps.Keys(pairs)), func(p [2]string) bool { return pairs[p] > 0 })
+	}
+	programs := cmp.Or(*programsFlag, 25)
+	if testing.Short() {
+		programs = 3
+	}
+	inBubble(t, func(t *testing.T) {
+		n := 0
+		for ; !t.Failed() && (n < programs || *pairsFlag && len(unmet()) > 0); n++ {
+			if n == programs+mostPrograms {
+				t.Fatalf("never met: %q", unmet())
+			}
+			seed := *seedFlag + uint64(n)
+			ops := program(seed, worldSteps, 30)
+			tr, err := try(seed, ops)
+			if tr.countPairs(pairs); err == nil {
+				continue
+			}
+			shrink(ops, func(less []operation) bool {
+				smaller, fault := try(seed, less)
+				if fault != nil {
+					tr, err = smaller, fault
+				}
+				return fault != nil
+			})
+			t.Error(strings.ReplaceAll(fmt.Sprintf("seed %d: %v\n%s", seed, err, strings.Join(tr.log, "\n")), idPrefix, "#"))
+		}
+		t.Logf("%d programs; %d of %d pairs of %d features met; missing: %q", n, len(pairs)-len(unmet()), len(pairs), len(worldFeatures), unmet())
+	})
+}
