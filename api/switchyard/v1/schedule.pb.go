@@ -290,9 +290,12 @@ type Schedule struct {
 	// Number of fires that added none because of OVERLAP_SKIP.
 	Skipped int64 `protobuf:"varint,11,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// When the schedule last dropped fires because it was behind.
-	LastMissedAt  *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=last_missed_at,json=lastMissedAt,proto3" json:"last_missed_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastMissedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=last_missed_at,json=lastMissedAt,proto3" json:"last_missed_at,omitempty"`
+	// The task of the last fire has not entered the queue yet. That takes a moment, unless the queue is
+	// full or unreachable. The task counts in fired, and the schedule does not fire again meanwhile.
+	LastTaskPending bool `protobuf:"varint,13,opt,name=last_task_pending,json=lastTaskPending,proto3" json:"last_task_pending,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Schedule) Reset() {
@@ -407,6 +410,13 @@ func (x *Schedule) GetLastMissedAt() *timestamppb.Timestamp {
 		return x.LastMissedAt
 	}
 	return nil
+}
+
+func (x *Schedule) GetLastTaskPending() bool {
+	if x != nil {
+		return x.LastTaskPending
+	}
+	return false
 }
 
 type PutScheduleRequest struct {
@@ -1205,7 +1215,7 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rOVERLAP_ALLOW\x10\x01\x12\x10\n" +
 	"\fOVERLAP_SKIP\x10\x02\x12\x13\n" +
-	"\x0fOVERLAP_REPLACE\x10\x03\"\xe3\x03\n" +
+	"\x0fOVERLAP_REPLACE\x10\x03\"\x8f\x04\n" +
 	"\bSchedule\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -1223,7 +1233,8 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\x05fired\x18\n" +
 	" \x01(\x03R\x05fired\x12\x18\n" +
 	"\askipped\x18\v \x01(\x03R\askipped\x12@\n" +
-	"\x0elast_missed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\flastMissedAt\"\x8d\x01\n" +
+	"\x0elast_missed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\flastMissedAt\x12*\n" +
+	"\x11last_task_pending\x18\r \x01(\bR\x0flastTaskPending\"\x8d\x01\n" +
 	"\x12PutScheduleRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +

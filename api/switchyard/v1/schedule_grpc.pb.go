@@ -47,7 +47,7 @@ type ScheduleServiceClient interface {
 	// ResumeSchedule lets a schedule fire again. The fires during its pause are not made up for.
 	ResumeSchedule(ctx context.Context, in *ResumeScheduleRequest, opts ...grpc.CallOption) (*ResumeScheduleResponse, error)
 	// RunSchedule requests an extra fire, even of a paused schedule. The task follows a moment later.
-	// The overlap policy applies.
+	// The overlap policy applies. Fails with QUEUE_FULL if the task would have to wait for room.
 	RunSchedule(ctx context.Context, in *RunScheduleRequest, opts ...grpc.CallOption) (*RunScheduleResponse, error)
 	// DeleteSchedule deletes a schedule. The tasks of its past fires stay.
 	DeleteSchedule(ctx context.Context, in *DeleteScheduleRequest, opts ...grpc.CallOption) (*DeleteScheduleResponse, error)
@@ -150,7 +150,7 @@ type ScheduleServiceServer interface {
 	// ResumeSchedule lets a schedule fire again. The fires during its pause are not made up for.
 	ResumeSchedule(context.Context, *ResumeScheduleRequest) (*ResumeScheduleResponse, error)
 	// RunSchedule requests an extra fire, even of a paused schedule. The task follows a moment later.
-	// The overlap policy applies.
+	// The overlap policy applies. Fails with QUEUE_FULL if the task would have to wait for room.
 	RunSchedule(context.Context, *RunScheduleRequest) (*RunScheduleResponse, error)
 	// DeleteSchedule deletes a schedule. The tasks of its past fires stay.
 	DeleteSchedule(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error)

@@ -1788,7 +1788,11 @@ type Task struct {
 	// For HELD.
 	HeldBy HoldReason `protobuf:"varint,24,opt,name=held_by,json=heldBy,proto3,enum=switchyard.v1.HoldReason" json:"held_by,omitempty"`
 	// Number of dependencies and batch members that have not ended; -1 for a batch that is still open.
-	WaitingFor    int64 `protobuf:"varint,25,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	WaitingFor int64 `protobuf:"varint,25,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	// For the final task of a batch: the number of members that have joined, ended or not.
+	BatchMembers int64 `protobuf:"varint,26,opt,name=batch_members,json=batchMembers,proto3" json:"batch_members,omitempty"`
+	// For a task that is held by its group: the ID of the group's first task. Only GetTask sets it.
+	BlockedBy     string `protobuf:"bytes,27,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1996,6 +2000,20 @@ func (x *Task) GetWaitingFor() int64 {
 		return x.WaitingFor
 	}
 	return 0
+}
+
+func (x *Task) GetBatchMembers() int64 {
+	if x != nil {
+		return x.BatchMembers
+	}
+	return 0
+}
+
+func (x *Task) GetBlockedBy() string {
+	if x != nil {
+		return x.BlockedBy
+	}
+	return ""
 }
 
 type GetTaskRequest struct {
@@ -2958,7 +2976,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\x12/\n" +
 	"\x05delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"K\n" +
 	"\x14ReleaseTasksResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xa2\b\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xe6\b\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -2988,7 +3006,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\bsequence\x18\x17 \x01(\x04R\bsequence\x122\n" +
 	"\aheld_by\x18\x18 \x01(\x0e2\x19.switchyard.v1.HoldReasonR\x06heldBy\x12\x1f\n" +
 	"\vwaiting_for\x18\x19 \x01(\x03R\n" +
-	"waitingFor\x1a:\n" +
+	"waitingFor\x12#\n" +
+	"\rbatch_members\x18\x1a \x01(\x03R\fbatchMembers\x12\x1d\n" +
+	"\n" +
+	"blocked_by\x18\x1b \x01(\tR\tblockedBy\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +

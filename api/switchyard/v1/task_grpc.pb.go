@@ -66,8 +66,8 @@ type TaskServiceClient interface {
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
 	// the task, it is notified when it completes, fails or extends it.
 	CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error)
-	// CloseBatch sets the size of a batch whose final task was added with a batch_size of -1. It can be
-	// repeated with the same size.
+	// CloseBatch sets the size of an open batch, or lowers the size of a closed one, but never below the
+	// number of members that have joined. It can be repeated with the same size.
 	CloseBatch(ctx context.Context, in *CloseBatchRequest, opts ...grpc.CallOption) (*CloseBatchResponse, error)
 }
 
@@ -214,8 +214,8 @@ type TaskServiceServer interface {
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
 	// the task, it is notified when it completes, fails or extends it.
 	CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error)
-	// CloseBatch sets the size of a batch whose final task was added with a batch_size of -1. It can be
-	// repeated with the same size.
+	// CloseBatch sets the size of an open batch, or lowers the size of a closed one, but never below the
+	// number of members that have joined. It can be repeated with the same size.
 	CloseBatch(context.Context, *CloseBatchRequest) (*CloseBatchResponse, error)
 	mustEmbedUnimplementedTaskServiceServer()
 }
