@@ -80,13 +80,23 @@ func hasPayload(m protoreflect.MessageDescriptor) bool {
 	if known, ok := withPayload.Load(m.FullName()); ok {
 		return known.(bool)
 	}
-	withPayload.Store(m.FullName(), false) // for messages that contain themselves
+	// Other requests read the map at any moment, so it only ever gets final answers.
+	has := reachesPayload(m, map[protoreflect.FullName]bool{})
+	withPayload.Store(m.FullName(), has)
+	return has
+}
+
+// reachesPayload skips the messages in seen, because a message may contain itself.
+func reachesPayload(m protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) bool {
+	if seen[m.FullName()] {
+		return false
+	}
+	seen[m.FullName()] = true
 	has := m.Fields().ByName(payloadFormat) != nil
 	for i := 0; i < m.Fields().Len() && !has; i++ {
 		f := m.Fields().Get(i)
-		has = f.Message() != nil && !f.IsMap() && hasPayload(f.Message())
+		has = f.Message() != nil && !f.IsMap() && reachesPayload(f.Message(), seen)
 	}
-	withPayload.Store(m.FullName(), has)
 	return has
 }
 
