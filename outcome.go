@@ -15,7 +15,10 @@ var ErrRelease = errors.New("switchyard: released by the handler")
 
 // Snooze returns an error that makes the task ready again after d. Unlike with
 // RetryAfter, the attempt does not count, so a task can snooze any number of
-// times. d is limited as for RetryAfter. The error wraps ErrRelease.
+// times. The error wraps ErrRelease.
+//
+// The server refuses a d above its limit, by default a year. The worker reports
+// that to OnError, and the lease expires, which does cost an attempt.
 func Snooze(d time.Duration) error { return snoozeError(max(d, 0)) }
 
 type snoozeError time.Duration

@@ -56,7 +56,9 @@ type QueueConfig struct {
 	// DeadLetterQueue is the queue to which tasks move when they become dead.
 	DeadLetterQueue string
 	// MaxLength is the maximum number of waiting tasks. Further adds fail or, with
-	// DropOldest, displace the oldest tasks. By default, there is no limit.
+	// DropOldest, displace the oldest tasks. By default, there is no limit. It is
+	// exact with one partition. With several, a burst can reach twice the limit
+	// plus one task per partition.
 	MaxLength  int64
 	DropOldest bool
 }

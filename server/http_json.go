@@ -280,6 +280,9 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 				}
 			}
 		}
+		if f.Enum() != nil && (!f.IsList() || items != nil) {
+			return &fieldError{path, fmt.Errorf("%.100s is not %s", value, expected(f))}
+		}
 		if f.Message() == nil || f.IsMap() || f.Message().ParentFile().Package() != t.Descriptor().ParentFile().Package() {
 			return &fieldError{path, plainError(err)}
 		}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
 )
 
 // Whatever a request says is used, or the request is refused. The gateway by itself ignores the parameters of a URL when
@@ -154,6 +155,8 @@ func expected(f protoreflect.FieldDescriptor) string {
 		return "a whole number"
 	case protoreflect.DoubleKind:
 		return "a number"
+	case protoreflect.EnumKind:
+		return frontend.OneOf(f.Enum())
 	case protoreflect.BytesKind:
 		return "base64"
 	case protoreflect.MessageKind:

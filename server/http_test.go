@@ -339,7 +339,9 @@ func TestHTTP_errorsNameTheField(t *testing.T) {
 		`{"tasks":[{"kind":"k","payload":"*"}]}`:                   `tasks[0].payload: `,
 		`{"tasks":[{"kind":"k","headers":{"a":1}}]}`:               `tasks[0].headers: `,
 		`{"tasks":[{"kind":"k","wait":1}]}`:                        `tasks[0]: there is no field \"wait\"`,
-		`{"tasks":{}}`:                                             `tasks: `,
+		`{"tasks":[{"kind":"k","unique":{"mode":"replace"}}]}`:     `tasks[0].unique.mode: \"replace\" is not one of MODE_KEEP_FIRST, MODE_REPLACE, `,
+		`{"tasks":[{"kind":"k","unique":{"value":"v","mode":9}}]}`: `unique.mode is 9; it must be one of MODE_KEEP_FIRST, `,
+		`{"tasks":{}}`: `tasks: `,
 	} {
 		if code, got := do(t, s, "POST", queuePath+"/tasks:add", body); code != 400 || !strings.Contains(got, `"message":"`+want) {
 			t.Errorf("%s: %d %s", body, code, got)

@@ -321,7 +321,8 @@ func newQueueUpdateCommand(a *app) *cobra.Command {
 default, except that it stops delivery as a rate limit or concurrency.
 
 A new lease time or attempt limit also applies to existing tasks that
-have none of their own. Waiting tasks that have reached the new limit become dead.`,
+have none of their own. A task that has reached the new limit becomes dead when
+its next attempt is due; "switchyard task reschedule" ends its backoff early.`,
 		Example: "  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m",
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -22,9 +23,16 @@ const none = "none"
 
 func (f *fairnessFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.rateLimit, "rate-limit", "", "maximum tasks delivered per second; 0 stops delivery, \"none\" removes the limit")
-	c.Flags().StringVar(&f.keyRateLimit, "key-rate-limit", "", "maximum tasks delivered per second for each fairness key, multiplied by its weight")
-	c.Flags().StringArrayVar(&f.weights, "fairness-weight", nil, "`KEY=WEIGHT` overrides the weight of the key's tasks; can be repeated, \"none\" clears the settings of all keys")
-	c.Flags().StringArrayVar(&f.limits, "fairness-limit", nil, "`KEY=RATE` overrides --key-rate-limit; can be repeated")
+	c.Flags().StringVar(&f.keyRateLimit, "fairness-rate-limit", "", "maximum tasks delivered per second for each --fairness-key of tasks, multiplied by its weight")
+	// Scripts may use the former name, which seemed to be about --key.
+	c.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		if name == "key-rate-limit" {
+			name = "fairness-rate-limit"
+		}
+		return pflag.NormalizedName(name)
+	})
+	c.Flags().StringArrayVar(&f.weights, "fairness-weight", nil, "`KEY=WEIGHT` overrides the weight of a fairness key; can be repeated, \"none\" clears the settings of all keys")
+	c.Flags().StringArrayVar(&f.limits, "fairness-limit", nil, "`KEY=RATE` overrides --fairness-rate-limit; can be repeated")
 }
 
 // config fills in the settings that were given and returns their paths.
@@ -43,7 +51,7 @@ func (f *fairnessFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []s
 		}
 	}
 	rate("rate-limit", f.rateLimit, "rate_limit", &cfg.RateLimit)
-	rate("key-rate-limit", f.keyRateLimit, "key_rate_limit", &cfg.KeyRateLimit)
+	rate("fairness-rate-limit", f.keyRateLimit, "key_rate_limit", &cfg.KeyRateLimit)
 	if err != nil || len(f.weights)+len(f.limits)+len(f.cleared) == 0 {
 		return paths, err
 	}
@@ -102,7 +110,7 @@ func (a *app) fairnessFields(t *table, c *v1.QueueConfig) {
 		t.field("Rate limit", perSecond(c.GetRateLimit()))
 	}
 	if c != nil && c.KeyRateLimit != nil {
-		t.field("Per key", perSecond(c.GetKeyRateLimit())+" times its weight")
+		t.field("Fairness rate", perSecond(c.GetKeyRateLimit())+" times its weight")
 	}
 	for i, k := range c.GetFairnessKeys() {
 		if i == maxKeysShown {

@@ -25,14 +25,14 @@ type limitFlags struct {
 func (f *limitFlags) add(c *cobra.Command) {
 	fs := c.Flags()
 	fs.Var(numberOrWord{&f.concurrency, none}, "concurrency", `maximum number of tasks that run at a time; 0 stops delivery, "none" removes the limit`)
-	fs.Var(numberOrWord{&f.keyConcurrency, none}, "key-concurrency", "like --concurrency, for each key")
+	fs.Var(numberOrWord{&f.keyConcurrency, none}, "key-concurrency", "like --concurrency, for each --key of tasks")
 	fs.StringArrayVar(&f.overrides, "key-override", nil, "`KEY=N` overrides --key-concurrency, KEY=none removes the override; can be repeated")
 	fs.BoolVar(&f.ordered, "ordered", false, "deliver the tasks of each key one at a time and in order; only for a new queue")
 	fs.BoolVar(&f.skipDead, "skip-dead", false, "in an ordered queue, let a key continue after a dead task")
 	fs.DurationVar(&f.deadMaxAge, "dead-max-age", 0, "remove dead tasks after this time (default: never)")
 	fs.Int64Var(&f.deadMaxCount, "dead-max-count", 0, "number of dead tasks to keep (default: all)")
 	fs.StringVar(&f.deadLetterQueue, "dead-letter-queue", "", "move dead tasks to this `QUEUE`; \"\" keeps them")
-	fs.Int64Var(&f.maxLength, "max-length", 0, "maximum number of waiting tasks (default: no limit)")
+	fs.Int64Var(&f.maxLength, "max-length", 0, "maximum number of waiting tasks; with several partitions, a burst can reach twice that plus one per partition (default: no limit)")
 	fs.BoolVar(&f.dropOldest, "drop-oldest", false, "at --max-length, drop the oldest tasks instead of refusing new ones")
 }
 

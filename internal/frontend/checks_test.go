@@ -180,12 +180,16 @@ func TestRequests_badRequestFailsAsAWhole(t *testing.T) {
 		"poll: short lease":    {poll(&v1.PollTasksRequest{LeaseTime: ns(1)}), reason.InvalidDuration},
 		"poll: long identity":  {poll(&v1.PollTasksRequest{Identity: strings.Repeat("i", 256)}), reason.InvalidIdentity},
 		"complete: none":       {func() error { _, err := f.CompleteTasks(ctx, &v1.CompleteTasksRequest{Queue: "q"}); return err }, reason.BatchEmpty},
-		"release: none":        {func() error { _, err := f.ReleaseTasks(ctx, &v1.ReleaseTasksRequest{Queue: "q"}); return err }, reason.BatchEmpty},
-		"fail: no queue":       {func() error { _, err := f.FailTasks(ctx, &v1.FailTasksRequest{}); return err }, reason.InvalidQueueName},
-		"extend: none":         {func() error { _, err := f.ExtendLeases(ctx, &v1.ExtendLeasesRequest{Queue: "q"}); return err }, reason.BatchEmpty},
-		"get: bad id":          {func() error { _, err := f.GetTask(ctx, &v1.GetTaskRequest{Queue: "q", Id: "x"}); return err }, reason.InvalidTaskID},
-		"cancel: no id":        {func() error { _, err := f.CancelTask(ctx, &v1.CancelTaskRequest{Queue: "q"}); return err }, reason.InvalidTaskID},
-		"create: no queue":     {func() error { _, err := f.CreateQueue(ctx, &v1.CreateQueueRequest{}); return err }, reason.InvalidQueueName},
+		"release: overlong snooze": {func() error {
+			_, err := f.ReleaseTasks(ctx, &v1.ReleaseTasksRequest{Queue: "q", LeaseTokens: [][]byte{{1}}, Delay: &durationpb.Duration{Seconds: 9e9}})
+			return err
+		}, reason.InvalidDuration},
+		"release: none":    {func() error { _, err := f.ReleaseTasks(ctx, &v1.ReleaseTasksRequest{Queue: "q"}); return err }, reason.BatchEmpty},
+		"fail: no queue":   {func() error { _, err := f.FailTasks(ctx, &v1.FailTasksRequest{}); return err }, reason.InvalidQueueName},
+		"extend: none":     {func() error { _, err := f.ExtendLeases(ctx, &v1.ExtendLeasesRequest{Queue: "q"}); return err }, reason.BatchEmpty},
+		"get: bad id":      {func() error { _, err := f.GetTask(ctx, &v1.GetTaskRequest{Queue: "q", Id: "x"}); return err }, reason.InvalidTaskID},
+		"cancel: no id":    {func() error { _, err := f.CancelTask(ctx, &v1.CancelTaskRequest{Queue: "q"}); return err }, reason.InvalidTaskID},
+		"create: no queue": {func() error { _, err := f.CreateQueue(ctx, &v1.CreateQueueRequest{}); return err }, reason.InvalidQueueName},
 		"create: bad attempts": {func() error {
 			_, err := f.CreateQueue(ctx, &v1.CreateQueueRequest{Queue: "q", Config: &v1.QueueConfig{MaxAttempts: -2}})
 			return err

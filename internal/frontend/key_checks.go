@@ -47,7 +47,7 @@ func (l *limits) checkUnique(u *v1.Unique) error {
 	case len(u.Value) > api.MaxKeyBytes:
 		return tooLarge(r, "unique.value", api.MaxKeyBytes, "unique.value has %d bytes, but at most %d are allowed; use a hash of it", len(u.Value), api.MaxKeyBytes)
 	case v1.Unique_Mode_name[int32(u.Mode)] == "":
-		return invalid(r, "unique.mode", "unique.mode is %d, which does not exist", u.Mode)
+		return invalidEnum(r, "unique.mode", u.Mode)
 	case !keepsFirst && (u.UntilStarted || u.Window != nil):
 		return invalid(r, "unique.mode", "unique.until_started and unique.window need MODE_KEEP_FIRST, but the mode is %v", u.Mode)
 	case u.UntilStarted && u.Window != nil:

@@ -119,9 +119,9 @@ func checkTimes(s *v1.ScheduleSpec) error {
 func checkPolicies(s *v1.ScheduleSpec) error {
 	switch n := s.GetMaxMissed(); {
 	case v1.ScheduleSpec_Missed_name[int32(s.GetMissed())] == "":
-		return invalid(reason.InvalidSchedule, "missed", "missed is %d, which does not exist", s.Missed)
+		return invalidEnum(reason.InvalidSchedule, "missed", s.Missed)
 	case v1.ScheduleSpec_Overlap_name[int32(s.GetOverlap())] == "":
-		return invalid(reason.InvalidSchedule, "overlap", "overlap is %d, which does not exist", s.Overlap)
+		return invalidEnum(reason.InvalidSchedule, "overlap", s.Overlap)
 	case n < 0 || n > maxMissed:
 		return tooLarge(reason.InvalidSchedule, "max_missed", maxMissed, "max_missed is %d; it must be between 1 and %d, or 0 for the default", n, maxMissed)
 	case n != 0 && s.Missed != v1.ScheduleSpec_MISSED_ALL:

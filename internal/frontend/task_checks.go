@@ -80,7 +80,7 @@ func checkFormat(f v1.PayloadFormat, payload []byte) error {
 			return invalid(reason.InvalidRequest, "payload", "the payload is not valid JSON; send it as bytes or as text")
 		}
 	default:
-		return invalid(reason.InvalidRequest, "payload_format", "payload_format is %d, which does not exist", f)
+		return invalidEnum(reason.InvalidRequest, "payload_format", f)
 	}
 	return nil
 }

@@ -215,7 +215,11 @@ func (f *Frontend) ReleaseTasks(ctx context.Context, req *v1.ReleaseTasksRequest
 	if err := f.batch(&c, &req.Namespace, req.Queue, "lease_tokens", len(req.LeaseTokens)); err != nil {
 		return nil, err
 	}
-	req.Delay = f.limits.Load().nearestDelay(req.Delay)
+	if req.Delay.AsDuration() <= 0 {
+		req.Delay = nil // The time that the worker wanted to wait for has passed.
+	} else if err := checkDuration(reason.InvalidDuration, "delay", req.Delay, 0, f.limits.Load().Delay); err != nil {
+		return nil, err
+	}
 	results, err := fulfil(ctx, f, &c, req, &req.LeaseTokens, checkTokens(req.LeaseTokens), f.backend.ReleaseTasks, failedItem)
 	if err != nil {
 		return nil, err

@@ -138,6 +138,19 @@ func TestRetries_canBeUnlimitedAndImmediate(t *testing.T) {
 	})
 }
 
+func TestRetries_aLoweredLimitAppliesWhenTheTaskIsDue(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{}, func(f *fixture) {
+		s := spec("p")
+		f.add("q", s)
+		f.failNext(false)
+		f.update("q", &v1.QueueConfig{MaxAttempts: 1}, "max_attempts")
+		require.Zero(f, f.describe("q").GetCounts().GetDead())
+		require.NoError(f, f.reschedule(s, 0))
+		require.Empty(f, f.poll("q", 1, time.Minute, time.Millisecond))
+		require.EqualValues(f, 1, f.describe("q").GetCounts().GetDead())
+	})
+}
+
 func TestAcceptExpired_takesOnlyTheTokenOfTheLastLease(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Ordered: true, MaxAttempts: 2}, func(f *fixture) {
 		late := func(token []byte) string {

@@ -39,16 +39,21 @@ var statNames = [partition.NumStats]string{
 	partition.StatMerged:    "merged",
 	partition.StatHeldByKey: "held_by_key",
 	partition.StatMoved:     "moved",
+	partition.StatSnoozed:   "snoozed",
 
 	partition.StatDependenciesMet: "dependencies_met", partition.StatDependencyFailed: "dependency_failed",
 	partition.StatDropped: "dropped", partition.StatDeadRemoved: "dead_removed",
 }
 
+// eventQueueFull is not among the stats of a partition, which may refuse a task and then take it after a new census.
+const eventQueueFull = "queue_full"
+
 func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 	queue := []string{"namespace", "queue"}
 	m := &metrics{
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_tasks_total",
-			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired, held_by_key, dropped, dead_removed, moved."}, append(queue, "event")),
+			Help: "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired, held_by_key, dropped, dead_removed, moved, " +
+				"dependencies_met, dependency_failed, snoozed, queue_full."}, append(queue, "event")),
 		polls: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "switchyard_matching_waiting_polls",
 			Help: "Polls that are waiting for a task."}, queue),
 		batchOps: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_rows",
@@ -56,7 +61,7 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 		batchBytes: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_bytes",
 			Help: "Bytes per write.", Buckets: prometheus.ExponentialBuckets(256, 4, 9)}),
 		fires: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_schedule_events_total",
-			Help: "Events of schedules: fired, skipped or replaced (overlaps), missed (one or more fires dropped), postponed (by a quota or a failed lookup)."}, []string{"event"}),
+			Help: "Events of schedules: fired, skipped or replaced (overlaps), missed (one or more fires dropped), postponed (by a quota or a failed lookup)."}, append(queue, "event")),
 		fireDelay: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_schedule_delay_seconds",
 			Help: "How late schedules fire, beyond their jitter.", Buckets: prometheus.ExponentialBuckets(0.01, 4, 9)}),
 		partitions: prometheus.NewGauge(prometheus.GaugeOpts{Name: "switchyard_matching_loaded_partitions",
@@ -174,6 +179,11 @@ func (m *metrics) panicked(id routing.Partition) {
 	m.panics.WithLabelValues(q.namespace, q.queue).Inc()
 }
 
+func (m *metrics) queueFull(id routing.Partition) {
+	q := m.queues.name(queueName{id.Namespace, id.Queue})
+	m.events.WithLabelValues(q.namespace, q.queue, eventQueueFull).Inc()
+}
+
 // scaled shows a root's managed counts.
 func (m *metrics) scaled(o *runner, s *v1.QueueScalingStatus, c scaling.Counts) {
 	q := m.queues.name(queueName{o.id.Namespace, o.id.Queue})
@@ -200,6 +210,8 @@ func (m *metrics) remove(q queueName) {
 	for _, name := range statNames {
 		m.events.DeleteLabelValues(q.namespace, q.queue, name)
 	}
+	m.events.DeleteLabelValues(q.namespace, q.queue, eventQueueFull)
+	m.fires.DeletePartialMatch(prometheus.Labels{"namespace": q.namespace, "queue": q.queue})
 	m.polls.DeleteLabelValues(q.namespace, q.queue)
 	m.panics.DeleteLabelValues(q.namespace, q.queue)
 	m.scales.DeleteLabelValues(q.namespace, q.queue)

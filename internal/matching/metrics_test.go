@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/depth"
@@ -198,4 +199,23 @@ func TestQueueSeries_of_a_queue_that_left_go_after_a_while(t *testing.T) {
 	s.deleted(a)
 	require.Equal(t, []string{"b", "a"}, removed)
 	require.Equal(t, c, s.enter(c))
+}
+
+func TestMetrics_count_fires_snoozes_and_refusals_by_queue(t *testing.T) {
+	reg := prometheus.NewRegistry()
+	withSchedule(t, v1.ScheduleSpec_OVERLAP_ALLOW, Options{Registerer: reg}, func(f *fixture) {
+		f.afterPeriods(1)
+		tokens := [][]byte{f.poll("q", 1, time.Minute, time.Second)[0].GetLeaseToken()}
+		_, err := f.ReleaseTasks(f.ctx, &v1.ReleaseTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: tokens, Delay: durationpb.New(time.Hour)})
+		require.NoError(f, err)
+		f.update("q", &v1.QueueConfig{MaxLength: 1}, "max_length")
+		f.add("q", spec("p"))
+		time.Sleep(time.Second)
+		shown := values(f, reg)
+		f.metrics.remove(queueName{"default", "q"})
+		for _, series := range []string{"schedule_events_total fired q", "tasks_total snoozed q", "tasks_total queue_full q"} {
+			require.EqualValues(f, 1, shown[series], series)
+			require.NotContains(f, values(f, reg), series)
+		}
+	})
 }

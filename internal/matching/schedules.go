@@ -120,7 +120,7 @@ func (o *runner) fireCrons(r partition.FireCrons) {
 		e.log.Debug("cannot tell whether the previous task of a schedule has ended", "queue", o.id.String(), "err", err)
 	}
 	fires = o.withinQuotas(slices.DeleteFunc(fires, func(f partition.CronFire) bool { return f.Old == nil }))
-	e.metrics.fired(r, fires)
+	e.metrics.fired(o.id, r, fires)
 	o.internal(partition.CronsFired{Fires: fires})
 }
 
@@ -148,10 +148,11 @@ func (o *runner) withinQuotas(fires []partition.CronFire) []partition.CronFire {
 }
 
 // fired counts the decisions of a round. The few that a change or a crash then voids are counted again with the next.
-func (m *metrics) fired(r partition.FireCrons, fires []partition.CronFire) {
+func (m *metrics) fired(id routing.Partition, r partition.FireCrons, fires []partition.CronFire) {
+	q := m.queues.name(queueName{id.Namespace, id.Queue})
 	count := func(event string, happened bool) {
 		if happened {
-			m.fires.WithLabelValues(event).Inc()
+			m.fires.WithLabelValues(q.namespace, q.queue, event).Inc()
 		}
 	}
 	for _, f := range fires {
@@ -161,5 +162,5 @@ func (m *metrics) fired(r partition.FireCrons, fires []partition.CronFire) {
 		count("missed", f.New.LastMissed != f.Old.LastMissed)
 		m.fireDelay.Observe(timeSince(r.Now, f.Old.Due).Seconds())
 	}
-	m.fires.WithLabelValues("postponed").Add(float64(len(r.Due) - len(fires)))
+	m.fires.WithLabelValues(q.namespace, q.queue, "postponed").Add(float64(len(r.Due) - len(fires)))
 }

@@ -107,6 +107,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 func (c *Partition) deferBody(b *Batch, t *rows.StoredTask) {
 	if !t.Loc.Deferred {
 		b.ParkBody(t.Loc, c.m.UID, t.Seq)
+		b.moved += t.Size
 		t.Loc = rows.Location{Deferred: true}
 	}
 }

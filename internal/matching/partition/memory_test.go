@@ -44,6 +44,23 @@ func TestMemory_returningTasksAreMovedAndReadAFewAtATime(t *testing.T) {
 	require.Len(t, r.workAll(n), n)
 }
 
+func TestMemory_postponedBodiesCountTowardsTheirBatch(t *testing.T) {
+	const n = 10
+	// A body fills a batch only if it counts twice: as replaced, and as moved.
+	r := newRig(t, partition.Limits{BatchBytes: 5000})
+	tasks := make([]rows.Body, n)
+	for i := range tasks {
+		tasks[i] = withValue(i)
+		tasks[i].Payload = make([]byte, 3000)
+	}
+	r.AddBy(&unique.Rule{}, nil, tasks...)
+	r.rest()
+	before := r.BatchesMade()
+	r.AddBy(&unique.Rule{Mode: unique.Debounce, Quiet: time.Hour}, nil, tasks...)
+	r.rest()
+	require.GreaterOrEqual(t, r.BatchesMade(), before+n)
+}
+
 // drainLarge completes n tasks of 1000 bytes, of which only a few may be in memory at a time. It returns their order.
 func (r *rig) drainLarge(n int) (seqs []uint64) {
 	for range n {

@@ -180,6 +180,7 @@ func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 	b := c.open()
 	c.endLease(b, l)
 	if snooze > 0 {
+		c.stats.count(c.now, StatSnoozed, 1)
 		return c.reschedule(b, l, l.Attempt-1, c.time()+int64(snooze), l.LastError)
 	}
 	// The old place is a time on the wall clock. If that has jumped since, converting it can lead far away: below 1 it

@@ -26,6 +26,7 @@ const (
 	StatDependencyFailed             // tasks that became dead because of a parent
 	StatDropped                      // waiting tasks that were removed because of Bounds
 	StatDeadRemoved                  // dead ones
+	StatSnoozed                      // releases with a delay
 	NumStats                         // the number of stats
 )
 

@@ -257,7 +257,8 @@ func checkScaling(c *v1.QueueConfig) error {
 		return nil
 	}
 	if _, ok := v1.QueueScaling_Mode_name[int32(c.GetScaling().GetMode())]; !ok {
-		return reason.New(codes.InvalidArgument, reason.InvalidScaling, map[string]string{"field": "config.scaling.mode"}, "scaling.mode is %d, which does not exist", c.GetScaling().GetMode())
+		return reason.New(codes.InvalidArgument, reason.InvalidScaling, map[string]string{"field": "config.scaling.mode"},
+			"scaling.mode is %d; it must be one of MODE_OFF, MODE_ON, MODE_SHADOW", c.GetScaling().GetMode())
 	}
 	if err := ScalingSettings(&v1.StoredQueue{Config: c, WritePartitions: 1, ReadPartitions: 1}, 1).Check(); err != nil {
 		return reason.New(codes.InvalidArgument, reason.InvalidScaling, map[string]string{"field": "config.scaling"}, "%v", err)
