@@ -206,6 +206,12 @@ type Reader interface {
 	Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error
 }
 
+// CachingReader is a view's Reader that holds on to memory and files between reads, to make the next one faster.
+type CachingReader interface {
+	// DisableCache is for a view that stays open for long. It must come before the first read.
+	DisableCache()
+}
+
 // Tx is what one command reads and writes. Its reads see the rows as they were before
 // the command, never the command's own writes.
 type Tx interface {

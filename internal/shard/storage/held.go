@@ -21,6 +21,9 @@ func (s *Storage) hold(ctx context.Context) (*heldView, error) {
 	opened := make(chan struct{})
 	go func() {
 		h.ended <- s.eng.View(ctx, func(r engine.Reader) error {
+			if c, ok := r.(engine.CachingReader); ok {
+				c.DisableCache()
+			}
 			h.Reader = r
 			close(opened)
 			<-h.release

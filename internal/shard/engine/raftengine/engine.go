@@ -185,11 +185,11 @@ func (e *Engine) View(ctx context.Context, fn func(engine.Reader) error) error {
 	if e.installing.Load() {
 		return errors.Join(&shard.Error{Code: shard.OutOfSync, Reason: "this member is installing a snapshot"}, snap.Close())
 	}
-	r := reader{src: snap}
-	err := fn(&r)
+	r := &reader{src: snap, cursors: cursors{keep: true}}
+	err := fn(r)
 	// An error of the engine comes first: fn may have ignored a read that failed, and its result
 	// would be wrong.
-	if endErr := e.endRead(&r, snap); endErr != nil {
+	if endErr := e.endRead(r, snap); endErr != nil {
 		return endErr
 	}
 	return err
@@ -198,7 +198,7 @@ func (e *Engine) View(ctx context.Context, fn func(engine.Reader) error) error {
 // endRead releases a snapshot of the rows. If a read has failed, the engine fails too: this
 // member's disk is at fault, and another member can probably serve the same read.
 func (e *Engine) endRead(r *reader, snap *pebble.Snapshot) error {
-	err := errors.Join(r.note(r.release()), snap.Close())
+	err := errors.Join(r.note(r.release()), r.note(r.cursors.close()), snap.Close())
 	if r.failed == nil {
 		return err
 	}

@@ -12,8 +12,9 @@ import (
 
 // reader reads rows from Pebble. It is for one goroutine. src is the database or a snapshot of it.
 type reader struct {
-	src    pebble.Reader
-	closer io.Closer // of the value that was returned last
+	src     pebble.Reader
+	closer  io.Closer // of the value that was returned last
+	cursors cursors
 
 	// failed is the first read error since it was last reset, even if the caller ignored it. A row
 	// that does not exist is not an error, so every error is a fault of this member.
@@ -21,6 +22,9 @@ type reader struct {
 	// inside is set while Pebble is running. If Pebble panics, it stays set.
 	inside bool
 }
+
+// DisableCache implements engine.CachingReader.
+func (r *reader) DisableCache() { r.cursors.keep = false }
 
 // note records the first error.
 func (r *reader) note(err error) error {
@@ -54,6 +58,9 @@ func (r *reader) get(key []byte) ([]byte, bool, error) {
 	if err := r.release(); err != nil {
 		return nil, false, err
 	}
+	if r.cursors.takesGet() {
+		return r.cursors.get(r.src, key)
+	}
 	v, closer, err := r.src.Get(key)
 	if err != nil {
 		if errors.Is(err, pebble.ErrNotFound) {
@@ -77,11 +84,11 @@ func (r *reader) scan(from, to []byte, reverse bool, fn func(key, value []byte) 
 		return err
 	}
 	// The bounds let Pebble skip tables and tombstones outside the range, in both directions.
-	it, err := r.src.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	it, err := r.cursors.beginScan(r.src, from, to)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, it.Close()) }()
+	defer func() { err = errors.Join(err, r.cursors.endScan(it, from, to)) }()
 	move, ok := it.Next, false
 	if reverse {
 		move, ok = it.Prev, it.Last()
