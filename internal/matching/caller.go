@@ -38,6 +38,34 @@ func reuse(r partition.AnyRequest) {
 	b.Caller = nil
 }
 
+// The most frequent requests are used again as a whole. They have fields for every feature, which plain tasks should
+// not have to allocate. Polls are not, because a partition may still refer to one that it has answered.
+var (
+	adds        = sync.Pool{New: func() any { return new(partition.Add) }}
+	completions = sync.Pool{New: func() any { return new(partition.Settle) }}
+)
+
+// reuseAdd is like reuse, but the caller must not look at the request any more.
+func reuseAdd(a *partition.Add) {
+	reuse(a)
+	for i := range a.Items {
+		// Work for tasks with ties can outlast the answer.
+		if it := &a.Items[i]; it.Ties != nil || it.Linking != nil {
+			return
+		}
+	}
+	clear(a.Items)
+	*a = partition.Add{Items: a.Items[:0]}
+	adds.Put(a)
+}
+
+// reuseCompletion is the same for a completion.
+func reuseCompletion(c *partition.Settle) {
+	reuse(c)
+	*c = partition.Settle{}
+	completions.Put(c)
+}
+
 // answer wakes the caller of a request. It never blocks, since a request is answered once.
 func answer(r *partition.Request, err error) {
 	r.Err = err

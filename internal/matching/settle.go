@@ -150,13 +150,14 @@ func itemResults(n int, errs []*v1.ItemError) []*v1.ItemResult {
 func (e *Engine) PartitionCompleteTasks(ctx context.Context, preq *v1.PartitionCompleteTasksRequest) (*v1.PartitionCompleteTasksResponse, error) {
 	req := preq.GetRequest()
 	tokens := req.GetLeaseTokens()
-	c := &partition.Settle{Kind: partition.SettleComplete, AcceptExpired: req.GetAcceptExpired()}
+	c := completions.Get().(*partition.Settle)
+	c.Kind, c.AcceptExpired = partition.SettleComplete, req.GetAcceptExpired()
 	c.Make(len(tokens))
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return tokens[i] })
 	if err != nil {
 		return nil, err
 	}
-	reuse(c)
+	reuseCompletion(c)
 	var answer struct { // in one piece of memory
 		partition v1.PartitionCompleteTasksResponse
 		v1.CompleteTasksResponse

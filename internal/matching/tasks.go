@@ -36,7 +36,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	if err := checkOrigin(preq.GetHeader(), id); err != nil {
 		return nil, err
 	}
-	a := &partition.Add{}
+	a := adds.Get().(*partition.Add)
 	expect(a)
 	full := e.options.Router.NoRoom(e.BucketOf(id))
 	var o *runner
@@ -102,7 +102,6 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 			return nil, ctx.Err()
 		}
 	}
-	reuse(a)
 	results := make([]v1.AddTasksResponse_Result, len(a.Items))
 	var answer struct { // in one piece of memory
 		partition v1.PartitionAddTasksResponse
@@ -132,14 +131,16 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		resp.Results[i] = r
 	}
 	answer.partition.Response, answer.partition.Counts = resp, counts
+	reuseAdd(a)
 	return &answer.partition, nil
 }
 
 // encodeItems makes the items of an add. ttl applies to tasks that have none of their own.
 func (e *Engine) encodeItems(a *partition.Add, tasks []*v1.TaskSpec, now int64, ttl time.Duration) (err error) {
-	if a.Items = a.One[:]; len(tasks) != 1 {
-		a.Items = make([]partition.AddItem, len(tasks))
+	if a.Items == nil {
+		a.Items = a.One[:]
 	}
+	a.Items = slices.Grow(a.Items[:0], len(tasks))[:len(tasks)]
 	size := 0
 	for _, t := range tasks {
 		size += bodySize(t)
