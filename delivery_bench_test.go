@@ -229,6 +229,11 @@ func benchMixed(b *testing.B, partitions int) {
 		handled.Wait()
 	}
 	add(2000) // everything is loaded and connected
+	measureTasks(b, func() { add(b.N) })
+}
+
+// measureTasks reports the rate and the processor time of run, which processes b.N tasks.
+func measureTasks(b *testing.B, run func()) {
 	used := func() time.Duration {
 		var u syscall.Rusage
 		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -238,7 +243,7 @@ func benchMixed(b *testing.B, partitions int) {
 	}
 	b.ResetTimer()
 	from := used()
-	add(b.N)
+	run()
 	b.StopTimer()
 	b.ReportMetric(float64((used()-from).Microseconds())/float64(b.N), "cpu-us/task")
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "tasks/s")

@@ -12,7 +12,8 @@ import (
 type Table struct {
 	limits Limits
 	keys   map[string]*Key
-	most   int // the largest size that the map has had
+	most   int  // the largest size that the map has had
+	last   *Key // what Get has found last, since each step of a task asks for its key several times
 	dirty  []*Key
 	queue  []queued
 	// joined has, for queued keys, the lowest pass of the tasks that their reads may miss.
@@ -44,12 +45,17 @@ func (t *Table) insert(k *Key) {
 func (t *Table) Len() int { return len(t.keys) }
 
 // Get returns a key, or nil.
-func (t *Table) Get(name string) *Key { return t.keys[name] }
+func (t *Table) Get(name string) *Key {
+	if t.last == nil || t.last.Name != name {
+		t.last = t.keys[name]
+	}
+	return t.last
+}
 
 // Add counts a new task, and sets its sequence number in ties. seq is its number in the partition. epoch counts only
 // if the key is new, and must then be above those that the key had in other partitions.
 func (t *Table) Add(ties *rows.Ties, seq uint64, epoch uint32) *Key {
-	k := t.keys[ties.Key]
+	k := t.Get(ties.Key)
 	if k == nil {
 		k = &Key{Name: ties.Key, KeyRow: rows.KeyRow{Epoch: epoch, Lanes: rows.Lane{Number: ties.Lane, Low: seq}}}
 		t.insert(k)
@@ -73,6 +79,7 @@ func (t *Table) Flush(b *rows.Batch, uid uint64) {
 		b.SetKey(uid, k.Name, &k.KeyRow)
 		if k.dirty = false; k.Tasks == 0 {
 			delete(t.keys, k.Name)
+			t.last = nil
 		}
 	}
 	clear(t.dirty)

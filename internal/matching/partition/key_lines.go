@@ -37,8 +37,8 @@ const (
 	lineTasks = 1024
 	keyTasks  = 256
 	// readKeys is how many keys share a read, unless a round would then have more than keyReads. In a cluster each key
-	// costs round trips, which must not all follow one another.
-	readKeys = 8
+	// costs round trips, which must not all follow one another. But the first keys of a read cost the store the most.
+	readKeys = 32
 	keyReads = 16
 	// patience is for how many rounds a request waits, in a partition where they never stop. It covers the writes that
 	// were under way when the request came, and a repetition.
@@ -59,15 +59,8 @@ type foundLines struct {
 }
 
 func viewLines(v rows.View, uid uint64, r readLines) (foundLines, error) {
-	out := foundLines{r, make([][]rows.InLine, 0, len(r.reads))}
-	for i := 0; i < len(r.reads) && r.bytes > 0; i++ {
-		line, err := r.reads[i].Read(v, uid, &r.bytes)
-		if err != nil {
-			return out, err
-		}
-		out.lines = append(out.lines, line)
-	}
-	return out, nil
+	lines, err := rows.ReadLines(v, uid, r.reads, r.bytes)
+	return foundLines{r, lines}, err
 }
 
 func (c *Partition) linesBusy() bool {

@@ -74,13 +74,47 @@ type InLine struct {
 // inLineSize is roughly the size of an InLine without its body.
 const inLineSize = 256
 
-// Read returns the tasks up to and including the first one that blocks the line. It deducts their size from *budget,
-// and ends early when that is used up.
-func (r LineRead) Read(v View, uid uint64, budget *int) (tasks []InLine, err error) {
-	from := appendLineKey(make([]byte, 0, 2*(len(r.Key)+26)), uid, r.Key, Position{Priority: r.Lane, Pass: r.Low})
-	to := appendLineKey(from[len(from):], uid, r.Key, Position{Priority: r.Lane + 1})
+// ReadLines returns, for each read, the tasks up to and including the first one that blocks the line. Once they have
+// used up a budget of bytes, the rest of that line and the later lines are left out.
+func ReadLines(v View, uid uint64, reads []LineRead, budget int) ([][]InLine, error) {
+	l := lineReader{v: v, uid: uid, budget: budget, tasks: make([]InLine, 0, len(reads))}
+	ends := make([]int, 0, len(reads))
+	for i := 0; i < len(reads) && l.budget > 0; i++ {
+		if err := l.scan(reads[i]); err != nil {
+			return nil, err
+		}
+		ends = append(ends, len(l.tasks))
+	}
+	if err := l.readBodies(); err != nil {
+		return nil, err
+	}
+	lines, from := make([][]InLine, 0, len(ends)), 0
+	for _, end := range ends {
+		// A line that was cut to nothing must not pass for an empty one.
+		if from >= l.done && l.budget <= 0 {
+			break
+		}
+		lines, from = append(lines, l.tasks[from:min(end, l.done)]), end
+	}
+	return lines, nil
+}
+
+// lineReader first finds many tasks, and then reads their bodies. The store is faster if it can stay in one space.
+type lineReader struct {
+	v           View
+	uid         uint64
+	budget      int
+	tasks       []InLine
+	done        int    // tasks that are complete, and deducted from the budget
+	largest     int    // the size of the largest of them
+	bounds, key []byte // scratch
+}
+
+func (l *lineReader) scan(r LineRead) error {
+	from := appendLineKey(l.bounds[:0], l.uid, r.Key, Position{Priority: r.Lane, Pass: r.Low})
+	l.bounds = appendLineKey(from, l.uid, r.Key, Position{Priority: r.Lane + 1})
 	var bad error
-	err = v.Scan(SpaceLines, from, to, false, func(key, value []byte) bool {
+	err := l.v.Scan(SpaceLines, from, l.bounds[len(from):], false, func(key, value []byte) bool {
 		t := InLine{StoredTask: StoredTask{Seq: LastSeq(key)}}
 		if head := r.Head; head != 0 {
 			r.Head = 0
@@ -88,34 +122,49 @@ func (r LineRead) Read(v View, uid uint64, budget *int) (tasks []InLine, err err
 		}
 		if _, p, ok := parseLineKey(key); ok && len(value) > len(t.ID) {
 			t.Held = Held{Reasons: HeldByKey, Place: Location{Priority: p.Priority, Pass: p.Pass}}
+		} else if bad = l.readState(&t); bad != nil {
+			return false
 		}
-		if bad = t.read(v, uid); t.Body != nil {
+		waits := t.Held.Reasons == HeldByKey
+		if waits {
 			r.Tasks--
 		}
-		tasks = append(tasks, t)
-		*budget -= inLineSize + len(t.Body)
-		return bad == nil && r.Tasks > 0 && *budget > 0 && (t.Body != nil || t.Dead && r.SkipDead)
+		// Finding more tasks than the budget is likely to cover would be a waste.
+		if l.tasks = append(l.tasks, t); l.done == 0 || len(l.tasks)-l.done > l.budget/l.largest {
+			bad = l.readBodies()
+		}
+		return bad == nil && r.Tasks > 0 && l.budget > 0 && (waits || t.Dead && r.SkipDead)
 	})
-	return tasks, cmp.Or(err, bad)
+	return cmp.Or(err, bad)
 }
 
-func (t *InLine) read(v View, uid uint64) error {
-	if t.Held.Reasons == 0 {
-		key := appendSeqKey(make([]byte, 0, 16), uid, t.Seq)
-		row, held, err := v.Get(SpaceHeld, key)
-		if err != nil {
-			return err
-		}
-		if !held {
-			_, t.Dead, err = v.Get(SpaceDead, key)
-			return err
-		}
-		if err := t.Held.decode(row); err != nil || t.Held.Reasons != HeldByKey {
-			return err
-		}
+func (l *lineReader) readState(t *InLine) error {
+	l.key = appendSeqKey(l.key[:0], l.uid, t.Seq)
+	row, held, err := l.v.Get(SpaceHeld, l.key)
+	if err != nil {
+		return err
 	}
-	t.State, t.Loc, t.ErrorSize = StoredHeld, deferred, len(t.Held.LastError)
-	body, err := t.readBody(v, uid)
-	t.Body = bytes.Clone(body)
+	if held {
+		return t.Held.decode(row)
+	}
+	_, t.Dead, err = l.v.Get(SpaceDead, l.key)
 	return err
+}
+
+// readBodies completes the tasks that were found, as far as the budget goes.
+func (l *lineReader) readBodies() error {
+	for ; l.done < len(l.tasks) && l.budget > 0; l.done++ {
+		t := &l.tasks[l.done]
+		if t.Held.Reasons == HeldByKey {
+			t.State, t.Loc, t.ErrorSize = StoredHeld, deferred, len(t.Held.LastError)
+			body, err := t.readBody(l.v, l.uid)
+			if err != nil {
+				return err
+			}
+			t.Body = bytes.Clone(body)
+		}
+		size := inLineSize + len(t.Body)
+		l.budget, l.largest = l.budget-size, max(l.largest, size)
+	}
+	return nil
 }

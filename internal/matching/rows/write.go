@@ -3,6 +3,8 @@ package rows
 import (
 	"bytes"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
@@ -45,35 +47,54 @@ type Writer interface {
 	DeleteRange(space keyspace.Space, from, to []byte) error
 }
 
-// Apply carries out the operations in order and consumes w.Ops. It runs on every member of the replica set, so its
+// Apply carries out the operations, those of each space in order. It runs on every member of the replica set, so its
 // effect may depend only on the arguments and the rows. After an error, the caller must discard the transaction.
 func (w *Write) Apply(to Writer) error {
-	all := w.Ops
-	for len(w.Ops) > 0 {
-		// A move may need a row that an earlier operation of this batch has put.
-		before := len(all) - len(w.Ops)
-		kind, space, key, value, err := w.Next()
+	// A batch alternates between spaces, task by task. The store inserts a row much faster right behind the previous
+	// one, so stretches of operations are sorted by space. Each element has a space, and below it an offset.
+	stretch := make([]uint64, 0, 512)
+	for rest := (Write{Ops: w.Ops}); len(rest.Ops) > 0; {
+		at := len(w.Ops) - len(rest.Ops)
+		kind, space, _, _, err := rest.Next()
 		if err != nil {
 			return err
 		}
-		switch kind {
-		case OpPut:
-			err = to.Put(space, key, value)
-		case opDelete:
-			err = to.Delete(space, key)
-		case OpDeleteRange:
-			err = to.DeleteRange(space, key, value)
-		case opMove:
-			err = moveRow(to, all[:before], space, key, value)
-		default:
-			// A newer program would have announced a new kind of operation by a new version of the arguments.
-			err = Corrupt("operation")
+		order := uint64(space)
+		if kind == opMove {
+			order = math.MaxUint32 // It changes two spaces, so it ends the stretch and stays last.
 		}
-		if err != nil {
-			return err
+		stretch = append(stretch, order<<32|uint64(at))
+		if kind != opMove && len(stretch) < cap(stretch) && len(rest.Ops) > 0 {
+			continue
 		}
+		slices.Sort(stretch)
+		for _, op := range stretch {
+			if err := w.applyAt(to, uint32(op)); err != nil {
+				return err
+			}
+		}
+		stretch = stretch[:0]
 	}
 	return nil
+}
+
+// applyAt carries out the operation at an offset of w.Ops.
+func (w *Write) applyAt(to Writer, at uint32) error {
+	op := Write{Ops: w.Ops[at:]}
+	kind, space, key, value, _ := op.Next() // Apply has read it before
+	switch kind {
+	case OpPut:
+		return to.Put(space, key, value)
+	case opDelete:
+		return to.Delete(space, key)
+	case OpDeleteRange:
+		return to.DeleteRange(space, key, value)
+	case opMove:
+		// It may need a row that an earlier operation of this batch has put.
+		return moveRow(to, w.Ops[:at], space, key, value)
+	}
+	// A newer program would have announced a new kind of operation by a new version of the arguments.
+	return Corrupt("operation")
 }
 
 // moveRow gives a row another space and key. before are the operations of the same batch that precede the move.
