@@ -52,11 +52,14 @@ func (c *Partition) delaysDueAt() int64 {
 
 // alarmOutdated reports whether the alarm should be set to a time now.
 func (c *Partition) alarmOutdated(at int64) bool {
+	// An earlier time cannot wait, because a crash would leave the partition unloaded past it. A later one only saves a
+	// load, which is not worth a row in every batch.
 	return at < c.alarm.at && c.alarm.at > atOnce || at > c.alarm.at && c.now-c.alarm.written >= postponeEvery
 }
 
 // noteAlarm adds the alarm to a batch if it has changed.
 func (c *Partition) noteAlarm(b *Batch) {
+	// A stored time of 0 would be loaded as no alarm at all.
 	if at := max(c.dueAt(), atOnce); c.alarmOutdated(at) {
 		c.alarm = alarm{at, c.now}
 		b.SetAlarm(c.m.UID, rows.Alarm{At: at, Partition: c.id})
@@ -72,6 +75,7 @@ func (c *Partition) tickAlarm() {
 
 // alarmWake returns the time until something is due, in nanoseconds, or rows.Never.
 func (c *Partition) alarmWake() int64 {
+	// Whatever is overdue is waiting for an event. Waking for it would make the runner spin.
 	if at := c.dueAt(); at > c.wall && at != rows.Never {
 		return min(at-c.wall, int64(maxSleep))
 	}
@@ -82,6 +86,7 @@ func (c *Partition) alarmWake() int64 {
 func (c *Partition) DueAt() int64 {
 	switch {
 	case c.dropped && !c.sending(""):
+		// Its rows are about to be deleted, and only its outbox still matters to anybody else.
 		return rows.Never
 	case c.failure != nil:
 		// What memory takes for done may not be.

@@ -32,6 +32,7 @@ func (c *Partition) setBounds(b Bounds) {
 // overtakes it.
 func (c *Partition) refuses(a *Add, it *AddItem) bool {
 	limit := c.bounds.RefuseAt
+	// A task that comes back dead adds nothing to the length, and has nowhere else to go.
 	if !a.Refused && (limit == 0 || c.m.Counts.Waiting() < limit-a.Reserved) || it.arrivesDead() {
 		return false
 	}
@@ -55,6 +56,7 @@ func (c *Partition) checkBounds() {
 	if b.Bounds == (Bounds{}) {
 		return
 	}
+	// The limits apply to the whole queue, so any growth may exceed them, however few tasks this partition has.
 	if b.DropAbove > 0 && now.Waiting() > b.seen.Waiting() {
 		c.needErrand(Errand{Kind: TrimWaiting}, 0)
 	}
@@ -62,6 +64,8 @@ func (c *Partition) checkBounds() {
 		c.needErrand(Errand{Kind: TrimDead}, 0)
 	}
 	if c.deadDueAt() <= c.early() {
+		// The errand reports the oldest task that it leaves. Until then, the old time would call for another scan in
+		// every turn.
 		b.oldestDeath = rows.Never
 		c.needErrand(Errand{Kind: ExpireDead}, 0)
 	}
@@ -76,6 +80,7 @@ func (c *Partition) noteDeath(at int64) { c.bounds.oldestDeath = min(c.bounds.ol
 // deadDueAt returns when a dead task may be too old, or rows.Never.
 func (c *Partition) deadDueAt() int64 {
 	b := &c.bounds
+	// The last condition keeps the sum from overflowing.
 	if b.DeadAge == 0 || c.m.Counts.Dead == 0 || b.oldestDeath > rows.Never-int64(b.DeadAge) {
 		return rows.Never
 	}
@@ -102,6 +107,7 @@ func (c *Partition) trim(r *Trim) {
 			break
 		}
 		if !t.Changed {
+			// To its dependents and to anyone who asks for it, a dropped task is the same as a cancelled one.
 			c.endStored(t, rows.EndingCancelled)
 			c.stats.count(c.now, what, 1)
 			r.Removed++

@@ -38,8 +38,10 @@ func (c *Partition) setConcurrency(limit *int32) {
 	case limit == nil:
 		c.slots = nil
 	case c.id.Sticky != "":
+		// A sticky queue is not one of the partitions that the root collects from.
 		c.slots = slots.Alone(int(*limit))
 	case c.slots == nil || c.slots.Limit() != int(*limit):
+		// Slots that were granted under the old limit could exceed the new one, so only the leases carry over.
 		c.slots = slots.NewHolder(int(*limit), int(c.m.Counts.Leased))
 	}
 }
@@ -66,6 +68,7 @@ func (c *Partition) slotLoad() slots.Load {
 	if p := c.fwd.forwarded; p != nil {
 		l.Polled = p.Max
 	}
+	// This runs in every turn, so it stops early rather than count thousands of idle polls.
 	for p := c.pollers.first; p != nil && l.Polled < l.Ready; p = p.next {
 		l.Polled += p.Max
 	}
@@ -98,11 +101,14 @@ func (c *Partition) collectSlots(r *CollectSlots) {
 		c.answerNow(r, errNoConcurrency)
 		return
 	}
+	// The ticket is random so that a grant for an earlier owner cannot match it; 0 means that there is none.
 	r.Report = c.slots.Collect(c.slotLoad(), max(c.rng.Uint64(), 1))
+	// If the end of a lease were lost in a crash, the lease would return after its slot had gone to another partition.
 	c.answerOnceDurable(r)
 }
 
 func (c *Partition) grantSlots(r *GrantSlots) {
 	r.Accepted = c.slots != nil && c.slots.Take(r.Grant)
+	// There is no write to wait for, because free slots are never stored.
 	c.answerNow(r, nil)
 }

@@ -146,6 +146,7 @@ func (t *cronTable) noticeReset(now int64) {
 	}
 	t.planned = 0
 	for _, e := range t.byDue {
+		// This changes a copy, because other goroutines may be reading the schedule.
 		if s := *e.Cron; s.PlannedAhead(now) {
 			s.Due, e.Cron = now, &s
 		} else {
@@ -170,6 +171,7 @@ func (c *Partition) editCron(r *EditCron) {
 		if r.New != r.Old {
 			c.replaceCron(c.open(), r.Old, r.New)
 		}
+		// Even an edit that changes nothing waits: it may repeat one whose write is still in flight.
 		c.answerOnceDurable(r)
 	}
 }

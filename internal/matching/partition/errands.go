@@ -39,6 +39,7 @@ type errands struct {
 
 func (c *Partition) loadDuties(d rows.Duties) {
 	c.alarm.at = cmp.Or(d.Alarm, rows.Never)
+	// How far the last owner got is not stored, so each errand starts from the first row.
 	for _, l := range d.Lanes {
 		c.needErrand(Errand{SendMessages, l.OutboxLane}, 0)
 	}
@@ -49,6 +50,7 @@ func (c *Partition) loadDuties(d rows.Duties) {
 
 // needErrand notes a new row for an errand, and reports whether that begins the errand.
 func (c *Partition) needErrand(e Errand, seq uint64) bool {
+	// Two goroutines would act on the same rows. The one that is running learns of this row when it checks in.
 	if low, ok := c.errands.running[e]; ok {
 		c.errands.running[e] = min(low, seq)
 		return false
@@ -62,6 +64,7 @@ func (c *Partition) needErrand(e Errand, seq uint64) bool {
 }
 
 func (c *Partition) errandsDueAt() int64 {
+	// This keeps the partition in memory, and makes the next owner continue at once after a crash.
 	if len(c.errands.running) > 0 {
 		return atOnce
 	}
@@ -83,9 +86,12 @@ type CheckIn struct {
 func (c *Partition) checkIn(r *CheckIn) {
 	b := c.open()
 	r.From, c.errands.running[r.Errand] = c.errands.running[r.Errand], NoNews
+	// Only the partition can end an errand. A row may have been added after the read that found none, and nothing else
+	// would pick it up.
 	if r.Ended = r.Idle && r.From == NoNews; r.Ended {
 		delete(c.errands.running, r.Errand)
 		if r.Errand.Kind == SendMessages {
+			// The row of a lane is what makes a new owner start sending, so it lasts exactly as long as the errand.
 			b.DeleteLane(c.m.UID, r.Errand.Lane)
 		}
 	}

@@ -28,6 +28,7 @@ func (c *Partition) beginRun(p *Poll, seq uint64, ties *rows.Ties) {
 		return
 	}
 	if n := min(int(p.MaxPerKey)-1, p.room(), c.keys.Followers(k)); n > 0 {
+		// Otherwise the heads of other groups would fill the poll before the read returns.
 		p.reserved += int32(n)
 		c.lines.runs = append(c.lines.runs, groupRun{p, k, c.leases.bySeq[seq], n, c.batches})
 	}
@@ -40,11 +41,13 @@ func (c *Partition) finishRun(r groupRun, line []rows.InLine) {
 	c.lines.pollBytes -= granted
 	// If the lease of the head has ended already, the group may have gone on to another poll.
 	if c.leases.bySeq[r.head.seq] == r.head && !c.queue.Paused && !c.closing {
+		// An outdated read is not repeated. A short run is valid, and the lease of the head is already running.
 		c.advanceLine(r.key, line, func(t *rows.InLine) bool {
 			room -= len(t.Body)
 			return room >= 0 && c.keys.Followers(r.key) > 0 && c.leaseFollower(p, t)
 		})
 	}
+	// A poll can have runs of several groups, and is answered with the last of them.
 	if p.reserved -= int32(r.tasks); p.reserved == 0 {
 		c.answerServed(p)
 	} else {
@@ -63,9 +66,13 @@ func (p *Poll) grantedBytes() (n int) {
 func (c *Partition) leaseFollower(p *Poll, f *rows.InLine) bool {
 	t := &task{seq: f.Seq, loc: f.Loc, readyAt: f.AddedAt, dueAt: f.Held.At, attempt: f.Held.Attempt, lastError: f.Held.LastError, body: f.Body}
 	b := c.open()
+	// A task that has expired or has no attempts left ends the run, because skipping it would need a second way to end
+	// tasks. charge comes last, since its tokens cannot be returned.
 	if !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.charge(t) {
 		return false
 	}
+	// The end of every lease frees a slot. Taking one for each task keeps the group closed until the whole run has
+	// ended.
 	c.takeKeySlot(f.Ties)
 	c.leaveState(b, &f.StoredTask)
 	c.lease(b, t, f.Ties, p)
@@ -88,9 +95,11 @@ func (q *readyQueue) charge(t *task) bool {
 		}
 		q.limit.use()
 	}
+	// The key's token is taken only now, so that it is not lost when the queue's limit refuses the task.
 	if k.bucket != nil {
 		k.bucket.take()
 	}
+	// Without this, a fairness key would get a whole run for the price of one turn.
 	k.served = max(k.served, q.lanes[priority].base) + uint64(t.inc)
 	q.refresh(k)
 	return true

@@ -31,6 +31,7 @@ func (c *Partition) mustKey(name string) *keygate.Key {
 
 func (c *Partition) loadKeys(from *rows.Loaded) {
 	c.keys.Load(from.Keys)
+	// Counting leases here saves writing the key's row with every poll.
 	for i := range from.Leases {
 		c.countLease(from.Leases[i].Ties)
 	}
@@ -44,10 +45,12 @@ func (c *Partition) tooManyKeys(a *Add) (refuse bool) {
 	}
 	for i := range a.Items {
 		it := &a.Items[i]
+		// Part of the call may be stored already, so it is too late to refuse it.
 		if it.Tried {
 			return false
 		}
 		key := rows.BodyKey(it.Body)
+		// More tasks for a known key are accepted, because the limit protects memory and they add no key to it.
 		refuse = refuse || it.Result == NeedsLookup && len(key) > 0 && c.keys.Get(string(key)) == nil
 	}
 	return refuse
@@ -56,6 +59,7 @@ func (c *Partition) tooManyKeys(a *Add) (refuse bool) {
 // joinKey counts a new task for its key, and completes its ties. If the task could start now, it gets a slot or is
 // blocked.
 func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bool) (blocked bool) {
+	// A group has a single lane, so that priority cannot reorder it.
 	if it.Ties.Lane = priority; c.queue.Ordered {
 		it.Ties.Lane = rows.GroupLane
 	}
@@ -65,12 +69,15 @@ func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bo
 		epoch--
 	}
 	k := c.keys.Add(it.Ties, it.Seq, epoch)
+	// The caller has encoded the body, off the partition's goroutine, before the number was known.
 	rows.NumberBody(it.Body, it.Ties)
+	// Even a task that cannot start yet takes its place now, or later ones would overtake it.
 	c.joinGroup(b, taskRef{it.Seq, it.ID, it.Ties})
 	if couldStart && c.keys.MayPass(k, it.Ties.Lane) {
 		c.takeKeySlot(it.Ties)
 		return false
 	}
+	// A delayed or dependent task is not blocked yet. It meets its key when it comes due; see passesKey.
 	return couldStart
 }
 
@@ -88,12 +95,14 @@ func (c *Partition) putInLine(b *Batch, k *keygate.Key, t taskRef, place rows.Lo
 
 func (c *Partition) leaveGroup(b *Batch, k *keygate.Key, seq uint64) {
 	b.DeleteFromLine(c.m.UID, k.Name, rows.GroupPlace(seq).Position(seq))
+	// A delayed or dead head blocks its group without having a slot, so freeing slots is not enough to wake the key.
 	c.keys.Wake(k, b.number)
 }
 
 // leaveKey takes a task that has ended out of the accounts.
 func (c *Partition) leaveKey(b *Batch, t taskRef) {
 	if k := c.keyOf(t.ties); k != nil {
+		// Outside of groups, a task is in line only while it is held, and leaveKeyState has taken it out.
 		if c.keys.Change(k).Tasks--; k.Ordered() {
 			c.leaveGroup(b, k, t.seq)
 		}
@@ -114,6 +123,7 @@ func (c *Partition) freeKeySlot(b *Batch, ties *rows.Ties) {
 	if k := c.keyOf(ties); k != nil {
 		c.keys.Change(k).Lane(ties.Lane).Admitted--
 		c.keys.Wake(k, b.number)
+		// The next read is likely to find a task, so it is worth waiting for; see linesMoving.
 		c.lines.inVain = 0
 	}
 }
@@ -143,15 +153,18 @@ func (c *Partition) regainKeySlot(ties *rows.Ties) bool {
 
 // leaveKeyState is the key's part of leaveState.
 func (c *Partition) leaveKeyState(b *Batch, t *rows.StoredTask) {
+	// Leased tasks are missing here because endKeyLease frees their slots, however the lease ends.
 	switch k := c.keyOf(t.Ties); {
 	case k == nil:
 	case t.State == rows.StoredFresh, t.State == rows.StoredScheduled && t.Admitted:
 		c.freeKeySlot(b, t.Ties)
 	case t.State == rows.StoredHeld && t.Held.Reasons == rows.HeldByKey:
 		c.keys.Change(k).Lane(t.Ties.Lane).Waiting--
+		// In a group, the task keeps its place through all of its states.
 		if !k.Ordered() {
 			b.DeleteFromLine(c.m.UID, k.Name, t.Held.Place.Position(t.Seq))
 		}
+		// While it waited, the task kept those of lower priorities from getting a slot.
 		c.keys.Wake(k, b.number)
 	}
 }
@@ -171,6 +184,7 @@ func (c *Partition) holdForKey(b *Batch, t *task, ref taskRef) {
 	}
 	c.hold(b, t.seq, &rows.Held{Reasons: rows.HeldByKey, At: t.dueAt, Attempt: t.attempt, LastError: t.lastError, Place: place})
 	c.keys.Change(k).Lane(lane).Waiting++
+	// A slot may be free already: in a group, only a read of the line can tell whether this task is the head.
 	c.keys.Wake(k, b.number)
 	c.stats.count(c.now, StatHeldByKey, 1)
 }
@@ -186,9 +200,11 @@ func (c *Partition) passesKey(t *task) bool {
 		c.holdForKey(b, t, ref)
 		return false
 	}
+	// A lookup that has read the old row would remove the task without freeing its slot.
 	c.touch(t.seq)
 	c.takeKeySlot(ref.ties)
 	t.outside = false
+	// The key's row now counts this slot. Without the mark, the next owner would make the task take a second one.
 	b.PutSchedule(c.m.UID, t.dueAt, t.seq, &rows.Scheduled{Admitted: true, Attempt: t.attempt, Loc: t.loc, LastError: t.lastError})
 	return true
 }
@@ -201,6 +217,8 @@ func (c *Partition) sentBack(b *Batch, t *task, ties *rows.Ties) bool {
 	c.ready.pop(t, false)
 	c.leaveReady(b, t)
 	if !t.loc.Deferred {
+		// Every body in the backlog counts as a ready task, so this one has to leave, and reads under way must not
+		// bring it back.
 		c.hideFresh(t.seq, b)
 		c.rewriteBody(b, t.seq, t.body, t.loc, rows.Location{Deferred: true})
 	}

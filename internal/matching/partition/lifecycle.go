@@ -49,6 +49,7 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.noteDeath(row.DeadAt)
 	c.moveClaim(b, t, rows.ClaimDead, 0)
+	// With SkipDead, this may be what unblocks the group.
 	c.wakeKey(b, t.ties)
 	c.noteFate(b, t, rows.FateDead)
 	c.deadLetter(t.seq)
@@ -58,6 +59,7 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64) {
 	c.moveClaim(b, t, rows.ClaimLive, addedAt)
 	c.joinGroup(b, t)
+	// Its parents may all have ended while it was dead, and then no further note would release it.
 	c.noteFate(b, t, rows.FateRedriven)
 }
 
@@ -142,5 +144,6 @@ func (c *Partition) unhold(b *Batch, t *rows.StoredTask, reason rows.HoldReasons
 	}
 	// The time for which it was held does not count towards the age of the backlog.
 	at := max(h.At, c.scheduleNow(c.scheduleOf(h.At)))
+	// Even a task that is due goes through the schedule, which reads its body and takes it to its key.
 	c.schedule(b, t.Seq, at, rows.Scheduled{Attempt: h.Attempt, LastError: h.LastError})
 }

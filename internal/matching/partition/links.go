@@ -77,6 +77,7 @@ func (it *AddItem) awaitsLinks(isNew bool) bool {
 // admitLinked decides the first state of an item from its links, and reports whether it may be added.
 func (c *Partition) admitLinked(it *AddItem) bool {
 	l := it.Linking.Links
+	// A member stores a watch in its own partition, where no note has checked the limit.
 	if l.Refusal == nil && l.Batch != nil && c.crowded() {
 		l.Refusal = &depend.Reply{Verdict: depend.Crowded, Task: l.Self.Address}
 	}
@@ -140,9 +141,11 @@ func (c *Partition) link(l *Link) {
 	}
 	for _, e := range l.Plan {
 		t := &e.Task
+		// The receipts are skipped with the effect, so its notes are sent again.
 		if t.Changed = c.changedSince(l.Look, t.Seq); t.Changed {
 			continue
 		}
+		// A plan may span batches, but each effect must be durable together with its notes and receipts.
 		b := c.open()
 		for _, change := range e.Changes {
 			b.Change(change)

@@ -14,6 +14,7 @@ func (c *Partition) post(b *Batch, to rows.OutboxLane, m *rows.Message) {
 
 func (c *Partition) putMessage(b *Batch, to rows.OutboxLane, m *rows.Message) {
 	b.PutMessage(c.m.UID, to, m)
+	// A lane that is in use has its row already, perhaps with a ticket that must not be overwritten.
 	if c.needErrand(Errand{SendMessages, to}, m.Number) {
 		b.PutLane(c.m.UID, to, 0)
 	}
@@ -53,6 +54,7 @@ type Diverted struct {
 }
 
 func (c *Partition) updateLane(u *UpdateLane) {
+	// If the ticket went in an earlier write than its messages, a crash in between would deliver them twice.
 	b := c.open()
 	b.PutLane(c.m.UID, u.Lane, u.Ticket)
 	for _, number := range u.Done {

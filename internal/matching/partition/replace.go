@@ -17,6 +17,7 @@ type replacedBody struct {
 func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	var newer rows.Body
 	if err := newer.Decode(it.Body); err != nil {
+		// This process has just encoded it, so the cause is a bug and not the user's input.
 		panic("matching: the body of an add cannot be read in " + c.id.String())
 	}
 	// The kind goes with the payload, which another handler might not understand.
@@ -37,9 +38,11 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 		c.unique.replaced = map[uint64]replacedBody{}
 	}
 	c.unique.replaced[t.Seq] = replacedBody{body, b.number}
+	// A lookup that has seen the old body would subtract the wrong size, or move the old payload to another queue.
 	c.touchLookups(t.Seq)
 
 	if rule := it.rule(); rule.Mode == unique.Debounce {
+		// The quiet time never makes a task start before its own run_at.
 		c.debounce(b, t, max(rule.Start(t.AddedAt, c.wall), t.Body.RunAt, c.wall))
 	}
 	// t describes the task as it is now, so further adds of this round can build on it.
@@ -64,6 +67,7 @@ func (q *readyQueue) replaceBody(stored *rows.StoredTask, body []byte) {
 	}
 	if t != nil {
 		*bytes += len(body) - len(t.body)
+		// The old bytes are not overwritten, because a batch may still refer to them.
 		t.body = body
 	}
 }
@@ -78,6 +82,8 @@ func (c *Partition) currentBody(seq uint64, read []byte) []byte {
 
 // trimReplaced forgets the bodies that are durable, unless a read that began earlier may still bring their tasks.
 func (c *Partition) trimReplaced() {
+	// Bodies come from three kinds of reads: of the backlog, of lines, and of due tasks. Only the last kind names its
+	// tasks in advance.
 	if len(c.unique.replaced) > 0 && !c.win.reading {
 		seen := c.durable
 		if c.lines.reading > 0 {

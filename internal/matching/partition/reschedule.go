@@ -16,6 +16,7 @@ func (c *Partition) changeStart(r *Reschedule) {
 	t := &r.Task.StoredTask
 	t.Changed = c.changedSince(r.Look, t.Seq)
 	c.endLookup()
+	// The key is the last gate, so the time of a task that waits for it has come.
 	due := t.State == rows.StoredFresh || t.Held.Reasons == rows.HeldByKey ||
 		t.State == rows.StoredScheduled && t.At <= c.scheduleNow(c.scheduleOf(t.At))
 	// Asking for a task to run now must not cost it its place.
@@ -40,6 +41,7 @@ func (c *Partition) startAt(b *Batch, t *rows.StoredTask, at int64, row rows.Sch
 		c.hold(b, t.Seq, &t.Held)
 		return
 	}
+	// leaveState has freed its slot, so that a postponed task does not use up its key's limit.
 	t.State, t.At, t.Held, t.Admitted = rows.StoredScheduled, at, rows.Held{}, false
 	c.schedule(b, t.Seq, at, row)
 }

@@ -133,6 +133,7 @@ func (c *Partition) handle(ev any) {
 	case *BeginLookup:
 		c.beginLookup(ev)
 	case *Barrier:
+		// Barriers can overtake each other, and a placement that was confirmed must stay confirmed.
 		c.placement = max(c.placement, ev.Placement)
 		c.answerOnceDurable(ev)
 	case *Remove:

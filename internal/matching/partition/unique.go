@@ -29,10 +29,12 @@ func (c *Partition) merge(it *AddItem) (merged, sure bool) {
 	if rule.Mode != unique.KeepFirst {
 		t := c.waitingTask(claim)
 		if t == nil {
+			// The task has changed since it was read, so its body may no longer be where the round would write it.
 			return false, false
 		}
 		c.replace(b, t, it)
 	}
+	// A merge is the effect of its message too. Without a receipt, the source would send it again.
 	c.received(b, it.receipt())
 	it.Result, it.Into, it.Tried = Merged, &into, true
 	c.rememberMerged(b, it)
@@ -43,6 +45,7 @@ func (c *Partition) merge(it *AddItem) (merged, sure bool) {
 // rememberMerged keeps the id of a merged add like that of a task that has ended. Otherwise a repetition could put back
 // an older payload, or become a task of its own once the original is gone.
 func (c *Partition) rememberMerged(b *Batch, it *AddItem) {
+	// The sweep of old ids compares sequence numbers, so the row needs one of its own.
 	row := rows.IDRow{Seq: c.m.NextSeq, AddedAt: c.stamp(it), Ending: rows.EndingMerged, Into: it.Into.ID, Sequence: it.Into.Sequence}
 	c.m.NextSeq++
 	b.PutID(c.m.UID, it.ID, &row)
@@ -66,6 +69,7 @@ func (c *Partition) addUnique(it *AddItem) {
 	c.addOne(it)
 	// The next item may have the same value, and then needs to know which state the task has got.
 	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:]}
+	// The mark is stored so that later owners, too, look for a successor when a task ends.
 	if again && !u.lapses.RunAgain {
 		u.lapses.RunAgain = true
 		c.putLapse(b, rows.RunAgainMark)
@@ -100,9 +104,12 @@ func (c *Partition) claimValue(b *Batch, t taskRef, it *AddItem) {
 		return
 	}
 	claim := claimOf(t, rows.ClaimLive)
+	// With these times in the claim, keep-first adds are decided without reading the task.
 	claim.AddedAt, claim.Until = it.AddedAt, rows.BodyExpiresAt(it.Body)
 	c.putClaim(b, claim)
 	if window := it.rule().Window; window > 0 {
+		// The window outlasts the task, so it has a row of its own. Like a lease, it is a duration, and runs on the
+		// partition's clock.
 		claim.Kind, claim.Until = rows.ClaimWindow, c.time()+int64(window)
 		c.putClaim(b, claim)
 		c.putLapse(b, claim.WindowLapse())
@@ -124,6 +131,7 @@ func (c *Partition) moveClaim(b *Batch, t taskRef, to rows.ClaimKind, addedAt in
 	if t.ties.GetUnique() != "" {
 		c.releaseValue(b, t, false)
 		claim := claimOf(t, to)
+		// It counts as started even if it never ran, so that no add replaces the payload that someone chose to redrive.
 		claim.Started, claim.AddedAt = true, addedAt
 		c.putClaim(b, claim)
 	}
@@ -134,9 +142,11 @@ func (c *Partition) releaseValue(b *Batch, t taskRef, completed bool) {
 	if t.ties.GetUnique() == "" {
 		return
 	}
+	// Deleting a row that does not exist is cheaper than finding out which ones do.
 	live := claimOf(t, rows.ClaimLive)
 	c.deleteClaim(b, live)
 	c.deleteClaim(b, claimOf(t, rows.ClaimDead))
+	// The work was not done, so the next add must not be dropped as a duplicate of it.
 	if !completed {
 		c.deleteClaim(b, claimOf(t, rows.ClaimWindow))
 	}
@@ -159,12 +169,14 @@ func (c *Partition) finishLapse(l rows.Lapse) {
 	}
 	claims := c.unique.round.values[l.Name].claims
 	for _, claim := range claims {
+		// If another predecessor is still running, its end brings another lapse.
 		if !claim.Waiting() || claims.StartedBefore(claim.Seq) {
 			continue
 		}
 		if t := c.waitingTask(&claim); t != nil {
 			c.unhold(b, &t.StoredTask, rows.HeldByRunAgain)
 		} else {
+			// The successor has changed since the read, so the next round tries again.
 			c.putLapse(b, l)
 		}
 	}

@@ -100,9 +100,12 @@ func (c *Partition) waitsForValues(ev any) bool {
 			if it.Ties == nil && it.Result == NeedsLookup {
 				it.Ties = rows.BodyTies(it.Body)
 			}
+			// The whole add waits, so that its other tasks cannot overtake this one within their key.
 			waits = waits || it.needsValue()
 		}
 	case *Barrier:
+		// Its caller is about to conclude from the rows that a key or an id is not here, and a parked add could prove
+		// that wrong.
 		waits = len(u.parked) > 0
 	}
 	if waits {
@@ -117,6 +120,7 @@ func (c *Partition) lapsesDue() bool { return c.unique.lapses.Next <= c.time() &
 // lapsesDueAt returns the time of the first lapse by the wall clock, or rows.Never.
 func (c *Partition) lapsesDueAt() int64 {
 	at := c.unique.lapses.Next
+	// The lapses of a round are still stored, and the alarm has to cover them in case the round never ends.
 	if r := c.unique.round; r != nil {
 		at = min(at, r.lapsesFrom)
 	}
@@ -165,6 +169,7 @@ func (c *Partition) readForRound(r *uniqueRound) {
 			if it := &a.Items[i]; it.needsValue() {
 				name := it.Ties.UniqueName()
 				tasks, seen := withTasks[name]
+				// KeepFirst changes no task, so the claims are all that it needs.
 				if withTasks[name] = tasks || it.rule().Mode != unique.KeepFirst; !seen {
 					names = append(names, name)
 				}
@@ -184,6 +189,7 @@ func (c *Partition) readForRound(r *uniqueRound) {
 
 func viewValues(v rows.View, uid uint64, r readValues) (out foundValues, err error) {
 	out = noValues()
+	// The view may run again with the same request.
 	names := maps.Clone(r.names)
 	if r.lapsesFrom <= r.now {
 		if out.lapses, out.nextLapse, err = rows.DueLapses(v, uid, r.lapsesFrom, r.now, roundValues); err != nil {
@@ -191,6 +197,7 @@ func viewValues(v rows.View, uid uint64, r readValues) (out foundValues, err err
 		}
 	}
 	for _, l := range out.lapses {
+		// Releasing a successor needs its state, while a window can be deleted unread.
 		if l.Kind == rows.ClaimLive {
 			names[l.Name] = true
 		}
@@ -206,6 +213,7 @@ func viewValues(v rows.View, uid uint64, r readValues) (out foundValues, err err
 				continue
 			}
 			f, ok, err := rows.FindTask(v, uid, claim.Task.ID)
+			// A task and its claim change in one batch and are read in one view, so this cannot be a race.
 			if err != nil || !ok || f.Gone || f.Seq != claim.Seq {
 				return out, cmp.Or(err, rows.Corrupt("claim without its task"))
 			}
@@ -236,6 +244,7 @@ func (c *Partition) gotValues(found foundValues) {
 	}
 	for n := 0; len(u.parked) > 0; n++ {
 		ev := u.parked[0]
+		// An add that arrived after the reads began needs the next round. Barriers ahead of it need no values.
 		if _, add := ev.(*Add); add && n >= r.requests {
 			break
 		}
@@ -258,6 +267,7 @@ func (r *uniqueRound) note(change claimChange) {
 	if r == nil || change.Kind == rows.ClaimDead {
 		return
 	}
+	// Until all reads have returned, a result could overwrite the change.
 	if !r.deciding {
 		r.changes = append(r.changes, change)
 	} else if v := r.values[change.Name]; v != nil {
@@ -280,6 +290,7 @@ func (c *Partition) waitingTask(claim *rows.Claim) *waitingTask {
 	if t == nil || c.changedSince(t.look, claim.Seq) {
 		return nil
 	}
+	// The task is not in the store yet, so its rows are read from the batch.
 	if t.added != nil {
 		f, ok, err := rows.FindTask(t.added, c.m.UID, claim.Task.ID)
 		if err != nil || !ok || f.Gone {

@@ -21,6 +21,7 @@ type Alarm struct {
 func (b *Batch) SetAlarm(uid uint64, a Alarm) {
 	var row []byte
 	if a.At != Never {
+		// The row names its partition, because a node that scans for alarms cannot tell that from the uid.
 		row = append(binary.BigEndian.AppendUint64([]byte{FormatV1}, uint64(a.At)), a.Partition.Key()...)
 	}
 	b.Change(Change{SpaceAlarms, binary.BigEndian.AppendUint64(nil, uid), row})
@@ -60,6 +61,7 @@ func ReadDuties(v View, uid uint64) (d Duties, err error) {
 	if d.Lanes, err = Lanes(v, uid); err != nil {
 		return d, err
 	}
+	// One is enough to start the sweep, which reads the rest in pages.
 	receipts, err := Receipts(v, uid, Receipt{}, 1)
 	d.Receipts = len(receipts) > 0
 	return d, err

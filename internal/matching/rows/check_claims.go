@@ -33,6 +33,7 @@ func (c *checker) claimOf(id routing.TaskID) (f Found, claim Claim, ok bool) {
 	if f.State == StoredDead {
 		claim.Kind = ClaimDead
 	} else if !claim.Started {
+		// A time to live applies only until the first delivery.
 		claim.Until = f.Body.ExpiresAt
 	}
 	return f, claim, true
@@ -45,6 +46,7 @@ func (c *checker) claimed(id routing.TaskID) {
 		return
 	}
 	var got Claim
+	// The times are not compared. A dead claim does not keep them, and they lead to no other row.
 	if key := want.key(c.UID); got.decode(key, c.get(SpaceClaims, key)) != nil || got.Task != want.Task || got.Started != want.Started {
 		c.report(fmt.Sprintf("task %v cannot be found by its unique value", id), "rebuild the index")
 		c.set(SpaceClaims, key, want.value())
@@ -52,6 +54,7 @@ func (c *checker) claimed(id routing.TaskID) {
 	if f.Held.Reasons&HeldByRunAgain != 0 {
 		c.needLapse(RunAgainMark, "nothing records that a task waits to run again")
 		if !c.awaited(want.ClaimRef) {
+			// A lapse at time 0 is due at once, so the next owner releases the task in the usual way.
 			c.needLapse(Lapse{0, want.ClaimRef}, fmt.Sprintf("task %v waits to run again after a task that has ended", id))
 		}
 	}
@@ -69,6 +72,7 @@ func (c *checker) awaited(held ClaimRef) (found bool) {
 	}
 	// Such a lapse is due, so it is among the first. If it is missed, a second one does no harm.
 	due, _, err := DueLapses(c, c.UID, 0, RunAgainMark.At, 4096)
+	// A damaged lapse gets a finding of its own, and must not stop the check.
 	if !errors.Is(err, ErrCorrupt) {
 		c.err = cmp.Or(c.err, err)
 	}
@@ -94,11 +98,13 @@ func (c *checker) claim(key, value []byte) {
 		c.seqOf(key, len(key))
 		c.needLapse(got.WindowLapse(), "the window would never be deleted")
 	} else if _, want, ok := c.claimOf(got.Task.ID); !ok || want.ClaimRef != got.ClaimRef {
+		// If the task exists and needs another claim, the check of its body writes that one.
 		c.discard("the unique value leads to no task")
 	}
 }
 
 func (c *checker) lapse(key, value []byte) {
+	// Using the owner's own reader means that a row which passes here cannot keep the partition from loading.
 	if _, next, err := DueLapses(oneRow{key, value}, c.UID, 0, 0, 0); err != nil || next < 0 {
 		c.discard("the row cannot be read")
 	}

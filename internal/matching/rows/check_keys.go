@@ -36,6 +36,7 @@ const EpochShift = 42
 func (c *checker) placeOf(ties *Ties, seq uint64) (p Position, inLine, waiting bool) {
 	var h Held
 	waiting = h.decode(c.get(SpaceHeld, c.seqKey(seq))) == nil && h.Reasons == HeldByKey
+	// The lane tells a group from other keys, so the check needs none of the queue's settings.
 	if ties.Lane == GroupLane {
 		return GroupPlace(seq).Position(seq), true, waiting
 	}
@@ -49,11 +50,13 @@ func (c *checker) keyed(t *Body, loc Location, seq uint64) {
 	// A dead task has lost its place if it was skipped.
 	if inLine && !bytes.HasPrefix(c.get(SpaceLines, key), t.ID[:]) && c.get(SpaceDead, c.seqKey(seq)) == nil {
 		c.report(fmt.Sprintf("task %v is missing from the line of its key", t.ID), "rebuild the index")
+		// Leaving out the mark "untried" is always safe. It only costs a read of the task's state.
 		c.set(SpaceLines, key, bytes.Clone(t.ID[:]))
 	}
 	var s Scheduled
 	_, row := c.scheduled(seq)
 	_, leased := c.lease(seq)
+	// No row lists the slots. A task has one if it is in the backlog, is leased, or was admitted when it came due.
 	c.page.Keys = append(c.page.Keys, KeyFact{Key: []byte(t.Ties.Key), Lane: t.Ties.Lane, Task: true, Waiting: waiting,
 		Admitted: !loc.Deferred || leased || s.Decode(row) == nil && s.Admitted, Epoch: uint32(t.Ties.Sequence >> EpochShift)})
 }
@@ -65,6 +68,8 @@ func (c *checker) line(key, value []byte) {
 		c.discard("the row cannot be read")
 		return
 	}
+	// Most tasks in line are held, and so deferred. The head of a group may be in the backlog, where only its id row
+	// leads.
 	body := c.bodyAt(deferred, p.Seq)
 	if row, ok := c.idRow(routing.TaskID(value)); ok && body == nil {
 		body = c.bodyAt(row.Loc, p.Seq)
@@ -81,6 +86,7 @@ func (c *checker) line(key, value []byte) {
 
 func (c *checker) key(key, value []byte) {
 	if new(KeyRow).decode(value) != nil {
+		// Nothing is lost, because KeyCensus.Correct rebuilds the row from the tasks.
 		c.discard("the row cannot be read")
 		return
 	}
@@ -121,6 +127,7 @@ func (c KeyCensus) Add(facts []KeyFact) {
 			}
 		}
 		if f.Task {
+			// With a lower epoch, new tasks would get sequence numbers below those of existing ones.
 			k.Tasks, k.Epoch = k.Tasks+1, max(k.Epoch, f.Epoch)
 		}
 	}
@@ -128,9 +135,11 @@ func (c KeyCensus) Add(facts []KeyFact) {
 
 // Correct returns what is wrong with the rows of keys, and a change for each finding.
 func (c KeyCensus) Correct(uid uint64) (findings []Finding, changes []Change) {
+	// Sorting makes two checks of the same rows give the same report.
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		k := c[name]
 		change := Change{Space: SpaceKeys, Key: appendKeyKey(nil, uid, name)}
+		// A row without tasks is deleted, or it would tie its key to this partition forever.
 		if k.Tasks > 0 {
 			if change.Value = k.Append(nil); k.agrees() {
 				continue
@@ -146,11 +155,13 @@ func (c KeyCensus) Correct(uid uint64) (findings []Finding, changes []Change) {
 func (k *countedKey) agrees() bool {
 	var stored KeyRow
 	ok := stored.decode(k.stored) == nil && stored.Tasks == k.Tasks
+	// The rows cannot be compared as bytes: their lanes are in no order, and the stored one may have empty lanes.
 	counted := [MaxPriority + 1]Lane{}
 	for l := &k.Lanes; l != nil; l = l.Next {
 		counted[l.Number] = *l
 	}
 	for n, l := range counted {
+		// Any low mark is right for an empty line.
 		if !k.lined[n] {
 			l.Low = math.MaxUint64
 		}

@@ -116,11 +116,13 @@ func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (clai
 	var bad error
 	// The range leaves out dead tasks, of which one value can have any number.
 	from, to := ClaimRef{name, ClaimLive, 0}, ClaimRef{name, ClaimDead, 0}
+	// Going backwards meets the windows first and then the newest tasks, so the limit cuts off only what matters least.
 	err = v.Scan(SpaceClaims, from.key(uid), to.key(uid), true, func(key, value []byte) bool {
 		var c Claim
 		if bad = c.decode(key, value); c.Kind == ClaimLive {
 			limit--
 		}
+		// A closed window keeps its row until its lapse has been handled.
 		if more = limit < 0; !more && (c.Kind == ClaimLive || c.Until > now) {
 			claims = append(claims, c)
 		}
@@ -133,6 +135,7 @@ func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (clai
 // with a value that has no key.
 func HoldsClaims(v View, uid uint64, key, value string) (holds bool, err error) {
 	prefix := appendShort(binary.BigEndian.AppendUint64(nil, uid), key)
+	// Values without a key share this prefix, but each has a home of its own.
 	if key == "" {
 		prefix = appendShort(prefix, value)
 	}
@@ -169,6 +172,7 @@ func (l Lapse) key(uid uint64) []byte { return l.append(appendSeqKey(nil, uid, u
 
 // PutLapse writes a lapse.
 func (b *Batch) PutLapse(uid uint64, l Lapse) {
+	// The key says everything, but a change without a value would be a deletion.
 	b.Change(Change{SpaceLapses, l.key(uid), []byte{FormatV1}})
 }
 
@@ -184,6 +188,7 @@ func DueLapses(v View, uid uint64, from, now int64, limit int) (due []Lapse, nex
 		r := Reader{Rest: key[8:], Bad: !bytes.Equal(value, []byte{FormatV1})}
 		l := Lapse{At: int64(r.U64())}
 		l.read(&r)
+		// The scan reads one row past the limit, so that the caller knows when to come back.
 		if bad = r.end("lapse"); bad != nil || l.At > now || len(due) == limit {
 			next = l.At
 			return false
@@ -201,6 +206,7 @@ type Lapses struct {
 }
 
 func readLapses(v View, uid uint64) (l Lapses, err error) {
+	// With a limit of 0, loading takes the same time however many windows are open.
 	if _, l.Next, err = DueLapses(v, uid, 0, 0, 0); err == nil {
 		_, l.RunAgain, err = v.Get(SpaceLapses, RunAgainMark.key(uid))
 	}

@@ -90,6 +90,7 @@ func (b *Batch) ReplaceCron(uid uint64, old, c *Cron) {
 		b.Change(Change{Space: SpaceFires, Key: key})
 		return
 	}
+	// The spec includes the payload, and most changes are fires, which leave it alone.
 	if old == nil || !bytes.Equal(old.Spec, c.Spec) {
 		b.Change(Change{SpaceCrons, key, append([]byte{FormatV1}, c.Spec...)})
 	}
@@ -108,6 +109,7 @@ func ReadCrons(v View, uid uint64, from string, limit, size int) ([]*Cron, error
 		}
 		all = append(all, &Cron{Name: string(key[8:]), Spec: bytes.Clone(value[1:])})
 		size -= len(value) - 1
+		// The size is checked last, so that a page makes progress even if one spec exceeds it.
 		return len(all) < limit && size > 0
 	})
 	if err = cmp.Or(err, bad); err != nil || len(all) == 0 {
@@ -116,6 +118,7 @@ func ReadCrons(v View, uid uint64, from string, limit, size int) ([]*Cron, error
 	// Both spaces have the same keys. A second scan is much faster than a lookup for each, which may cost a round trip.
 	rest := all
 	err = v.Scan(SpaceFires, cronKey(uid, from), UIDEnd(uid), false, func(key, value []byte) bool {
+		// A state without a spec does no harm, and is left to Check.
 		if string(key[8:]) == rest[0].Name {
 			bad, rest = rest[0].decode(value), rest[1:]
 		}
@@ -129,6 +132,7 @@ func ReadCrons(v View, uid uint64, from string, limit, size int) ([]*Cron, error
 
 // CountCrons returns the number of schedules of a partition.
 func CountCrons(v View, uid uint64) (n int64, err error) {
+	// Of a schedule's two rows, this is the small one.
 	err = v.Scan(SpaceFires, cronKey(uid, ""), UIDEnd(uid), false, func(_, _ []byte) bool { n++; return true })
 	return n, err
 }

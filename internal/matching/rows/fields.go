@@ -39,6 +39,8 @@ func appendFields(b []byte, r Record) []byte {
 		case *routing.TaskID:
 			b = append(b, f[:]...)
 		default:
+			// A nested record shares the version of the outer one. Any other type is a bug in Fields, which no data can
+			// cause.
 			b = appendFields(b, f.(Record))
 		}
 	}
@@ -49,6 +51,7 @@ func appendFields(b []byte, r Record) []byte {
 func Decode(b []byte, into Record) error {
 	r := Reader{Rest: b}
 	version := r.Byte()
+	// Fields have no tags, so leftover bytes are the only sign that the row was written with another list.
 	if r.fields(into); r.Bad || len(r.Rest) > 0 || version != FormatV1 {
 		return Corrupt(fmt.Sprintf("%T", into))
 	}
@@ -114,6 +117,8 @@ func Each[T any, P interface {
 	_, end := to.Key(uid)
 	var bad error
 	err := v.Scan(space, begin, end, false, func(_, value []byte) bool {
+		// The value repeats the fields of the key, so keys need no parser. Each row gets its own record, which fn may
+		// keep.
 		r := P(new(T))
 		bad = Decode(value, r)
 		return bad == nil && fn(r)

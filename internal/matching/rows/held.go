@@ -55,6 +55,7 @@ func waitingHeld(v View, uid, before uint64, limit int, tasks []StoredTask) ([]S
 		if bad = t.Held.decode(value); bad == nil {
 			_, bad = t.readBody(v, uid)
 		}
+		// The error counts towards the partition's bytes, so whoever removes the task has to subtract it.
 		t.ErrorSize = len(t.Held.LastError)
 		tasks = append(tasks, t)
 		return bad == nil && len(tasks) < limit
@@ -68,9 +69,11 @@ func (t *StoredTask) readBody(v View, uid uint64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A body and its state are deleted in one batch, so no view can see just one of them.
 	if !ok {
 		return nil, Corrupt("waiting task without a body")
 	}
+	// BodyID comes first because it checks the body. The other accessors rely on that.
 	if t.ID, err = BodyID(body); err != nil {
 		return nil, err
 	}

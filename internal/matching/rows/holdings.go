@@ -13,6 +13,7 @@ import (
 // Holds reports whether a partition holds a key, or a unique value of that name without a key.
 func Holds(v View, uid uint64, key string) (holds bool, err error) {
 	if holds, err = HoldsKey(v, uid, key); !holds && err == nil {
+		// A window outlasts the key's last task, and only works if further adds still come to this partition.
 		holds, err = HoldsClaims(v, uid, key, "")
 	}
 	if !holds && err == nil {

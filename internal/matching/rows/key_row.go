@@ -78,15 +78,18 @@ func (k *KeyRow) decode(b []byte) error {
 		return Corrupt("key")
 	}
 	*k = KeyRow{Tasks: uint32(r.uvarint()), Epoch: uint32(r.uvarint())}
+	// The number of lanes is not stored. There is always one, and the last ends with the row.
 	for l := &k.Lanes; ; l = l.Next {
 		*l = Lane{Number: r.Byte(), Flow: r.Byte(), Admitted: uint32(r.uvarint()), Waiting: uint32(r.uvarint()), Low: r.uvarint()}
 		l.Last = l.Low + r.uvarint()
+		// A reader returns zeros after the end, so a truncated row would never end this list by itself.
 		for flow := r.Byte(); flow < Flows && !r.Bad; flow = r.Byte() {
 			if l.Others == nil {
 				l.Others = new([Flows]uint64)
 			}
 			l.Others[flow] = l.Low + r.uvarint()
 		}
+		// The number of a lane is used as an index.
 		if r.Bad = r.Bad || l.Number > MaxPriority; r.Bad || len(r.Rest) == 0 {
 			return r.end("key")
 		}
@@ -104,6 +107,7 @@ func (b *Batch) SetKey(uid uint64, key string, row *KeyRow) {
 	if row.Tasks == 0 {
 		kind = opDelete
 	}
+	// This runs for nearly every change of a task with a key, so it encodes straight into the batch.
 	k := b.Op(kind, SpaceKeys)
 	b.Args = appendKeyKey(b.Args, uid, key)
 	b.EndKey(k)
@@ -122,6 +126,7 @@ func HoldsKey(v View, uid uint64, key string) (bool, error) {
 
 func readKeys(v View, uid uint64) (keys []StoredKey, err error) {
 	var bad error
+	// All keys are loaded, so that an add can tell without a read whether its key has a free slot.
 	err = v.Scan(SpaceKeys, appendKeyKey(nil, uid, ""), UIDEnd(uid), false, func(key, value []byte) bool {
 		k := StoredKey{Name: string(key[8:])}
 		bad = k.decode(value)

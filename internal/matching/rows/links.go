@@ -160,6 +160,7 @@ func readLinks(v View, uid uint64) (l Links, err error) {
 		if l.Watches == nil {
 			l.Watches = map[uint64]int{}
 		}
+		// Counts are enough to tell whose end needs an outcome. The dependents themselves are read then.
 		l.Watches[w.Seq]++
 		return true
 	})
@@ -180,6 +181,7 @@ func hasOutcomes(v View, uid, from uint64) (found bool, err error) {
 // intact decodes the row that is being checked, and discards it if it does not match its key.
 func (c *checker) intact(r Row, consequence string) bool {
 	err := Decode(c.row.Value, r)
+	// Owners compute the key from the value, so they could never delete a row in which the two disagree.
 	if _, key := r.Key(c.UID); err != nil || !bytes.Equal(key, c.row.Key) {
 		c.discard("the row cannot be read" + consequence)
 		return false
@@ -189,6 +191,7 @@ func (c *checker) intact(r Row, consequence string) bool {
 
 func (c *checker) outcome(key, _ []byte) {
 	if c.intact(&Outcome{}, "") {
+		// Outcomes use up sequence numbers, which a rebuilt meta row must not hand out again.
 		c.seqOf(key[:16], 16)
 	}
 }
@@ -205,11 +208,13 @@ func (c *checker) watch(_, _ []byte) {
 	// Outcomes cannot be looked up by task, so any one that is pending may be the right one.
 	pending, err := hasOutcomes(c, c.UID, 1)
 	if c.err = cmp.Or(c.err, err); !pending {
+		// How the task ended is no longer certain. Its dependents can be redriven, but running them cannot be undone.
 		c.needOutcome(&Outcome{Seq: w.Seq, ID: w.ID, Fate: FateDeleted}, "is gone, but others wait for it", "count it as failed")
 	}
 }
 
 func (c *checker) wait(key, _ []byte) {
+	// The key of an edge is longer, because it goes on with the parent.
 	if n := len(waitsKey(0, 0, 0)); len(key) <= n {
 		c.intact(&Wait{}, "")
 	} else if !c.intact(&Edge{}, "") {
@@ -222,12 +227,14 @@ func (c *checker) wait(key, _ []byte) {
 func (c *checker) waiting(id routing.TaskID) {
 	f, _, err := FindTask(c, c.UID, id)
 	if err == nil && f.Held.Reasons&HeldByDependency != 0 && c.get(SpaceWaits, waitsKey(c.UID, kindWait, f.Seq)) == nil {
+		// Releasing the task might run it before its parents. As a dead task, it waits for a person to decide.
 		c.needOutcome(&Outcome{Seq: f.Seq, ID: id, Fate: FateDamaged}, "has lost its dependencies", "make it dead")
 	}
 }
 
 // needOutcome leaves a remedy to the next owner, which can reach other partitions.
 func (c *checker) needOutcome(o *Outcome, problem, remedy string) {
+	// The damage remains until an owner acts, and a second check must not report it again.
 	if put := Put(c.UID, o); c.get(put.Space, put.Key) == nil {
 		c.report(fmt.Sprintf("task %v %s", o.ID, problem), remedy)
 		c.set(put.Space, put.Key, put.Value)

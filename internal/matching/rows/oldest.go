@@ -9,6 +9,8 @@ import (
 // OldestWaiting returns up to limit waiting tasks, the oldest first. Of the fresh ones it considers only the front of
 // each priority, which has the oldest unless fairness or a key has reordered them. m is the meta row in the same view.
 func OldestWaiting(v View, m *Meta, limit int) (tasks []StoredTask, err error) {
+	// No index orders all waiting tasks by age. Any priority or state may have all of the oldest, so each is read up to
+	// the limit and the results are merged.
 	for p := range m.Priorities {
 		if m.Priorities[p].Fresh == 0 || err != nil {
 			continue
@@ -22,12 +24,14 @@ func OldestWaiting(v View, m *Meta, limit int) (tasks []StoredTask, err error) {
 		}
 		tasks, err = waitingFresh(v, &only, m.NextSeq, len(tasks)+limit, tasks)
 	}
+	// The counts save scans of spaces that have nothing but tombstones.
 	if m.Counts.Held > 0 && err == nil {
 		tasks, err = waitingHeld(v, m.UID, m.NextSeq, len(tasks)+limit, tasks)
 	}
 	if m.Counts.Scheduled > 0 && err == nil {
 		tasks, err = oldestScheduled(v, m.UID, len(tasks)+limit, tasks)
 	}
+	// Unlike times, sequence numbers have no ties and survive a step of the clock.
 	slices.SortFunc(tasks, func(a, b StoredTask) int { return cmp.Compare(a.Seq, b.Seq) })
 	return tasks[:min(len(tasks), limit)], err
 }
@@ -35,6 +39,7 @@ func OldestWaiting(v View, m *Meta, limit int) (tasks []StoredTask, err error) {
 // oldestScheduled appends scheduled tasks in the order in which they were added.
 func oldestScheduled(v View, uid uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
 	var bad error
+	// The space schedule is ordered by start time. This one has the same tasks by sequence number.
 	err := v.Scan(SpaceWhen, appendSeqKey(nil, uid, 0), UIDEnd(uid), false, func(key, _ []byte) bool {
 		f := Found{StoredTask: StoredTask{Seq: LastSeq(key), Loc: deferred}}
 		if bad = f.findState(v, uid); bad == nil {

@@ -39,6 +39,7 @@ func outboxKey(uid uint64, kind byte) []byte {
 }
 
 func (l OutboxLane) key(uid uint64, kind byte) []byte {
+	// The name is stored with its length, so that the range of one lane never includes another.
 	b := binary.BigEndian.AppendUint32(appendString(outboxKey(uid, kind), l.Queue), uint32(l.Partition))
 	if l.Tasks {
 		return append(b, 1)
@@ -92,6 +93,7 @@ func (m *Message) Append(b []byte) []byte {
 
 // DecodeMessage reads the stored form of a message. The body aliases b.
 func DecodeMessage(number uint64, b []byte) (Message, error) {
+	// An unknown kind is an error. Skipping the message could lose a task that exists nowhere else.
 	if len(b) < 18 || b[0] != FormatV1 || b[1] == 0 || b[1] > byte(MessageReturn) {
 		return Message{}, Corrupt("message")
 	}
@@ -145,10 +147,12 @@ func Lanes(v View, uid uint64) (out []StoredLane, err error) {
 func Messages(v View, uid uint64, l OutboxLane, from uint64, limit, maxBytes int) (out []Message, err error) {
 	var bad error
 	err = v.Scan(SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, seqLimit), false, func(key, value []byte) bool {
+		// A message that fitted into no page would block its lane forever.
 		if maxBytes -= len(value); maxBytes < 0 && len(out) > 0 {
 			return false
 		}
 		var m Message
+		// The message outlives the scan, which reuses value.
 		m, bad = DecodeMessage(LastSeq(key), bytes.Clone(value))
 		out = append(out, m)
 		return bad == nil && len(out) < limit
@@ -177,9 +181,11 @@ func (c *checker) outbox(key, value []byte) {
 		c.discard("the row cannot be read")
 		return
 	}
+	// If a rebuilt meta row handed out this number again, a new message could overwrite this one.
 	c.Census.LastSeq = max(c.Census.LastSeq, number)
 	if lane := l.key(c.UID, outboxLanes); c.get(SpaceOutbox, lane) == nil {
 		c.report("the message has no lane, so it is never sent", "create the lane; messages that were under way may arrive twice")
+		// The ticket was lost with the row, so the destination cannot be asked what has arrived.
 		c.set(SpaceOutbox, lane, laneRow(0))
 	}
 }

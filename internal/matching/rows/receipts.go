@@ -15,11 +15,13 @@ type Receipt struct {
 }
 
 func receiptKey(uid, ticket, number uint64) []byte {
+	// The ticket comes first, so that the answer to a delivery is one short scan.
 	return binary.BigEndian.AppendUint64(appendSeqKey(nil, uid, ticket), number)
 }
 
 // PutReceipt writes a receipt.
 func (b *Batch) PutReceipt(uid uint64, r *Receipt) {
+	// The sweep needs the source, to look up whether it still has the ticket.
 	b.Change(Change{SpaceReceipts, receiptKey(uid, r.Ticket, r.Number), append([]byte{FormatV1}, r.Source.Key()...)})
 }
 

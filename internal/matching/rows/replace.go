@@ -10,6 +10,8 @@ import (
 // ReplaceBody overwrites the body of a task. The batch refers to body until the next Begin.
 func (b *Batch) ReplaceBody(loc Location, uid, seq uint64, body []byte) {
 	b.PutBody(loc, uid, seq, body)
+	// A move in the store takes the row as it was before the batch. ParkBody needs the new body, or a move later in
+	// this batch would bring back the old one.
 	if b.replaced == nil {
 		b.replaced = map[uint64][]byte{}
 	}

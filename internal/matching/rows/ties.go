@@ -58,6 +58,7 @@ func (t *Ties) Append(b []byte) []byte {
 }
 
 func readTies(r *Reader) *Ties {
+	// The lane is used as an index, so a damaged byte must not leave the range.
 	t := &Ties{Sequence: r.U64(), Lane: min(r.Byte(), MaxPriority)}
 	t.Key = string(r.Bytes(int(r.Byte())))
 	t.Unique = r.str()
@@ -68,6 +69,7 @@ func readTies(r *Reader) *Ties {
 // atTies returns a reader at the ties of a body that has some.
 func atTies(body []byte) Reader {
 	r := Reader{Rest: body}
+	// The ties follow the priority, the weight and the fairness key, so they can be reached without decoding the rest.
 	r.Bytes(shareAt(body) + 5)
 	r.Bytes(int(r.Byte()))
 	return r
@@ -75,6 +77,7 @@ func atTies(body []byte) Reader {
 
 // BodyTies reads the ties of a stored body. It returns nil for a plain task.
 func BodyTies(body []byte) *Ties {
+	// Only tasks with ties use this format. Plain ones pay one comparison and no bytes.
 	if body[0] != formatV3 {
 		return nil
 	}

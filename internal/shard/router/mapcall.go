@@ -86,6 +86,7 @@ func byBucket(parts []Part, err error) (map[shard.BucketID][]byte, error) {
 // CallSet runs a set function on one replica set, over the buckets that it has. It waits and repeats like Call.
 func (r *Router) CallSet(ctx context.Context, name string, mode Mode, fn string, args []byte) ([]byte, error) {
 	m := Map{Mode: mode, Function: fn, Args: args, Together: true}
+	// The call has no bucket. Bucket 1 exists in every store, so it passes that part of the check.
 	if err := cmp.Or(r.checkCall(1, mode), m.check(), ctx.Err()); err != nil {
 		return nil, err
 	}
@@ -210,6 +211,7 @@ func (c *mapCall) dispatch(ctx context.Context, buckets []shard.BucketID, mode M
 			s = c.r.look(b)
 		}
 		if s == nil {
+			// Searching for this bucket here would hold up all those whose routes are known.
 			rest = append(rest, b)
 		} else {
 			groups[s] = append(groups[s], b)

@@ -251,6 +251,7 @@ func (t *try) ask(ctx context.Context, m *member, q *request, stale bool) {
 	case q.view != nil:
 		t.err = m.conn.view(ctx, q.mode.kind(stale), q.bucket, q.view)
 	case q.mode == CallRW:
+		// Only the master accepts a write, so stale has no meaning here.
 		t.result, t.err = m.conn.write(ctx, q.bucket, q.fn, q.args)
 	default:
 		t.result, t.err = m.conn.read(ctx, q.mode.kind(stale), q.bucket, q.fn, q.args)

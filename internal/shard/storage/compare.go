@@ -89,6 +89,8 @@ func (s *Storage) runCompareAgain(ctx context.Context) {
 			return
 		}
 		rate := s.compareRate.Load()
+		// A comparison begins with a command in the log, which only the master can append. Any member may become master
+		// later, so the loop goes on.
 		if rate == 0 || s.Status().State != engine.Master {
 			continue
 		}

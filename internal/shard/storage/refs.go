@@ -176,6 +176,7 @@ func (r *refs) keep(id string, term uint64, d time.Duration) bool {
 // Ref takes or extends a reference on the master. It waits for a move of the bucket that has begun.
 // STORAGE_REF_ADD: that took too long, or there are too many references. STORAGE_REF_USE: there is none to extend.
 func (s *Storage) Ref(ctx context.Context, ref Ref) error {
+	// A reference holds up moves, so one whose caller has died must end by itself.
 	if ref.ID == "" || len(ref.ID) > maxNameLength || ref.For <= 0 || ref.For > maxRefTime {
 		return &shard.Error{Code: shard.StorageRefAdd, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("an ID of at most %d bytes and a timeout of at most %v are required", maxNameLength, maxRefTime)}
 	}

@@ -102,6 +102,7 @@ func (s *Storage) CheckCount() error {
 		return nil
 	}
 	e := &shard.Error{Code: shard.InvalidConfig, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("bucket_count is set to %d, but the store has %d", s.opts.BucketCount, st.count)}
+	// The count only ever grows, so the direction tells whether the setting is outdated or was changed too early.
 	if st.count > s.opts.BucketCount {
 		e.Reason += ", because it was doubled; set the new value"
 	} else {

@@ -171,6 +171,7 @@ func (s *Storage) askAboutClaimed(ctx context.Context, other string, fn func(b s
 		for i, it := range items {
 			r := reply(resp.GetReplies()[i])
 			state, ok := heldAs[r.ReceiverState]
+			// Taking an unknown answer for "no" could leave two replica sets serving the bucket.
 			if !ok {
 				return fmt.Errorf("the master of replica set %s must be upgraded to say whether it has bucket %d", other, it.bucket)
 			}

@@ -90,6 +90,7 @@ func (e *Engine) shutdown(ctx context.Context) error {
 // would never return, so the first error ends the wait: the log has everything, and the next start
 // goes on from there. ended is false if the disk has returned neither success nor an error.
 func (e *Engine) flushAtClose(ctx context.Context, db *pebble.DB) (ended bool, err error) {
+	// Pebble retries a failed flush forever, so a blocking one would keep the node from stopping on a bad disk.
 	flushed, err := db.AsyncFlush()
 	if err != nil {
 		return true, fmt.Errorf("flushing rows: %w", err)

@@ -182,6 +182,7 @@ func (t *tx) putTable(table []byte) (err error) {
 		copy(k, row.K.UserKey)
 		copy(v, value)
 	}
+	// The iterator also returns nil when it fails, which must not pass for the end of the table.
 	return it.Error()
 }
 

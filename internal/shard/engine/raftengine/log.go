@@ -55,6 +55,7 @@ func (h *hlog) Error(msg string, args ...any) {
 // not answer, elections, logs that differ. Raft repeats these with every attempt. The engine logs
 // once what an operator should know.
 func (h *hlog) ordinary(msg string) bool {
+	// The library gives its messages no codes, so only their text identifies them.
 	switch msg {
 	case "heartbeat timeout reached, starting election", "Election timeout reached, restarting election",
 		"no known peers, aborting election", "not part of stable configuration, aborting election",

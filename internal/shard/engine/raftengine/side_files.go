@@ -81,11 +81,13 @@ func (e *Engine) verifySides(v engine.Verified, from uint64, pace func(int) erro
 		if index > from {
 			continue
 		}
+		// The cursor is a log index rather than a position in the list, which may change before the next call.
 		if read >= scrubBytes {
 			v.Next = sideCursor | index
 			return v, nil
 		}
 		n, err := e.wal.VerifySide(index)
+		// Damage is a result of the check. An error would only say that the check could not be made.
 		if isDamage(err) {
 			v.RowsDamage = e.sideDamaged(err)
 			return v, nil
