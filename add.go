@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -36,6 +37,7 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 		return AddResult{}, err
 	}
 	call := newAddCall(1)
+	call.dependencies = len(task.After)
 	if call.encoded, err = appendTask(call.encoded, &task, id); err != nil {
 		call.recycle()
 		return AddResult{}, addError(ctx, queue, err)
@@ -87,6 +89,8 @@ func addError(ctx context.Context, queue string, err error) error {
 type addCall struct {
 	// encoded holds the tasks as fields of an AddTasksRequest.
 	encoded []byte
+	// dependencies counts the entries of their After.
+	dependencies int
 	// deadline is when the caller stops waiting.
 	deadline time.Time
 	// outcomes has one place per task.
@@ -105,7 +109,7 @@ func newAddCall(tasks int) *addCall {
 }
 
 func (call *addCall) reset(tasks int) {
-	call.encoded = call.encoded[:0]
+	call.encoded, call.dependencies = call.encoded[:0], 0
 	call.outcomes = slices.Grow(call.outcomes[:0], tasks)[:tasks]
 	clear(call.outcomes)
 	call.err = nil
@@ -168,7 +172,7 @@ func (c *Client) adder(queue string) (*adder, error) {
 	a.share = batcher[*addCall]{
 		limits: shareLimits{
 			tasks:    c.opts.sharing.MaxTasks,
-			bytes:    c.opts.sharing.MaxBytes,
+			bytes:    min(c.opts.sharing.MaxBytes, 1<<30), // so that weights cannot overflow
 			requests: c.opts.sharing.MaxRequests,
 			gather:   true,
 		},
@@ -193,7 +197,7 @@ func (a *adder) add(ctx context.Context, call *addCall) error {
 		call.deadline = deadline
 	}
 	tasks := len(call.outcomes)
-	if a.share.submit(call, tasks, len(call.encoded), true) {
+	if a.share.submit(call, tasks, a.weight(call), true) {
 		defer a.share.landed(tasks)
 		return a.sendOwn(ctx, call)
 	}
@@ -211,6 +215,12 @@ func (a *adder) add(ctx context.Context, call *addCall) error {
 	default:
 		return errAbandoned
 	}
+}
+
+// weight returns how many bytes of a shared request a call takes up. Dependencies weigh
+// so much that a request is full before it has more of them than the server allows.
+func (a *adder) weight(call *addCall) int {
+	return max(len(call.encoded), call.dependencies*(a.share.limits.bytes/api.MaxRequestDependencies+1))
 }
 
 // sendOwn sends a call alone, under its caller's context.

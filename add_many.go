@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 )
 
@@ -159,6 +160,9 @@ func (m *manyAdds) cut(next int) (call *addCall, items []int, after int) {
 	limits := m.adder.share.limits
 	call = newAddCall(0)
 	for ; next < len(m.tasks) && len(items) < limits.tasks && len(call.encoded) < limits.bytes; next++ {
+		if len(items) > 0 && call.dependencies+len(m.tasks[next].After) > api.MaxRequestDependencies {
+			break
+		}
 		if err := m.stopped[m.tasks[next].Key]; err != nil {
 			m.results[next].Err, m.known[next] = err, true
 		} else if m.encode(call, next) {
@@ -175,6 +179,7 @@ func (m *manyAdds) encode(call *addCall, i int) bool {
 		return false
 	}
 	call.encoded = encoded
+	call.dependencies += len(m.tasks[i].After)
 	call.outcomes = append(call.outcomes, addOutcome{})
 	return true
 }

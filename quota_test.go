@@ -2,6 +2,7 @@ package switchyard
 
 import (
 	"cmp"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -64,4 +66,23 @@ func TestAddMany_reportsEveryTaskThatAQuotaRefused(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAddMany_splitsRequestsWithTooManyDependencies(t *testing.T) {
+	var requests atomic.Int32
+	c := dialFake(t, startFake(t, func(f *fakeServer) {
+		f.before = func(method string, _ any) error {
+			if method == "AddTasks" {
+				requests.Add(1)
+			}
+			return nil
+		}
+	}))
+	task := Task{Kind: "k", After: make([]TaskRef, api.MaxDependencies)}
+	_, err := c.AddMany(t.Context(), "q", slices.Repeat([]Task{task}, api.MaxRequestDependencies/api.MaxDependencies+1))
+	require.NoError(t, err)
+	require.EqualValues(t, 2, requests.Load())
+	a, err := c.adder("q")
+	require.NoError(t, err)
+	require.Greater(t, 2*a.weight(&addCall{dependencies: api.MaxRequestDependencies/2 + 1}), a.share.limits.bytes, "two such calls share no request")
 }

@@ -19,6 +19,9 @@ const MaxKeyOverrides = 1000
 // MaxDependencies is the number of tasks that a task can name in after.
 const MaxDependencies = 1000
 
+// MaxRequestDependencies is the number of entries that the tasks of one request can have in after, taken together.
+const MaxRequestDependencies = 10_000
+
 // UnlimitedAttempts is the max_attempts of a task that is retried until it
 // succeeds.
 const UnlimitedAttempts = -1

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -28,6 +29,7 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 	}
 	var bad faults
 	var size int64
+	var dependencies int
 	for i, t := range req.Tasks {
 		if err := c.checkAdd(req, t); err != nil {
 			bad.add(i, len(req.Tasks), err)
@@ -41,6 +43,12 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 			t.Id = id.String()
 		}
 		size += taskBytes(t)
+		dependencies += len(t.After)
+	}
+	// Each costs a read and a write, even if its task is refused in the end.
+	if dependencies > api.MaxRequestDependencies {
+		return nil, tooLarge(reason.BatchTooLarge, "after", api.MaxRequestDependencies,
+			"the tasks of the request have %d dependencies, but at most %d are allowed; split it", dependencies, api.MaxRequestDependencies)
 	}
 	// The wire's own limit is exact; this one also holds for callers in the
 	// process and so allows for the overhead that taskBytes adds.

@@ -76,18 +76,14 @@ func (b *backend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.Ad
 	if t == nil {
 		return b.Backend.AddTasks(ctx, req)
 	}
-	all := req.Tasks
-	sizes := make([]int64, len(all))
-	for i, task := range all {
-		sizes[i] = int64(proto.Size(task)) // close to the stored size, which the next count puts in its place
-	}
-	taken, refusal, err := t.take(ctx, b.connection(ctx), quota.Demand{Fixed: quota.Amounts{quota.InFlightAdds: 1}, Sizes: sizes})
+	all, demand := req.Tasks, demandOf(req.Tasks)
+	taken, refusal, err := t.take(ctx, b.connection(ctx), demand)
 	if err != nil {
 		return nil, err
 	}
 	resp := &v1.AddTasksResponse{}
 	if req.Tasks = all[:taken[quota.Tasks]]; len(req.Tasks) > 0 {
-		if resp, err = b.add(ctx, t, req, taken, sizes); err != nil || refusal == nil {
+		if resp, err = b.add(ctx, t, req, taken, demand.Sizes); err != nil || refusal == nil {
 			return resp, err
 		}
 	}
@@ -111,6 +107,45 @@ func (b *backend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.Ad
 		}
 	}
 	return resp, nil
+}
+
+// demandOf returns what adding tasks needs. The sizes are close to the stored ones, which the next count puts in their place.
+func demandOf(tasks []*v1.TaskSpec) quota.Demand {
+	d := quota.Demand{Fixed: quota.Amounts{quota.InFlightAdds: 1}, Sizes: make([]int64, len(tasks))}
+	for i, task := range tasks {
+		d.Sizes[i] = int64(proto.Size(task))
+		if task.Unique.GetWindow() != nil {
+			d.Sizes[i] += int64(rows.UniqueName{Key: task.Key, Value: task.Unique.Value}.WindowBytes())
+		}
+		if len(task.After) > 0 {
+			if d.Dependencies == nil {
+				d.Dependencies = map[int]int64{}
+			}
+			d.Dependencies[i] = int64(len(task.After))
+		}
+	}
+	return d
+}
+
+// PutSchedule charges only for growth, so that a program that declares its schedules still starts in a full namespace.
+func (b *backend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
+	t := b.service.tenant(req.Namespace)
+	if t == nil {
+		return b.Backend.PutSchedule(ctx, req)
+	}
+	growth := rows.CronBytes(len(req.Name), proto.Size(req.Spec))
+	if old, err := b.GetSchedule(ctx, &v1.GetScheduleRequest{Namespace: req.Namespace, Queue: req.Queue, Name: req.Name}); err == nil {
+		growth = proto.Size(req.Spec) - proto.Size(old.GetSchedule().GetSpec())
+	}
+	taken, refusal, err := t.take(ctx, nil, quota.Demand{Fixed: quota.Amounts{quota.Bytes: int64(max(growth, 0))}})
+	if err != nil {
+		return nil, err
+	}
+	if refusal != nil {
+		return nil, t.refuse(refusal)
+	}
+	defer t.release(taken, taken)
+	return b.Backend.PutSchedule(ctx, req)
 }
 
 // AdmitTasks charges a namespace for tasks of these sizes that the server itself is about to add. It returns how many

@@ -39,13 +39,21 @@ type Demand struct {
 	Fixed Amounts
 	// Sizes has the bytes of each task that the request adds.
 	Sizes []int64
+	// Dependencies has the number of parents, by index in Sizes. Each counts as an add. They are charged after their task
+	// was admitted and may overdraw the credit, or a task with more of them than the rate could never be added.
+	Dependencies map[int]int64
 }
 
-// upTo returns what the request needs with its first n tasks.
+// upTo returns what the request needs for its first n tasks to be admitted.
 func (d *Demand) upTo(n int) Amounts {
 	a := d.Fixed
 	for _, size := range d.Sizes[:min(n, len(d.Sizes))] {
 		a.addTask(size)
+	}
+	for i, parents := range d.Dependencies {
+		if i < n-1 {
+			a[Adds] += parents
+		}
 	}
 	return a
 }
@@ -110,7 +118,9 @@ func (h *Holder) fit(d Demand) (Amounts, *Refusal) {
 				return fits, h.refuse(r, int64(len(d.Sizes)-i))
 			}
 		}
-		fits = next
+		if fits = next; d.Dependencies != nil {
+			fits[Adds] += d.Dependencies[i]
+		}
 	}
 	return fits, nil
 }

@@ -1,12 +1,9 @@
 package audit
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -16,9 +13,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -153,38 +147,6 @@ func (l *Log) Last(n uint32) []*v1.AuditEvent {
 }
 
 func tail(events []*v1.AuditEvent, n int) []*v1.AuditEvent { return events[max(0, len(events)-n):] }
-
-// summary describes a request without its payloads. A refused one can be anything, so only its
-// target is taken.
-func summary(request any, allowed bool) string {
-	m, ok := request.(proto.Message)
-	if !ok {
-		return ""
-	}
-	if put, ok := m.(*v1.PutScheduleRequest); ok && allowed && put.GetSpec().GetTask() != nil {
-		// The loop below leaves out only the payloads at the top level.
-		put = proto.CloneOf(put)
-		put.Spec.Task, m = &v1.TaskSpec{Kind: put.Spec.Task.GetKind()}, put
-	}
-	shown := m.ProtoReflect().New()
-	for field, value := range m.ProtoReflect().Range {
-		switch {
-		case field.Kind() == protoreflect.BytesKind, !allowed && field.Name() != "namespace" && field.Name() != "queue":
-		case field.Kind() == protoreflect.StringKind && !field.IsList():
-			shown.Set(field, protoreflect.ValueOfString(clip(value.String())))
-		default:
-			shown.Set(field, value)
-		}
-	}
-	// A request that only turns something off has nothing but default values.
-	data, err := protojson.MarshalOptions{EmitDefaultValues: allowed && proto.Size(m) == 0}.Marshal(shown.Interface())
-	var compact bytes.Buffer
-	if err != nil || json.Compact(&compact, data) != nil {
-		// A value that JSON cannot express must not hide the target.
-		return clip(fmt.Sprint(shown.Interface()))
-	}
-	return clip(compact.String())
-}
 
 // clip returns a short, valid copy of s without secrets, which does not keep the rest in memory.
 func clip(s string) string {

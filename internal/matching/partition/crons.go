@@ -178,6 +178,7 @@ func (c *Partition) editCron(r *EditCron) {
 
 func (c *Partition) replaceCron(b *Batch, old, s *rows.Cron) {
 	b.ReplaceCron(c.m.UID, old, s)
+	c.countBytes(s.Bytes() - old.Bytes())
 	c.crons.replace(old, s)
 }
 

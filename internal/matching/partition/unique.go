@@ -113,6 +113,7 @@ func (c *Partition) claimValue(b *Batch, t taskRef, it *AddItem) {
 		claim.Kind, claim.Until = rows.ClaimWindow, c.time()+int64(window)
 		c.putClaim(b, claim)
 		c.putLapse(b, claim.WindowLapse())
+		c.countBytes(claim.Name.WindowBytes())
 	}
 }
 
@@ -165,6 +166,7 @@ func (c *Partition) finishLapse(l rows.Lapse) {
 	b.DeleteLapse(c.m.UID, l)
 	if l.Kind != rows.ClaimLive {
 		b.DeleteClaim(c.m.UID, l.ClaimRef)
+		c.countBytes(-l.Name.WindowBytes())
 		return
 	}
 	claims := c.unique.round.values[l.Name].claims

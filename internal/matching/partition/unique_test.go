@@ -72,6 +72,7 @@ func TestUnique_closedWindowsAndMergedIDsLeaveNoRows(t *testing.T) {
 	require.Equal(t, r.Wall()+int64(time.Minute+time.Second), r.DueAt(), "it is loaded for the sweep")
 	r.pass(time.Minute + time.Second)
 	require.Zero(t, store.Count(rows.SpaceClaims, r.UID)+store.Count(rows.SpaceLapses, r.UID))
+	require.Empty(t, uniqueFindings(t, r.Runner), "their bytes no longer count")
 	r.pass(11 * time.Minute)
 	require.Zero(t, store.Count(rows.SpaceIDs, r.UID))
 }

@@ -275,7 +275,7 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	} else if m.Counts != c.Counts {
 		report("it counts %v, but the rows have %v", m.Counts, c.Counts)
 	} else if m.Bytes != c.Bytes {
-		report("it counts %d bytes, but the tasks have %d", m.Bytes, c.Bytes)
+		report("it counts %d bytes, but the rows have %d", m.Bytes, c.Bytes)
 	}
 	// A number that is given out again would mix the rows of two tasks.
 	if m.NextSeq <= c.LastSeq || m.NextSeq >= seqLimit {

@@ -105,7 +105,9 @@ func (c *checker) claim(key, value []byte) {
 
 func (c *checker) lapse(key, value []byte) {
 	// Using the owner's own reader means that a row which passes here cannot keep the partition from loading.
-	if _, next, err := DueLapses(oneRow{key, value}, c.UID, 0, 0, 0); err != nil || next < 0 {
+	if found, _, err := DueLapses(oneRow{key, value}, c.UID, 0, RunAgainMark.At, 1); err != nil || found[0].At < 0 {
 		c.discard("the row cannot be read")
+	} else if found[0].Kind == ClaimWindow {
+		c.Census.Bytes += int64(found[0].Name.WindowBytes())
 	}
 }

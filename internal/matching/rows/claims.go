@@ -168,6 +168,10 @@ var RunAgainMark = Lapse{At: math.MaxInt64}
 // WindowLapse returns the lapse of a window. The windows that close within one second are deleted together.
 func (c *Claim) WindowLapse() Lapse { return Lapse{c.Until - c.Until%1e9 + 1e9, c.ClaimRef} }
 
+// WindowBytes returns about how much the two rows of a window take. They are part of Meta.Bytes for as long as the lapse
+// is stored, which is until the window closes, however its task has ended.
+func (n UniqueName) WindowBytes() int { return 2*(len(n.Key)+len(n.Value)) + 100 }
+
 func (l Lapse) key(uid uint64) []byte { return l.append(appendSeqKey(nil, uid, uint64(l.At))) }
 
 // PutLapse writes a lapse.

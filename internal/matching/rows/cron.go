@@ -76,6 +76,17 @@ func (s *CronState) decode(row []byte) error {
 	return r.end("state of a schedule")
 }
 
+// CronBytes returns about how much the two rows of a schedule take, given the lengths of its name and spec.
+func CronBytes(name, spec int) int { return 2*name + spec + 100 }
+
+// Bytes returns what the schedule adds to Meta.Bytes. c may be nil.
+func (c *Cron) Bytes() int {
+	if c == nil {
+		return 0
+	}
+	return CronBytes(len(c.Name), len(c.Spec))
+}
+
 func cronKey(uid uint64, name string) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, uid), name...)
 }
@@ -141,7 +152,10 @@ func CountCrons(v View, uid uint64) (n int64, err error) {
 func (c *checker) cronSpec(key, value []byte) {
 	if !validCronSpec(value) {
 		c.discard("the schedule cannot be read, and has to be put again")
-	} else if new(CronState).decode(c.get(SpaceFires, key)) != nil {
+		return
+	}
+	c.Census.Bytes += int64(CronBytes(len(key)-8, len(value)-1))
+	if new(CronState).decode(c.get(SpaceFires, key)) != nil {
 		// It may have been paused for a good reason, so resuming it is left to a person.
 		c.report("the state of the schedule is missing or cannot be read", "pause the schedule")
 		c.set(SpaceFires, key, (&CronState{CreatedAt: c.Now, Next: Never, Due: Never, Paused: true}).encode())

@@ -22,7 +22,8 @@ type Meta struct {
 	// when another owner, with another clock, takes over.
 	LastAdded int64
 	Counts    Counts
-	// Bytes is the size of the bodies and last errors of all tasks. What earlier versions have stored may be missing.
+	// Bytes is the size of the bodies and last errors of all tasks, of schedules and of unique windows.
+	// What earlier versions have stored may be missing.
 	Bytes      int64
 	Priorities [MaxPriority + 1]priorityMeta
 	// Used has bit p set if Priorities[p] has ever been counted. The other priorities are not written, which keeps

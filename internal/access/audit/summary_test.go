@@ -1,0 +1,42 @@
+package audit
+
+import (
+	"encoding/json"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func TestSummary_paddingHidesNoField(t *testing.T) {
+	long := strings.Repeat("x", 2000)
+	redrive := &v1.RedriveDeadTasksRequest{Queue: "q", Ids: slices.Repeat([]string{long}, 100), ToQueue: "out"}
+	update := &v1.UpdateQueueRequest{
+		Queue: "q",
+		Config: &v1.QueueConfig{
+			LeaseTime:       &durationpb.Duration{Seconds: math.MaxInt64},
+			FairnessKeys:    slices.Repeat([]*v1.FairnessKey{{Key: long, Weight: 1}}, 100),
+			DeadLetterQueue: "out",
+		},
+		UpdateMask: &fieldmaskpb.FieldMask{Paths: append(slices.Repeat([]string{"fairness_keys"}, 100), "max_length")},
+	}
+	for request, want := range map[any]string{
+		redrive: `"toQueue":"out"`,
+		update:  `"deadLetterQueue":"out"},"updateMask":"fairness_keys,max_length"`,
+	} {
+		got := summary(request, true)
+		require.True(t, json.Valid([]byte(got)), got)
+		require.Less(t, len(got), 2*maxList)
+		for _, part := range []string{want, `x... 1744 more bytes"`, `"... 96 more"]`} {
+			require.Contains(t, got, part)
+		}
+	}
+	require.Equal(t, `{"queue":"q","toQueue":"out"}`, summary(redrive, false))
+	require.Equal(t, `{"queue":"q","config":{"deadLetterQueue":"out"}}`, summary(update, false))
+}
