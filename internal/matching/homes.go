@@ -267,8 +267,9 @@ func (e *Engine) awaitConfirmation(ctx context.Context, id routing.Partition, h 
 func (e *Engine) askFormerHome(ctx context.Context, id routing.Partition, items []partition.AddItem, indices []int) ([]int, error) {
 	now := e.early()
 	return viewStored(ctx, e, id, func(v *storage.View, uid uint64) (found []int, err error) {
+		ahead := rows.ReadAhead(v, len(indices), func(v rows.View, k int) { _, _, _ = rows.GetID(v, uid, items[indices[k]].ID) })
 		for _, i := range indices {
-			if ok, err := storedID(v, uid, items[i].ID, items[i].LookupTime(now)); err != nil {
+			if ok, err := storedID(ahead, uid, items[i].ID, items[i].LookupTime(now)); err != nil {
 				return nil, err
 			} else if ok {
 				found = append(found, i)

@@ -109,6 +109,9 @@ func (e *Engine) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.L
 		}
 		ids[i] = notes[i].To.ID
 	}
+	if len(notes) > 0 && notes[0].Verb == depend.Find {
+		return e.findIDs(ctx, id, ids)
+	}
 	replies := make([]*depend.Reply, len(notes))
 	unknown, err := e.unknownTask(ctx, id, ids...)
 	// A former owner may still be adding the task that a report is for. Loading the partition fences it.
@@ -126,6 +129,26 @@ func (e *Engine) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.L
 		resp.Replies = append(resp.Replies, rows.Encode(r))
 	}
 	return resp, nil
+}
+
+// findIDs answers depend.Find. Most partitions of a search have nothing, so it neither loads them nor waits for their plans.
+func (e *Engine) findIDs(ctx context.Context, at routing.Partition, ids []routing.TaskID) (*v1.LinkTasksResponse, error) {
+	replies, err := viewStored(ctx, e, at, func(v *storage.View, uid uint64) (replies [][]byte, err error) {
+		ahead := idsAhead(v, uid, ids)
+		for _, id := range ids {
+			var r depend.Reply
+			if row, ok, err := rows.GetID(ahead, uid, id); err != nil {
+				return nil, err
+			} else if row.Ending == rows.EndingMoved {
+				r = depend.Reply{Verdict: depend.Accepted, Fate: row.Ending.Fate()}
+			} else if ok {
+				r.Verdict = depend.Accepted
+			}
+			replies = append(replies, rows.Encode(&r))
+		}
+		return replies, nil
+	})
+	return &v1.LinkTasksResponse{Replies: replies}, err
 }
 
 // answerNotes applies the notes that have no reply yet.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -12,7 +13,12 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
+
+// linkGrace is how long the calls that make links go on after the caller of their add has left.
+const linkGrace = 2 * time.Second
 
 // waits reports whether a task is a dependent.
 func waits(t *v1.TaskSpec) bool { return len(t.GetAfter()) > 0 || t.GetBatchSize() != 0 }
@@ -43,7 +49,7 @@ func readNeeds(a *partition.Add, req *v1.AddTasksRequest) (err error) {
 // addLinked decides the remaining items of an add, some of which need links.
 func (e *Engine) addLinked(ctx context.Context, o *runner, a *partition.Add) error {
 	var made []*partition.Linking
-	defer func() { o.endLinking(made) }()
+	defer func() { o.endLinking(ctx, made) }()
 	for slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return it.Result == partition.NeedsLookup }) {
 		first := len(made)
 		for i := range a.Items {
@@ -72,6 +78,10 @@ func (e *Engine) addLinked(ctx context.Context, o *runner, a *partition.Add) err
 
 // makeLinks registers new tasks with those that they name.
 func (e *Engine) makeLinks(ctx context.Context, namespace string, all []*partition.Linking) error {
+	// Only a link whose reply has arrived can be taken back.
+	calls, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	defer context.AfterFunc(ctx, func() { pace.Sleep(calls, linkGrace); stop() })()
 	for _, step := range []func(*depend.Links) []depend.Note{(*depend.Links).Watches, (*depend.Links).Joins} {
 		var notes []depend.Note
 		var senders []*depend.Links
@@ -81,11 +91,11 @@ func (e *Engine) makeLinks(ctx context.Context, namespace string, all []*partiti
 			}
 		}
 		// The replies that come with an error tell what has to be undone.
-		replies, err := e.Link(ctx, namespace, notes)
+		replies, err := e.Link(calls, namespace, notes)
 		for i, r := range replies {
 			senders[i].Learn(notes[i].Verb, r)
 		}
-		if err != nil {
+		if err := cmp.Or(ctx.Err(), err); err != nil {
 			return err
 		}
 	}
@@ -93,15 +103,34 @@ func (e *Engine) makeLinks(ctx context.Context, namespace string, all []*partiti
 }
 
 // endLinking lets notes reach the tasks that were added, and takes back the links of the others.
-func (o *runner) endLinking(made []*partition.Linking) {
+func (o *runner) endLinking(ctx context.Context, made []*partition.Linking) {
 	undo := &partition.PostNotes{}
 	for _, l := range made {
 		if o.links.adding.Delete(l.Links.Token); !l.Stored {
 			undo.Notes = append(undo.Notes, l.Links.Undo()...)
 		}
 	}
-	if len(undo.Notes) > 0 {
-		// If this fails, a watch lasts until its task ends, and a place in a batch stays reserved for the same id.
-		_ = o.request(undo)
+	// If this fails, a watch lasts until its task ends, and a place in a batch stays reserved for the same id.
+	if len(undo.Notes) > 0 && o.request(undo) == nil {
+		o.awaitLeaves(ctx, undo)
+	}
+}
+
+// awaitLeaves gives refused members a moment to leave their batches. A caller that has learned of the refusal may
+// close the batch without them, or give their places to others.
+func (o *runner) awaitLeaves(ctx context.Context, undo *partition.PostNotes) {
+	ctx, cancel := context.WithTimeout(ctx, deliveryTime)
+	defer cancel()
+	sent := map[rows.OutboxLane]bool{}
+	for _, n := range undo.Notes {
+		lane := rows.NoteLane(n.To.Queue, n.To.Partition)
+		for pause := pace.Doubling(time.Millisecond, lastRetry); n.Verb == depend.Leave && !sent[lane]; {
+			left, err := viewOwned(ctx, o.engine, o, func(v *storage.View) (bool, error) {
+				return rows.HasMessages(v, o.uid, lane, undo.From, undo.To)
+			})
+			if sent[lane] = !left; err != nil || left && !pause.Sleep(ctx) {
+				return
+			}
+		}
 	}
 }

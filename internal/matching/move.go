@@ -42,8 +42,9 @@ func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue st
 	}
 	look := func(v *storage.View) (*page, error) {
 		p := &page{Move: partition.Move{Queue: queue}}
+		ahead := rows.ReadAhead(v, len(tasks), func(v rows.View, i int) { _, _, _ = rows.FindAgain(v, o.uid, &tasks[i]) })
 		for size := 0; p.done < len(tasks) && size < pageBytes; p.done++ {
-			f, ok, err := rows.FindAgain(v, o.uid, &tasks[p.done])
+			f, ok, err := rows.FindAgain(ahead, o.uid, &tasks[p.done])
 			if err != nil {
 				return nil, err
 			}

@@ -206,7 +206,7 @@ func (e *Engine) PurgePartition(ctx context.Context, req *v1.PurgePartitionReque
 		for {
 			var r *partition.Remove
 			found, err := e.withTasks(ctx, id, find, func(tasks []rows.StoredTask, look uint64) partition.AnyRequest {
-				r = &partition.Remove{Look: look, Tasks: tasks}
+				r = &partition.Remove{Look: look, Tasks: tasks, Purge: true}
 				return r
 			})
 			before = cmp.Or(before, found.before)

@@ -25,7 +25,7 @@ import (
 
 // The source's side of package delivery; inbox.go has the destination's.
 
-// deliveryTime bounds a call to a destination, and with it how long one that hangs can occupy a page.
+// deliveryTime bounds a call to a destination, and with it how long one that hangs can occupy a page. See also patient.
 const deliveryTime = 5 * time.Second
 
 // courier empties one lane of an outbox.
@@ -33,6 +33,19 @@ type courier struct {
 	*runner
 	lane   rows.OutboxLane
 	sender *delivery.Sender // nil until the stored ticket has been read
+	extra  time.Duration    // see patient
+}
+
+// patient returns the context for work on messages, and allows more time the longer the last such work took. A retry
+// starts over, and only an answer can say that a task belongs elsewhere. So with a fixed limit, a slow destination would
+// block its lane for good.
+func (c *courier) patient(ctx context.Context) (_ context.Context, done func()) {
+	start, limit := time.Now(), deliveryTime+c.extra
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	return ctx, func() {
+		cancel()
+		c.extra = min(2*time.Since(start), receiveTime)
+	}
 }
 
 func (c *courier) round(ctx context.Context, from *uint64) (idle bool, err error) {
@@ -91,8 +104,13 @@ func (c *courier) resume(ctx context.Context) error {
 }
 
 func (c *courier) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, deliveryTime)
-	defer cancel()
+	var done func()
+	if len(req.GetMessages()) > 0 {
+		ctx, done = c.patient(ctx)
+	} else {
+		ctx, done = context.WithTimeout(ctx, deliveryTime)
+	}
+	defer done()
 	req.Namespace, req.Queue, req.Partition = c.id.Namespace, c.lane.Queue, c.lane.Partition
 	req.SourceQueue, req.SourcePartition = c.id.Queue, c.id.Number
 	peer, _, err := c.engine.peers.Owner(routing.Root(c.id.Namespace, c.lane.Queue).Sibling(c.lane.Partition))
@@ -242,7 +260,7 @@ func (c *courier) turnBack(_ context.Context, page []rows.Message) error {
 
 // cancel carries out the cancellations at the start of a page. Repeating one does no harm, so they need no ticket.
 func (c *courier) cancel(ctx context.Context, page []rows.Message) (err error) {
-	ctx, stop := context.WithTimeout(ctx, deliveryTime)
+	ctx, stop := c.patient(ctx)
 	defer stop()
 	u := &partition.UpdateLane{}
 	for _, m := range page {

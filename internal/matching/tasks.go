@@ -285,13 +285,18 @@ func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
 func (e *Engine) lookUpIDs(ctx context.Context, o *runner, a *partition.Add) error {
 	now := e.early()
 	known, err := viewOwned(ctx, e, o, func(v *storage.View) ([]bool, error) {
+		ahead := rows.ReadAhead(v, len(a.Items), func(v rows.View, i int) {
+			if it := &a.Items[i]; it.Result == partition.NeedsLookup {
+				_, _ = storedID(v, o.uid, it.ID, it.LookupTime(now))
+			}
+		})
 		known := make([]bool, len(a.Items))
 		for i := range a.Items {
 			if a.Items[i].Result != partition.NeedsLookup {
 				continue
 			}
 			var err error
-			if known[i], err = storedID(v, o.uid, a.Items[i].ID, a.Items[i].LookupTime(now)); err != nil {
+			if known[i], err = storedID(ahead, o.uid, a.Items[i].ID, a.Items[i].LookupTime(now)); err != nil {
 				return nil, err
 			}
 		}
@@ -315,14 +320,20 @@ func (e *Engine) unknownTask(ctx context.Context, at routing.Partition, ids ...r
 		return false, nil
 	}
 	known, err := viewStored(ctx, e, at, func(v *storage.View, uid uint64) (bool, error) {
+		ahead := idsAhead(v, uid, ids)
 		for _, id := range ids {
-			if _, ok, err := rows.FindTask(v, uid, id); ok || err != nil {
+			if _, ok, err := rows.FindTask(ahead, uid, id); ok || err != nil {
 				return ok, err
 			}
 		}
 		return false, nil
 	})
 	return !known, err
+}
+
+// idsAhead reads the rows of some ids in one round trip.
+func idsAhead(v rows.View, uid uint64, ids []routing.TaskID) rows.View {
+	return rows.ReadAhead(v, len(ids), func(v rows.View, i int) { _, _, _ = rows.GetID(v, uid, ids[i]) })
 }
 
 // PartitionGetTask implements v1.MatchingServiceServer.

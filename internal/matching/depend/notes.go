@@ -15,6 +15,7 @@ const (
 	Leave                   // the add that has joined did not store it
 	Close                   // the task's batch gets its size
 	Report                  // From, a parent of the task, has died or ended
+	Find                    // nothing; it asks whether the partition knows the id, and is never mixed with other verbs
 )
 
 // Note is what one task tells another.
@@ -54,7 +55,7 @@ const (
 	Crowded                  // the partition has too many watches
 )
 
-// Reply answers Watch, Join and Close.
+// Reply answers Watch, Join, Close and Find.
 type Reply struct {
 	Verdict Verdict
 	// Task has another id than the note if that add was merged.
@@ -87,7 +88,7 @@ func failure(parent rows.Address, fate rows.Fate) string {
 		what = "is dead"
 	case rows.FateDeleted:
 		what = "was deleted"
-	case rows.EndingCancelled.Fate():
+	case rows.EndingCancelled.Fate(), rows.EndingPurged.Fate():
 		what = "was cancelled"
 	case rows.EndingExpired.Fate():
 		what = "has expired"

@@ -35,14 +35,14 @@ type Effect struct {
 	Notes    []Note
 	Receipts []*rows.Receipt
 	Watches  int // by how many those of the task grow
-	// Release lets the task go on, and Failure makes it dead with this error. At most one is set.
-	Release bool
-	Failure string
+	// Release lets the task go on, Purge removes it, and Failure makes it dead with this error. At most one is set.
+	Release, Purge bool
+	Failure        string
 }
 
 // held reports whether the task is still held for its dependencies after the effect.
 func (e *Effect) held() bool {
-	return e.Task.Held.Reasons&rows.HeldByDependency != 0 && !e.Release && e.Failure == ""
+	return e.Task.Held.Reasons&rows.HeldByDependency != 0 && !e.Release && !e.Purge && e.Failure == ""
 }
 
 // planner makes a plan. It sees its own changes, except in scans, and keeps the first error of a read.

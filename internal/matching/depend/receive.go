@@ -10,6 +10,12 @@ type Answer struct {
 
 // Receive plans what notes do, and answers each of them.
 func Receive(s Site, notes []Note) (Plan, []Answer, error) {
+	// The partition can make no other plan meanwhile, and a note takes about eight reads.
+	s.View = rows.ReadAhead(s.View, len(notes), func(v rows.View, i int) {
+		try := s
+		try.View = v
+		_, _, _ = Receive(try, notes[i:i+1])
+	})
 	p := newPlanner(s)
 	answers := make([]Answer, len(notes))
 	for i := range notes {
@@ -119,6 +125,11 @@ func (p *planner) report(e *Effect, w *rows.Wait, n *Note) {
 	edge := &rows.Edge{Seq: w.Seq, Parent: n.From}
 	if !p.get(edge) || edge.Done {
 		return
+	}
+	// Partitions are purged at their own pace, and a task must not escape by dying or starting first. One that was
+	// redriven, and so has a rows.OwnTime, is spared: it may have been dead during the purge.
+	if n.Fate == rows.EndingPurged.Fate() && n.From.Queue == p.ID.Queue && e.held() && e.Task.Held.At >= 0 {
+		e.Purge = true
 	}
 	if n.Fate != rows.FateCompleted && !w.IgnoreFailures && e.held() {
 		e.Failure = failure(n.From, n.Fate)

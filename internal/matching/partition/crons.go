@@ -62,12 +62,22 @@ type CronFire struct {
 
 type cronEntry struct {
 	*rows.Cron
-	pos int
+	pos     int
+	sending bool // its last task is still in the outbox
+}
+
+// turn returns when the schedule can fire. It waits until its last task has arrived. That bounds the outbox while the
+// queue is full, and it means that a previous task which cannot be found has ended. Meanwhile the outbox keeps the alarm set.
+func (e *cronEntry) turn() int64 {
+	if e.sending {
+		return rows.Never
+	}
+	return e.Due
 }
 
 type cronsByDue struct{}
 
-func (cronsByDue) before(a, b *cronEntry) bool { return a.Due < b.Due }
+func (cronsByDue) before(a, b *cronEntry) bool { return a.turn() < b.turn() }
 func (cronsByDue) moved(e *cronEntry, pos int) { e.pos = pos }
 
 // cronTable has all schedules in memory.
@@ -78,6 +88,8 @@ type cronTable struct {
 	planned int64 // the latest PlannedAt
 	round   int   // schedules in the round that is under way
 	retryAt int64 // monotonic clock
+	// sent has the schedules of the tasks in the outbox, by the number of the message. It is nil until the first round.
+	sent map[uint64]*cronEntry
 }
 
 func cronSize(s *rows.Cron) int {
@@ -97,8 +109,10 @@ func (t *cronTable) get(name string) *rows.Cron {
 // replace does in memory what rows.Batch.ReplaceCron does in the store.
 func (t *cronTable) replace(old, s *rows.Cron) {
 	t.bytes += cronSize(s) - cronSize(old)
+	e := &cronEntry{}
 	if old != nil {
-		heap.Remove(&t.byDue, t.byName[old.Name].pos)
+		e = t.byName[old.Name]
+		heap.Remove(&t.byDue, e.pos)
 		delete(t.byName, old.Name)
 	}
 	if s == nil {
@@ -107,10 +121,18 @@ func (t *cronTable) replace(old, s *rows.Cron) {
 	if t.byName == nil {
 		t.byName = map[string]*cronEntry{}
 	}
-	e := &cronEntry{Cron: s}
-	t.byName[s.Name] = e
+	e.Cron, t.byName[s.Name] = s, e
 	heap.Push(&t.byDue, e)
 	t.planned = max(t.planned, s.PlannedAt)
+}
+
+// arrived takes note of any message that has left the outbox.
+func (t *cronTable) arrived(number uint64) {
+	if e := t.sent[number]; e != nil && t.byName[e.Name] == e {
+		e.sending = false
+		heap.Fix(&t.byDue, e.pos)
+	}
+	delete(t.sent, number)
 }
 
 func (t *cronTable) load(all []*rows.Cron) {
@@ -123,7 +145,7 @@ func (t *cronTable) dueAt() int64 {
 	if len(t.byDue) == 0 {
 		return rows.Never
 	}
-	return t.byDue[0].Due
+	return t.byDue[0].turn()
 }
 
 // due returns one round of schedules, the most overdue first.
@@ -182,10 +204,11 @@ func (c *Partition) replaceCron(b *Batch, old, s *rows.Cron) {
 	c.crons.replace(old, s)
 }
 
-// mayFire reports whether a round may begin. It waits until the tasks of the last one have arrived. That bounds the
-// outbox while the queue is full, and it means that a previous task which cannot be found has ended.
+// mayFire reports whether a round may begin.
 func (c *Partition) mayFire() bool {
-	return len(c.crons.byDue) > 0 && c.crons.round == 0 && !c.closing && !c.sending(c.id.Queue)
+	t := &c.crons
+	// The tasks of deleted schedules must not pile up either, and those that a former owner has left could be of any schedule.
+	return len(t.byDue) > 0 && t.round == 0 && !c.closing && len(t.sent) < len(t.byDue)+roundCrons && (t.sent != nil || !c.sending(c.id.Queue))
 }
 
 func (c *Partition) fireCrons() {
@@ -217,7 +240,10 @@ func (c *Partition) cronsFired(r CronsFired) {
 	}
 	c.crons.round = 0
 	b, lane := c.open(), rows.TaskLane(c.id.Queue)
-	var adds []*rows.Message
+	if c.crons.sent == nil {
+		c.crons.sent = map[uint64]*cronEntry{}
+	}
+	var adds []CronFire
 	for _, f := range r.Fires {
 		// The schedule was changed or deleted during the round. If it is still due, the next round has it.
 		if c.crons.get(f.Old.Name) != f.Old {
@@ -228,11 +254,14 @@ func (c *Partition) cronsFired(r CronsFired) {
 			c.post(b, lane, f.Cancel)
 		}
 		if f.Add != nil {
-			adds = append(adds, f.Add)
+			adds = append(adds, f)
 		}
 	}
 	// In a full queue, a cancellation behind an add would wait for the very room that it makes.
-	for _, m := range adds {
-		c.post(b, lane, m)
+	for _, f := range adds {
+		c.post(b, lane, f.Add)
+		e := c.crons.byName[f.Old.Name]
+		e.sending, c.crons.sent[f.Add.Number] = true, e
+		heap.Fix(&c.crons.byDue, e.pos)
 	}
 }

@@ -160,6 +160,8 @@ func (c *Partition) link(l *Link) {
 		if e.Release {
 			c.unhold(b, t, rows.HeldByDependency)
 			c.stats.count(c.now, StatDependenciesMet, 1)
+		} else if e.Purge {
+			c.endStoredIn(b, t, rows.EndingPurged)
 		} else if e.Failure != "" {
 			c.leaveState(b, t)
 			c.countBytes(-t.ErrorSize)
@@ -172,13 +174,16 @@ func (c *Partition) link(l *Link) {
 // PostNotes puts notes into the outbox.
 type PostNotes struct {
 	Request
-	Notes []depend.Note
+	Notes    []depend.Note
+	From, To uint64 // result: the range of their numbers, without To
 }
 
 func (c *Partition) postNotes(p *PostNotes) {
+	p.From = c.m.NextSeq
 	for i := range p.Notes {
 		c.postNote(c.open(), &p.Notes[i])
 	}
+	p.To = c.m.NextSeq
 	c.answerOnceDurable(p)
 }
 

@@ -232,6 +232,9 @@ func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location,
 	// The sweep finds the id in this list later and deletes it.
 	b.ended = append(b.ended, id[:]...)
 	b.ended = binary.BigEndian.AppendUint64(b.ended, seq)
+	if how == rows.EndingPurged {
+		how = rows.EndingCancelled
+	}
 	// An id without a body stands for a completed task, so the most frequent ending needs no write here.
 	if how != rows.EndingNone {
 		b.PutID(c.m.UID, id, &rows.IDRow{Seq: seq, AddedAt: addedAt, Loc: loc, Ending: how, Sequence: t.ties.GetSequence()})

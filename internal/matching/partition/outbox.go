@@ -59,6 +59,7 @@ func (c *Partition) updateLane(u *UpdateLane) {
 	b.PutLane(c.m.UID, u.Lane, u.Ticket)
 	for _, number := range u.Done {
 		b.DeleteMessage(c.m.UID, u.Lane, number)
+		c.crons.arrived(number)
 	}
 	for i := range u.Divert {
 		d := &u.Divert[i]

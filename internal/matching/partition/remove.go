@@ -78,7 +78,8 @@ type Remove struct {
 	Look     uint64            // BeginLookup.Number
 	Tasks    []rows.StoredTask // found by the lookup; result: Changed
 	Complete bool
-	Removed  int // result
+	Purge    bool // their dependents in the same queue are removed too
+	Removed  int  // result
 }
 
 func (c *Partition) remove(r *Remove) {
@@ -90,6 +91,8 @@ func (c *Partition) remove(r *Remove) {
 		if r.Complete {
 			c.endStored(t, rows.EndingNone)
 			c.stats.count(c.now, StatCompleted, 1)
+		} else if r.Purge {
+			c.endStored(t, rows.EndingPurged)
 		} else {
 			c.endStored(t, rows.EndingCancelled)
 		}
@@ -100,8 +103,10 @@ func (c *Partition) remove(r *Remove) {
 }
 
 // endStored ends a task that has not changed since a lookup found it.
-func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) {
-	b := c.open()
+func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) { c.endStoredIn(c.open(), t, how) }
+
+// endStoredIn is endStored as a part of a larger change.
+func (c *Partition) endStoredIn(b *Batch, t *rows.StoredTask, how rows.Ending) {
 	c.leaveState(b, t)
 	c.forgetLate(b, t)
 	c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)

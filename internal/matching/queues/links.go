@@ -1,9 +1,11 @@
 package queues
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"sync"
 
 	"google.golang.org/grpc/codes"
 
@@ -72,23 +74,29 @@ func (q *Queues) Link(ctx context.Context, namespace string, notes []depend.Note
 	for i := range notes {
 		replies[i].Task = notes[i].To
 	}
-	return replies, q.eachNamed(ctx, namespace, notes, func(root routing.Partition, counts *v1.PartitionCounts, open []int) error {
-		latest := make([]depend.Reply, len(notes))
-		// As in find, each task is looked for at its home first.
-		for step := int32(0); step < counts.GetRead() && len(open) > 0; step++ {
-			err := q.sendNotes(ctx, root, notes, open, latest, func(n *depend.Note) int32 {
-				return (likelyHome(n.To.ID, n.ToKey, counts) + step) % counts.GetRead()
-			})
-			open = slices.DeleteFunc(open, func(i int) bool {
-				if latest[i].Verdict == depend.Unknown {
-					return false
+	return replies, q.eachNamed(ctx, namespace, notes, func(root routing.Partition, counts *v1.PartitionCounts, _ bool, open []int) error {
+		send := func(indices []int, to func(*depend.Note) int32) error {
+			latest := make([]depend.Reply, len(notes))
+			err := q.sendNotes(ctx, root, notes, indices, latest, to)
+			for _, i := range indices {
+				if latest[i].Verdict != depend.Unknown {
+					replies[i] = latest[i]
 				}
-				replies[i] = latest[i]
-				return replies[i].Fate != rows.EndingMoved.Fate() // It may have come back to another partition.
-			})
-			if err != nil {
-				return err
 			}
+			open = slices.DeleteFunc(open, func(i int) bool { return endsSearch(&replies[i]) })
+			return err
+		}
+		// As in find, each task is looked for at its home first.
+		if err := send(open, func(n *depend.Note) int32 { return likelyHome(n.To.ID, n.ToKey, counts) }); err != nil || len(open) == 0 {
+			return err
+		}
+		places, err := q.locate(ctx, root, counts.GetRead(), notes, open)
+		if err != nil {
+			return err
+		}
+		found := slices.DeleteFunc(slices.Clone(open), func(i int) bool { _, ok := places[notes[i].To.ID]; return !ok })
+		if err := send(found, func(n *depend.Note) int32 { return places[n.To.ID] }); err != nil {
+			return err
 		}
 		for _, i := range open {
 			if f, ok, err := q.leftBehind(ctx, namespace, root.Queue, notes[i].To.ID); err != nil {
@@ -101,24 +109,73 @@ func (q *Queues) Link(ctx context.Context, namespace string, notes []depend.Note
 	})
 }
 
+// endsSearch reports whether a reply is from the partition of its task. One that was moved may have come back to another.
+func endsSearch(r *depend.Reply) bool {
+	return r.Verdict != depend.Unknown && r.Fate != rows.EndingMoved.Fate()
+}
+
+// locate asks all partitions at once for the tasks of some notes. It does not send the notes themselves, so it can stop
+// as soon as it has found all tasks, and a partition that is down matters only if one is still missing.
+func (q *Queues) locate(ctx context.Context, root routing.Partition, partitions int32, notes []depend.Note, indices []int) (map[routing.TaskID]int32, error) {
+	var finds []depend.Note
+	var all []int
+	missing, places := map[routing.TaskID]bool{}, map[routing.TaskID]int32{}
+	for _, i := range indices {
+		if to := notes[i].To; !missing[to.ID] {
+			missing[to.ID], all = true, append(all, len(finds))
+			finds = append(finds, depend.Note{Verb: depend.Find, To: to})
+		}
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var mu sync.Mutex
+	var failed error
+	err := q.each(ctx, partitions, func(ctx context.Context, n int32) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		replies := make([]depend.Reply, len(finds))
+		err := q.sendNotes(ctx, root, finds, all, replies, func(*depend.Note) int32 { return n })
+		mu.Lock()
+		defer mu.Unlock()
+		for i, r := range replies {
+			if id := finds[i].To.ID; missing[id] && r.Verdict != depend.Unknown {
+				if places[id] = n; endsSearch(&r) {
+					delete(missing, id)
+				}
+			}
+		}
+		if failed = cmp.Or(failed, err); len(missing) == 0 {
+			stop()
+		}
+		return nil
+	})
+	if len(missing) == 0 {
+		return places, nil
+	}
+	return places, cmp.Or(failed, err)
+}
+
 // Tell applies notes whose addresses are complete.
 func (q *Queues) Tell(ctx context.Context, namespace string, notes []depend.Note) error {
-	return q.eachNamed(ctx, namespace, notes, func(root routing.Partition, _ *v1.PartitionCounts, indices []int) error {
+	return q.eachNamed(ctx, namespace, notes, func(root routing.Partition, _ *v1.PartitionCounts, deleting bool, indices []int) error {
+		if deleting {
+			return nil // Two deletions must not wait for each other.
+		}
 		return q.sendNotes(ctx, root, notes, indices, make([]depend.Reply, len(notes)), func(n *depend.Note) int32 { return n.To.Partition })
 	})
 }
 
-// eachNamed calls fn with the indices of the notes for each queue. It leaves out queues that are gone or being deleted,
-// so two deletions never wait for each other.
-func (q *Queues) eachNamed(ctx context.Context, namespace string, notes []depend.Note, fn func(routing.Partition, *v1.PartitionCounts, []int) error) error {
+// eachNamed calls fn for each queue that exists, with whether it is being deleted and the indices of its notes.
+func (q *Queues) eachNamed(ctx context.Context, namespace string, notes []depend.Note, fn func(routing.Partition, *v1.PartitionCounts, bool, []int) error) error {
 	byQueue := map[string][]int{}
 	for i := range notes {
 		byQueue[notes[i].To.Queue] = append(byQueue[notes[i].To.Queue], i)
 	}
 	for _, queue := range slices.Sorted(maps.Keys(byQueue)) {
 		counts, deleting, err := q.currentCounts(ctx, namespace, queue)
-		if err == nil && !deleting {
-			err = fn(routing.Root(namespace, queue), counts, byQueue[queue])
+		if err == nil {
+			err = fn(routing.Root(namespace, queue), counts, deleting, byQueue[queue])
 		}
 		if err != nil && reason.Of(err) != reason.QueueNotFound {
 			return err

@@ -25,6 +25,8 @@ const (
 	EndingCancelled
 	EndingExpired
 	EndingMoved
+	// EndingPurged matters only to dependents. The row of the id has EndingCancelled instead.
+	EndingPurged
 )
 
 // EndingMerged marks the id of an add that never became a task, because another one had its unique value.

@@ -80,6 +80,7 @@ func DeadTasks(v View, uid, from uint64, limit, maxBytes int) (out []Found, next
 		return nil, 0, err
 	}
 	// Users see dead tasks with their payload, and a redrive or purge needs the id, which is only in the body.
+	v = ReadAhead(v, len(rows), func(v View, i int) { _, _ = rows[i].task(v, uid, rows[i].seq) })
 	size := 0
 	for _, r := range rows {
 		if size >= maxBytes {
@@ -126,6 +127,7 @@ func LongestDead(v View, uid uint64, limit int) ([]DeadSince, error) {
 
 // DeadBySeq returns those of some tasks that have been dead ever since they were listed.
 func DeadBySeq(v View, uid uint64, tasks []DeadSince) ([]StoredTask, error) {
+	v = ReadAhead(v, len(tasks), func(v View, i int) { _, _, _ = findDead(v, uid, tasks[i].Seq) })
 	out := make([]StoredTask, 0, len(tasks))
 	for _, t := range tasks {
 		// The task may have been redriven or removed after it was listed.

@@ -22,6 +22,12 @@ type ManyReader interface {
 	GetMany(keys [][]byte, fn func(i int, value []byte, ok bool) bool) error
 }
 
+// Remote reports whether the rows are in another process, so that each read is a round trip.
+func (v *View) Remote() bool {
+	_, remote := v.r.(ManyReader)
+	return remote
+}
+
 // GetMany calls fn with the number of each key, its row's value and whether there is one,
 // in the order of keys, until fn returns false. The value is valid during fn and must not
 // be changed. In another process it is one round trip for many rows, where Get is one

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 
 	"google.golang.org/grpc"
 
@@ -112,13 +111,13 @@ func (r *remoteReader) Get(key []byte) (value []byte, ok bool, err error) {
 
 // GetMany implements storage.ManyReader.
 func (r *remoteReader) GetMany(keys [][]byte, fn func(i int, value []byte, ok bool) bool) error {
-	i := 0
-	for chunk := range slices.Chunk(keys, maxGets) {
+	for i := 0; i < len(keys); {
+		chunk := keys[i:min(i+maxGets, len(keys))]
 		resp, err := r.ask(&v1.ViewRequest{Get: chunk})
 		if err != nil {
 			return err
 		}
-		if len(resp.GetValues()) != len(chunk) {
+		if n := len(resp.GetValues()); n == 0 || n > len(chunk) {
 			return r.strange("a different number of rows than requested")
 		}
 		for _, v := range resp.GetValues() {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// maxChunkRows and maxChunkBytes limit one reply to a scan.
+	// maxChunkRows and maxChunkBytes limit one reply.
 	maxChunkRows  = 4096
 	maxChunkBytes = 1 << 20
 	// maxGets is the largest number of rows that one request gets.
@@ -165,11 +165,12 @@ func (v *viewServer) answer(r engine.Reader, req *v1.ViewRequest, resp *v1.ViewR
 		if err != nil {
 			return err
 		}
-		if size += len(value); size > MaxArgs {
-			return &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: v.bucket, Reason: fmt.Sprintf("the requested rows exceed %d bytes", MaxArgs)}
-		}
 		// The engine's value is valid only until the next read.
 		resp.Values = append(resp.Values, &v1.ViewResponse_Value{Found: ok, Value: slices.Clone(value)})
+		// The client cannot know how large the rows are. It asks again for the rest.
+		if size += len(value); size >= maxChunkBytes {
+			break
+		}
 	}
 	scan := req.GetScan()
 	if scan == nil {

@@ -268,3 +268,18 @@ func TestWatch_tellsEveryChange(t *testing.T) {
 		t.Errorf("%v, with %d full messages", err, full)
 	}
 }
+
+func TestView_getsMoreRowsThanFitIntoOneReply(t *testing.T) {
+	_, c := newRows(t, 0, ServerOptions{})
+	ctx, key, row := testContext(t), []byte("large"), make([]byte, maxChunkBytes/2)
+	if _, err := c.Call(ctx, write, 3, storage.KVPut, storage.KVPutArgs(0, key, row)); err != nil {
+		t.Fatal(err)
+	}
+	keys, size := slices.Repeat([][]byte{key}, MaxArgs/len(row)+1), 0
+	err := c.View(ctx, reads, 3, func(v *storage.View) error {
+		return v.GetMany(storage.SpaceKV, keys, func(_ int, value []byte, _ bool) bool { size += len(value); return true })
+	})
+	if err != nil || size != len(keys)*len(row) {
+		t.Errorf("got %d bytes of %d: %v", size, len(keys)*len(row), err)
+	}
+}
