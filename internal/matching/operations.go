@@ -390,8 +390,12 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 	// added meanwhile is not before before.
 	var from, before uint64
 	for {
+		size := nextChunk(resp.Redriven)
+		if req.GetToQueue() != "" {
+			size = pageRows // A move takes several writes in a row, however few tasks it has.
+		}
 		found, err := redrive(func(v *storage.View, o *runner) (chunk, error) {
-			return deadChunk(v, o, from, before, nextChunk(resp.Redriven))
+			return deadChunk(v, o, from, before, size)
 		})
 		if err != nil || len(found.tasks) == 0 {
 			return resp, err
