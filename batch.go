@@ -71,8 +71,9 @@ func (b *Batch) Close(ctx context.Context) error {
 }
 
 // CloseBatch sets the number of members of a batch whose final task was added
-// with OpenBatch. final must name its queue. The error is ErrBatchClosed if the
-// batch already has more members, or was closed with another size.
+// with OpenBatch, or lowers a size that was too large. final must name its
+// queue. The error is ErrBatchClosed if the batch already has more members, or
+// a smaller size.
 func (c *Client) CloseBatch(ctx context.Context, final TaskRef, size int) error {
 	return c.do(ctx, "close batch", final.ID+" of queue "+quote(final.Queue), func(ctx context.Context, _ bool) error {
 		_, err := c.tasks.CloseBatch(ctx, &v1.CloseBatchRequest{

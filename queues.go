@@ -312,6 +312,7 @@ type Redrive struct {
 	// been dead longest are redriven.
 	Limit int64
 	// ToQueue moves the tasks to another queue. By default, they stay in theirs.
+	// With it, the dead letters that wait in a dead-letter queue count as dead.
 	ToQueue string
 }
 

@@ -83,6 +83,9 @@ type ScheduleInfo struct {
 	// LastFireAt and LastTaskID belong to the last fire that added a task.
 	LastFireAt time.Time
 	LastTaskID string
+	// LastTaskPending says that this task has not entered the queue yet, and that
+	// the schedule waits for it. This lasts while the queue is full or unreachable.
+	LastTaskPending bool
 	// Fired counts the fires that added a task, and Skipped those that did not
 	// because of OverlapSkip.
 	Fired, Skipped int64
@@ -144,7 +147,8 @@ func (s Schedules) Resume(ctx context.Context, queue, name string) (*ScheduleInf
 
 // Run requests an extra fire, even of a paused schedule, and returns the ID of
 // the task, which is added a moment later. With OverlapSkip, the error is
-// ErrScheduleOverlap if the previous task has not ended.
+// ErrScheduleOverlap if the previous task has not ended. A full queue refuses
+// the run with ErrQueueFull.
 func (s Schedules) Run(ctx context.Context, queue, name string) (taskID string, err error) {
 	// With the ID, the server recognises a retry.
 	request := &v1.RunScheduleRequest{Namespace: s.c.opts.namespace, Queue: queue, Name: name, TaskId: NewID()}
@@ -220,7 +224,8 @@ func scheduleInfoOf(p *v1.Schedule) *ScheduleInfo {
 	out := &ScheduleInfo{
 		Queue: p.GetQueue(), Name: p.GetName(), Paused: p.GetPaused(), CreatedAt: timeOf(p.GetCreatedAt()),
 		LastFireAt: timeOf(p.GetLastFireAt()), LastTaskID: p.GetLastTaskId(), LastMissedAt: timeOf(p.GetLastMissedAt()),
-		Fired: p.GetFired(), Skipped: p.GetSkipped(),
+		LastTaskPending: p.GetLastTaskPending(),
+		Fired:           p.GetFired(), Skipped: p.GetSkipped(),
 		Schedule: Schedule{
 			Cron: s.GetCron(), TimeZone: s.GetTimeZone(), Every: s.GetEvery().AsDuration(), Jitter: s.GetJitter().AsDuration(),
 			StartAt: timeOf(s.GetStartAt()), EndAt: timeOf(s.GetEndAt()), Grace: s.GetGrace().AsDuration(), MaxMissed: int(s.GetMaxMissed()),

@@ -239,6 +239,11 @@ type TaskInfo struct {
 	// WaitingFor is the number of dependencies and batch members that have not
 	// ended, or OpenBatch.
 	WaitingFor int
+	// BatchMembers is the number of members that have joined the batch of a
+	// final task, including those that have ended.
+	BatchMembers int
+	// BlockedBy is the ID of the first task of the group that holds this one.
+	BlockedBy string
 }
 
 func taskInfoOf(t *v1.Task) *TaskInfo {
@@ -268,7 +273,7 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Unique:     t.GetUnique(),
 		Sequence:   t.GetSequence(),
 		HeldBy:     holdReasons[t.GetHeldBy()],
-		WaitingFor: int(t.GetWaitingFor()),
+		WaitingFor: int(t.GetWaitingFor()), BatchMembers: int(t.GetBatchMembers()), BlockedBy: t.GetBlockedBy(),
 	}
 }
 

@@ -10,4 +10,6 @@ const (
 	HeaderAttempts = "switchyard-attempts"
 	// HeaderLastError is the error of the last one.
 	HeaderLastError = "switchyard-last-error"
+	// HeaderDeadLetter is "true" while the task is in a dead-letter queue. A redrive out of that queue removes it.
+	HeaderDeadLetter = "switchyard-dead-letter"
 )

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -143,9 +144,10 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 				}
 			} else {
 				if shown == 0 {
-					t.row("ID", "KIND", "ATTEMPTS", "DEAD SINCE", "LAST ERROR")
+					t.row("ID", "KIND", "KEY", "ATTEMPTS", "DEAD SINCE", "LAST ERROR")
 				}
-				t.row(task.GetId(), printable(task.GetKind(), 40), fmt.Sprintf("%d/%s", task.GetAttempt(), attemptsText(task.GetMaxAttempts())),
+				t.row(task.GetId(), printable(task.GetKind(), 40), cmp.Or(printable(task.GetKey(), 40), "-"),
+					fmt.Sprintf("%d/%s", task.GetAttempt(), attemptsText(task.GetMaxAttempts())),
 					viewTimeText(viewTime(task.GetDeadAt())), printable(task.GetLastError(), 100))
 			}
 			shown++
@@ -186,11 +188,15 @@ func newQueueRedriveCommand(a *app) *cobra.Command {
 not that of a dead task, none is redriven. With --limit, the tasks
 that have been dead longest are redriven.
 
+With --to, the dead letters that wait in a dead-letter queue are moved too, in
+the order of their arrival. Its other waiting tasks stay.
+
 Without IDs and without --all, nothing is redriven, so a script can pass a list
 that may be empty.`,
 		Example: `  switchyard queue redrive thumbnails --all
   switchyard queue redrive thumbnails --all --limit 10
   switchyard queue redrive thumbnails --all --to slow-thumbnails
+  switchyard queue redrive dead-thumbnails --all --to thumbnails
   switchyard queue redrive thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -210,6 +216,9 @@ that may be empty.`,
 				if err != nil {
 					a.warnIfCutShort(err, "redriven")
 					return err
+				}
+				if all && to == "" && resp.GetRedriven() == 0 {
+					fmt.Fprintln(a.stderr, "If this is a dead-letter queue, send its tasks back with --to QUEUE.")
 				}
 				if a.json() {
 					return a.printJSON(map[string]int64{"redriven": resp.GetRedriven()})

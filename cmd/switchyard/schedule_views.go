@@ -34,6 +34,7 @@ type scheduleView struct {
 	NextFires     []time.Time       `json:"next_fires,omitzero"`
 	LastFireAt    time.Time         `json:"last_fire_at,omitzero"`
 	LastTaskID    string            `json:"last_task_id,omitzero"`
+	Pending       bool              `json:"last_task_pending,omitzero"`
 	LastMissedAt  time.Time         `json:"last_missed_at,omitzero"`
 	Fired         int64             `json:"fired"`
 	Skipped       int64             `json:"skipped"`
@@ -46,12 +47,15 @@ func viewSchedule(s *switchyard.ScheduleInfo) scheduleView {
 		Missed: policyName(missedNames, int(s.Missed)), Overlap: policyName(overlapNames, int(s.Overlap)),
 		Kind: s.Task.Kind, Key: s.Task.Key, Headers: s.Task.Headers, PayloadBase64: s.Task.Payload, NextFires: s.NextFires,
 		LastFireAt: s.LastFireAt.UTC(), LastTaskID: s.LastTaskID, LastMissedAt: s.LastMissedAt.UTC(), Fired: s.Fired, Skipped: s.Skipped,
+		Pending: s.LastTaskPending,
 	}
 	if utf8.Valid(s.Task.Payload) {
 		v.Payload, v.PayloadBase64 = string(s.Task.Payload), nil
 	}
 	if s.Paused {
 		v.State = "paused"
+	} else if s.LastTaskPending {
+		v.State = "waiting"
 	} else if len(s.NextFires) == 0 {
 		v.State = "ended"
 	}
@@ -107,9 +111,13 @@ func (a *app) printSchedule(s *switchyard.ScheduleInfo) error {
 		t.field("Header", printable(name+": "+v.Headers[name], 1000))
 	}
 	t.field("Payload", printable(string(s.Task.Payload), 300))
-	t.field("Fires", fmt.Sprintf("%s added, %s skipped", plural(s.Fired, "task"), count(s.Skipped)))
+	added, last := s.Fired, s.LastTaskID
+	if s.LastTaskPending {
+		added, last = added-1, last+" (not added yet; if this lasts, the queue is full or unreachable)"
+	}
+	t.field("Fires", fmt.Sprintf("%s added, %s skipped", plural(added, "task"), count(s.Skipped)))
 	t.field("Last fire", scheduleTime(s, s.LastFireAt))
-	t.field("Last task", s.LastTaskID)
+	t.field("Last task", last)
 	t.field("Last missed", scheduleTime(s, s.LastMissedAt))
 	for _, at := range s.NextFires {
 		t.field("Next fire", scheduleTime(s, at))
@@ -135,7 +143,7 @@ func (a *app) printSchedules(all iter.Seq2[*switchyard.ScheduleInfo, error]) err
 			t = a.newTable("QUEUE", "NAME", "WHEN", "LAST FIRE", "NEXT FIRE")
 		}
 		next := v.State
-		if len(s.NextFires) > 0 {
+		if len(s.NextFires) > 0 && !s.LastTaskPending {
 			next = scheduleTime(s, s.NextFires[0])
 		}
 		t.row(s.Queue, s.Name, scheduleWhen(s), cmp.Or(scheduleTime(s, s.LastFireAt), "-"), next)

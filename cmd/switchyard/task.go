@@ -99,6 +99,10 @@ func (a *app) printTask(task *v1.Task) error {
 	t.field("Kind", printable(v.Kind, 255))
 	t.field("State", v.State)
 	t.field("Waits for", waitsFor(task))
+	t.field("Blocked by", v.BlockedBy)
+	if v.BatchMembers > 0 || v.WaitingFor < 0 {
+		t.field("Members", count(v.BatchMembers)+" joined")
+	}
 	t.field("Key", v.Key)
 	t.field("Unique", v.Unique)
 	if v.Attempt != nil {
@@ -155,9 +159,12 @@ func newCloseBatchCommand(a *app) *cobra.Command {
 	var key string
 	c := &cobra.Command{
 		Use:   "close-batch QUEUE ID SIZE",
-		Short: "Set the size of an open batch",
+		Short: "Set or lower the size of a batch",
 		Long: `Set the number of members of a batch whose final task was added with
---members open. The task runs when so many members are completed.`,
+--members open. The task runs when so many members are completed.
+
+A size that is too large can be lowered, down to the number of members that have
+joined. "task get" shows that number.`,
 		Example: "  switchyard task close-batch reports 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 5000",
 		Args:    exactArgs("QUEUE", "ID", "SIZE"),
 		RunE: func(c *cobra.Command, args []string) error {

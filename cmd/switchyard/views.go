@@ -124,11 +124,13 @@ type taskView struct {
 	FairnessKey    string  `json:"fairness_key,omitempty"`
 	FairnessWeight float32 `json:"fairness_weight,omitempty"`
 
-	Key        string `json:"key,omitempty"`
-	Unique     string `json:"unique,omitempty"`
-	Sequence   uint64 `json:"sequence,omitempty,string"`
-	HeldBy     string `json:"held_by,omitempty"`
-	WaitingFor int64  `json:"waiting_for,omitempty"`
+	Key          string `json:"key,omitempty"`
+	Unique       string `json:"unique,omitempty"`
+	Sequence     uint64 `json:"sequence,omitempty,string"`
+	HeldBy       string `json:"held_by,omitempty"`
+	WaitingFor   int64  `json:"waiting_for,omitempty"`
+	BatchMembers int64  `json:"batch_members,omitempty"`
+	BlockedBy    string `json:"blocked_by,omitempty"`
 }
 
 func viewTime(t *timestamppb.Timestamp) *time.Time {
@@ -246,6 +248,7 @@ func viewTask(t *v1.Task) taskView {
 		LastError: t.GetLastError(), DeadAt: viewTime(t.GetDeadAt()), ExpiresAt: viewTime(t.GetExpiresAt()),
 		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
+		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(),
 	}
 	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {
 		v.HeldBy = strings.ToLower(strings.TrimPrefix(by.String(), "HOLD_REASON_"))

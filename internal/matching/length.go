@@ -5,12 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/bound"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -125,6 +124,5 @@ func (o *runner) storedCounts(ctx context.Context) (map[int32]rows.Counts, error
 }
 
 func (o *runner) queueFull() *v1.ItemError {
-	return reason.Item(reason.New(codes.ResourceExhausted, reason.QueueFull, map[string]string{"queue": o.id.Queue},
-		"queue %q has reached its max_length of %d waiting tasks; retry when workers have caught up, or raise the limit", o.id.Queue, o.settings.Load().Bounds.RefuseAt))
+	return reason.Item(queues.QueueFull(o.id.Queue, o.settings.Load().Bounds.RefuseAt))
 }

@@ -224,12 +224,18 @@ func (e *Engine) sendLeftNotes(ctx context.Context, id routing.Partition) error 
 }
 
 // describeWait adds to the description of a task what it waits for.
-func describeWait(v rows.View, uid uint64, f *rows.Found, t *v1.Task) error {
+func describeWait(v rows.View, uid uint64, f *rows.Found, t *v1.Task) (err error) {
+	if t.GetHeldBy() == v1.HoldReason_HOLD_REASON_GROUP {
+		if t.BlockedBy, err = rows.FirstAhead(v, uid, f.Ties.GetKey(), f.Seq); err != nil {
+			return err
+		}
+	}
 	if !f.Ties.Has(rows.TieWaits) {
 		return nil
 	}
 	w := &rows.Wait{Seq: f.Seq}
-	_, err := rows.Get(v, uid, w)
+	_, err = rows.Get(v, uid, w)
+	t.BatchMembers = w.Joined
 	if t.WaitingFor = w.Left(); f.State == rows.StoredHeld && w.Dead.Queue != "" {
 		t.LastError = "waiting for " + w.Dead.String() + ", which has died; redrive it if it is still dead"
 	}

@@ -264,6 +264,23 @@ func TestBatch_countsEachMemberOnce(t *testing.T) {
 	r.awaitNoLinks()
 }
 
+func TestBatch_sizeCanBeLoweredToItsMembers(t *testing.T) {
+	r := newLinkRig(t)
+	final := finalSpec(5000)
+	member := memberOf(final, spec(""))
+	r.expect("", "q", final)
+	r.expect("", "p", member)
+	r.run("p", member)
+	require.EqualValues(t, 1, r.get("q", final.GetId()).GetBatchMembers())
+	req := &v1.CloseBatchRequest{Namespace: "default", Queue: "q", Id: final.GetId()}
+	_, err := r.CloseBatch(r.ctx, req)
+	require.ErrorContains(t, err, "at least 1,")
+	req.Size = 1
+	_, err = r.CloseBatch(r.ctx, req)
+	require.NoError(t, err)
+	r.run("q", final)
+}
+
 func TestBatch_refusesMembersThatCouldNeverRun(t *testing.T) {
 	r := newLinkRig(t)
 	first, second := finalSpec(-1), finalSpec(-1)

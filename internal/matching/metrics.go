@@ -61,7 +61,7 @@ func newMetrics(r prometheus.Registerer, queues int) (*metrics, error) {
 		batchBytes: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_write_bytes",
 			Help: "Bytes per write.", Buckets: prometheus.ExponentialBuckets(256, 4, 9)}),
 		fires: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_schedule_events_total",
-			Help: "Events of schedules: fired, skipped or replaced (overlaps), missed (one or more fires dropped), postponed (by a quota or a failed lookup)."}, append(queue, "event")),
+			Help: "Events of schedules: fired, skipped or replaced (overlaps), missed (one or more fires dropped), postponed (each try that a full queue, a quota or a failed lookup holds up)."}, append(queue, "event")),
 		fireDelay: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_schedule_delay_seconds",
 			Help: "How late schedules fire, beyond their jitter.", Buckets: prometheus.ExponentialBuckets(0.01, 4, 9)}),
 		partitions: prometheus.NewGauge(prometheus.GaugeOpts{Name: "switchyard_matching_loaded_partitions",

@@ -1,9 +1,11 @@
 package matching
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,9 +29,9 @@ import (
 // moveTime is how long a page may take to arrive before the move counts as held up.
 const moveTime = 10 * time.Second
 
-// movePage moves the first of some tasks, as many as fit into a page, unless they have left the state in which they
-// were found. It returns how many it has dealt with, and how many of those it has moved.
-func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue string) (done, moved int, err error) {
+// movePage moves the first of some tasks, as many as fit into a page, except those that rows.FindAgain rules out.
+// It returns how many it has dealt with, which can be none, and how many of those it has moved.
+func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue string, deadLetters bool) (done, moved int, err error) {
 	if err := o.awaitOutbox(ctx, queue, moveTime); err == errLater {
 		return 0, 0, reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": queue},
 			"queue %q has not accepted the tasks that were moved to it earlier; check whether it is full, and retry", queue)
@@ -51,7 +53,7 @@ func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue st
 			if !ok {
 				continue
 			}
-			spec, err := proto.Marshal(movedSpec(&f, o.id.Queue))
+			spec, err := proto.Marshal(movedSpec(&f, o.id.Queue, deadLetters))
 			if err != nil {
 				return nil, err
 			}
@@ -64,28 +66,34 @@ func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue st
 			p.Look = look
 			return &p.Move
 		})
-		if err == nil {
-			done, moved = p.done, p.Moved
+		if err != nil {
+			return err
 		}
-		return err
+		if done, moved = p.done, p.Moved; moved < len(p.Tasks) {
+			// This one has changed since the lookup, perhaps only because it is now the first of its group.
+			done = slices.IndexFunc(tasks, func(t rows.StoredTask) bool { return t.Seq == p.Tasks[moved].Seq })
+		}
+		return nil
 	})
 	return done, moved, err
 }
 
-// moveTasks moves the tasks that find finds, and returns how many have left, even with an error.
-func (e *Engine) moveTasks(ctx context.Context, id routing.Partition, find findTasks, queue string) (found chunk, moved int, err error) {
-	found, err = viewDurable(ctx, e, id, find)
-	for rest := found.tasks; err == nil && len(rest) > 0; {
+// moveTasks redrives tasks in the order in which they were added, and returns how many have left, even with an error.
+func (e *Engine) moveTasks(ctx context.Context, id routing.Partition, tasks []rows.StoredTask, queue string) (moved int64, err error) {
+	slices.SortFunc(tasks, func(a, b rows.StoredTask) int { return cmp.Compare(a.Seq, b.Seq) })
+	// The ids of merged adds lead to the same task.
+	tasks = slices.CompactFunc(tasks, func(a, b rows.StoredTask) bool { return a.Seq == b.Seq })
+	for rest := tasks; err == nil && len(rest) > 0; {
 		err = e.retryUnloaded(ctx, id, false, func(o *runner) error {
-			done, n, err := o.movePage(ctx, rest, queue)
-			if rest, moved = rest[done:], moved+n; len(rest) == 0 {
+			done, n, err := o.movePage(ctx, rest, queue, false)
+			if rest, moved = rest[done:], moved+int64(n); len(rest) == 0 {
 				// The caller expects to find the tasks in their new queue. If that is held up, they arrive later.
 				_ = o.awaitOutbox(ctx, queue, deliveryTime)
 			}
 			return err
 		})
 	}
-	return found, moved, err
+	return moved, err
 }
 
 // moveDead is a round of the errand that moves dead tasks to the dead-letter queue.
@@ -106,8 +114,8 @@ func (o *runner) moveDead(ctx context.Context, from *uint64) (idle bool, err err
 	if _, err := e.queueToLoad(ctx, routing.Root(o.id.Namespace, queue), loadCreate); err != nil {
 		return false, fmt.Errorf("dead-letter queue: %w", err)
 	}
-	done, _, err := o.movePage(ctx, dead.tasks, queue)
-	if err == nil {
+	done, _, err := o.movePage(ctx, dead.tasks, queue, true)
+	if done > 0 {
 		*from = dead.tasks[done-1].Seq + 1
 	}
 	return false, err
@@ -115,7 +123,7 @@ func (o *runner) moveDead(ctx context.Context, from *uint64) (idle bool, err err
 
 // movedSpec returns a task as another queue gets it. Its times, unique value and dependencies only had a meaning in
 // the queue that it leaves.
-func movedSpec(f *rows.Found, origin string) *v1.TaskSpec {
+func movedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	b := &f.Body
 	s := &v1.TaskSpec{
 		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
@@ -123,9 +131,15 @@ func movedSpec(f *rows.Found, origin string) *v1.TaskSpec {
 	}
 	maps.Copy(s.Headers, headerMap(b.Headers))
 	s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
-	s.Headers[api.HeaderAttempts] = strconv.Itoa(int(f.Attempt))
-	// A long error may have been cut within a character.
-	s.Headers[api.HeaderLastError] = strings.ToValidUTF8(f.LastError, "")
+	if delete(s.Headers, api.HeaderDeadLetter); deadLetter {
+		s.Headers[api.HeaderDeadLetter] = "true"
+	}
+	// A waiting dead letter keeps the record of its death.
+	if f.State == rows.StoredDead {
+		s.Headers[api.HeaderAttempts] = strconv.Itoa(int(f.Attempt))
+		// A long error may have been cut within a character.
+		s.Headers[api.HeaderLastError] = strings.ToValidUTF8(f.LastError, "")
+	}
 	if b.LeaseTime != 0 {
 		s.LeaseTime = durationpb.New(time.Duration(b.LeaseTime))
 	}

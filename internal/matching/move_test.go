@@ -152,6 +152,7 @@ func TestDeadLetters_keepTheirTaskAndCanBeRedrivenToTheirOriginAtOnce(t *testing
 		require.Equal(t, []string{s.GetId(), "payload", "customer"}, []string{got.GetId(), string(got.GetPayload()), r.get("dlq", s.GetId()).GetKey()})
 		require.Equal(t, map[string]string{
 			"own": "header", api.HeaderOriginQueue: "q", api.HeaderOriginID: s.GetId(), api.HeaderAttempts: "1", api.HeaderLastError: "broken",
+			api.HeaderDeadLetter: "true",
 		}, got.GetHeaders())
 		require.Equal(t, v1.TaskState_TASK_STATE_MOVED, r.get("q", s.GetId()).GetState())
 		r.set("q", &v1.QueueConfig{Partitions: 2 + 5*lap, DeadLetterQueue: "dlq", Ordered: true})
@@ -162,6 +163,55 @@ func TestDeadLetters_keepTheirTaskAndCanBeRedrivenToTheirOriginAtOnce(t *testing
 	}
 	_, err := r.CancelTask(r.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: s.GetId()})
 	require.NoError(t, err)
+}
+
+func TestDeadLetters_areSentBackInOrderWhileOtherTasksStay(t *testing.T) {
+	for name, ordered := range map[string]bool{"ordered": true, "unordered": false} {
+		t.Run(name, func(t *testing.T) {
+			r := newMailRig(t)
+			r.set("origin", &v1.QueueConfig{DeadLetterQueue: "q", Ordered: true})
+			r.set("q", &v1.QueueConfig{Partitions: 2, Ordered: ordered})
+			var ids []string
+			for _, priority := range []int32{1, 5, 4, 3, 2, 5, 3, 2} {
+				s := spec("p")
+				s.Key, s.Priority, ids = "k", priority, append(ids, s.GetId())
+				r.addDead("origin", s)
+			}
+			await.True(t, "all have arrived", func() bool { c := r.describe("q").GetCounts(); return c.GetReady()+c.GetHeld() == 8 })
+			leased, own := r.poll("q", 1, time.Minute, time.Hour)[0], spec("own")
+			r.add("q", own)
+			back := func(want int64, why string, req *v1.RedriveDeadTasksRequest) {
+				t.Helper()
+				req.ToQueue = "origin"
+				n, err := r.redrive(req)
+				require.Equal(t, []any{want, why}, []any{n, reason.Of(err)})
+			}
+			back(0, reason.TaskNotFound, &v1.RedriveDeadTasksRequest{Ids: []string{ids[1], own.GetId()}})
+			back(0, reason.TaskNotFound, &v1.RedriveDeadTasksRequest{Ids: []string{leased.GetId()}})
+			back(1, "", &v1.RedriveDeadTasksRequest{All: true, Limit: 1})
+			back(2, "", &v1.RedriveDeadTasksRequest{Ids: []string{ids[3], ids[2]}})
+			r.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: leased.GetLeaseToken(), Error: "broken", NotRetryable: true})
+			back(5, "", &v1.RedriveDeadTasksRequest{All: true})
+			for _, i := range []int{1, 2, 3, 0, 4, 5, 6, 7} {
+				got := r.next("origin")
+				require.Equal(t, []string{ids[i], "broken", ""}, []string{got.GetId(), got.GetHeaders()[api.HeaderLastError], got.GetHeaders()[api.HeaderDeadLetter]})
+				r.complete("origin", got)
+			}
+			require.Equal(t, own.GetId(), r.next("q").GetId())
+		})
+	}
+}
+
+func TestGetTask_namesTheTaskThatBlocksItsGroup(t *testing.T) {
+	r := newMailRig(t)
+	r.set("q", &v1.QueueConfig{Ordered: true})
+	a, b, c := spec("a"), spec("b"), spec("c")
+	a.Key, b.Key, c.Key = "k", "k", "k"
+	r.add("q", a, b, c)
+	require.Equal(t, a.GetId(), r.get("q", c.GetId()).GetBlockedBy())
+	r.complete("q", r.next("q"))
+	r.killNext("q")
+	require.Equal(t, b.GetId(), r.get("q", c.GetId()).GetBlockedBy())
 }
 
 func TestDeadLetters_waitForTheirQueueAndGetANewIDIfTheirsIsTaken(t *testing.T) {

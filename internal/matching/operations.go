@@ -346,16 +346,23 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 	if err != nil {
 		return nil, err
 	}
-	if preq.GetLook() {
-		return e.lookForDead(ctx, id, ids, req.GetLimit())
+	to := req.GetToQueue()
+	byID := func(v *storage.View, o *runner) (chunk, error) { return deadByID(v, o, ids, to != "") }
+	switch {
+	case to != "" && len(ids) == 0 && req.GetAll():
+		return e.redriveTo(ctx, id, req, preq.GetLook())
+	case preq.GetLook():
+		return e.lookForDead(ctx, id, req, byID)
+	case to != "":
+		found, err := viewDurable(ctx, e, id, byID)
+		if err != nil {
+			return nil, err
+		}
+		moved, err := e.moveTasks(ctx, id, found.tasks, to)
+		return &v1.RedrivePartitionResponse{Redriven: moved, NotFound: found.absent}, failedAfter(moved, err)
 	}
 	resp := &v1.RedrivePartitionResponse{}
 	redrive := func(find findTasks) (chunk, error) {
-		if to := req.GetToQueue(); to != "" {
-			found, moved, err := e.moveTasks(ctx, id, find, to)
-			resp.Redriven += int64(moved)
-			return found, failedAfter(resp.GetRedriven(), err)
-		}
 		var r *partition.Redrive
 		found, err := e.withTasks(ctx, id, find, func(tasks []rows.StoredTask, look uint64) partition.AnyRequest {
 			r = &partition.Redrive{Look: look, Tasks: tasks}
@@ -368,7 +375,7 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 	}
 	switch {
 	case len(ids) > 0:
-		found, err := redrive(func(v *storage.View, o *runner) (chunk, error) { return deadByID(v, o.uid, ids) })
+		found, err := redrive(byID)
 		resp.NotFound = found.absent
 		return resp, err
 	case req.GetLimit() > 0:
@@ -390,12 +397,8 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 	// added meanwhile is not before before.
 	var from, before uint64
 	for {
-		size := nextChunk(resp.Redriven)
-		if req.GetToQueue() != "" {
-			size = pageRows // A move takes several writes in a row, however few tasks it has.
-		}
 		found, err := redrive(func(v *storage.View, o *runner) (chunk, error) {
-			return deadChunk(v, o, from, before, size)
+			return deadChunk(v, o, from, before, nextChunk(resp.Redriven))
 		})
 		if err != nil || len(found.tasks) == 0 {
 			return resp, err
@@ -405,17 +408,17 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 }
 
 // lookForDead says what a redrive would find.
-func (e *Engine) lookForDead(ctx context.Context, id routing.Partition, ids []routing.TaskID, limit int64) (*v1.RedrivePartitionResponse, error) {
+func (e *Engine) lookForDead(ctx context.Context, id routing.Partition, req *v1.RedriveDeadTasksRequest, byID findTasks) (*v1.RedrivePartitionResponse, error) {
 	resp := &v1.RedrivePartitionResponse{}
-	if len(ids) > 0 {
-		found, err := viewDurable(ctx, e, id, func(v *storage.View, o *runner) (chunk, error) { return deadByID(v, o.uid, ids) })
+	if len(req.GetIds()) > 0 {
+		found, err := viewDurable(ctx, e, id, byID)
 		resp.NotFound, resp.DeadAt = found.absent, found.deadAt
 		for _, t := range found.tasks {
 			resp.Found = append(resp.Found, t.ID.String())
 		}
 		return resp, err
 	}
-	longest, err := e.longestDead(ctx, id, limit)
+	longest, err := e.longestDead(ctx, id, req.GetLimit())
 	for _, d := range longest {
 		resp.DeadAt = append(resp.DeadAt, d.At)
 	}
@@ -429,15 +432,21 @@ func (e *Engine) longestDead(ctx context.Context, id routing.Partition, limit in
 }
 
 // deadByID finds dead tasks by their ids. One that is there and not dead is an error, before
-// anything is done to the others: whoever names tasks means those.
-func deadByID(v rows.View, uid uint64, ids []routing.TaskID) (c chunk, err error) {
+// anything is done to the others: whoever names tasks means those. With letters, waiting dead letters count as dead.
+func deadByID(v rows.View, o *runner, ids []routing.TaskID, letters bool) (c chunk, err error) {
 	for _, id := range ids {
-		f, ok, err := rows.FindTask(v, uid, id)
+		f, ok, err := rows.FindTask(v, o.uid, id)
 		switch {
 		case err != nil:
 			return c, err
 		case !ok || f.Ended == rows.EndingMoved: // It may have come back to another partition.
 			c.absent = append(c.absent, id.String())
+		case f.State != rows.StoredDead && o.isDeadLetter(&f.Body):
+			if !letters || f.State == rows.StoredLeased {
+				return c, reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"task": id.String()},
+					"task %s is a dead letter; it can be redriven only into another queue, and not while a worker has it", id)
+			}
+			c.tasks, c.deadAt = append(c.tasks, f.StoredTask), append(c.deadAt, f.AddedAt)
 		case f.Gone || f.State != rows.StoredDead:
 			return c, reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"task": id.String()}, "task %s is not dead; only dead tasks can be redriven", id)
 		default:

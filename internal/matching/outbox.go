@@ -187,6 +187,9 @@ func (c *courier) refused(u *partition.UpdateLane, m rows.Message, r *v1.Deliver
 	case m.Kind == rows.MessageAdd && r.GetError().GetReason() == reason.InvalidTime:
 		c.discard(u, m, r.GetError().GetMessage())
 	default:
+		if m.Kind == rows.MessageAdd { // Only schedules send these.
+			c.engine.metrics.postponed(c.id, 1)
+		}
 		return fmt.Errorf("queue %q refuses task %s: %s", c.lane.Queue, m.ID, r.GetError().GetMessage())
 	}
 	return nil

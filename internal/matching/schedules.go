@@ -55,7 +55,9 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 	case err != nil:
 		return nil, err
 	case r.New != nil:
-		return &v1.ChangeScheduleResponse{Schedule: schedules.Describe(r.New, root, api.DefaultNextFires), TaskId: r.New.RunTask.String()}, nil
+		s := schedules.Describe(r.New, root, api.DefaultNextFires)
+		s.LastTaskPending = r.Pending
+		return &v1.ChangeScheduleResponse{Schedule: s, TaskId: r.New.RunTask.String()}, nil
 	case r.Old == nil:
 		return nil, queues.ScheduleNotFound(root.Queue, r.Name)
 	}
@@ -162,5 +164,10 @@ func (m *metrics) fired(id routing.Partition, r partition.FireCrons, fires []par
 		count("missed", f.New.LastMissed != f.Old.LastMissed)
 		m.fireDelay.Observe(timeSince(r.Now, f.Old.Due).Seconds())
 	}
-	m.fires.WithLabelValues(q.namespace, q.queue, "postponed").Add(float64(len(r.Due) - len(fires)))
+	m.postponed(id, len(r.Due)-len(fires))
+}
+
+func (m *metrics) postponed(id routing.Partition, fires int) {
+	q := m.queues.name(queueName{id.Namespace, id.Queue})
+	m.fires.WithLabelValues(q.namespace, q.queue, "postponed").Add(float64(fires))
 }

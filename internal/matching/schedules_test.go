@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -92,6 +93,24 @@ func TestSchedules_replaceTheirTaskUnlessItIsDead(t *testing.T) {
 		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.poll("q", 1, time.Second, 0)[0].GetLeaseToken(), NotRetryable: true})
 		f.afterPeriods(1)
 		require.Equal(f, v1.TaskState_TASK_STATE_DEAD, f.get("q", second).GetState())
+	})
+}
+
+func TestSchedules_waitForAFullQueueWithoutPilingUpAndSaySo(t *testing.T) {
+	withSchedule(t, 0, Options{Partitions: 1}, func(f *fixture) {
+		f.update("q", &v1.QueueConfig{MaxLength: 1}, "max_length")
+		require.False(f, f.afterPeriods(1).GetLastTaskPending())
+		_, err := f.RunSchedule(f.ctx, &v1.RunScheduleRequest{Namespace: "default", Queue: "q", Name: "s", TaskId: spec("").GetId()})
+		require.Equal(f, reason.QueueFull, reason.Of(err))
+		require.True(f, f.afterPeriods(1).GetLastTaskPending())
+		require.Positive(f, testutil.ToFloat64(f.metrics.fires.WithLabelValues("default", "q", "postponed")))
+		f.unloadAll("q", 1)
+		require.EqualValues(f, 2, f.afterPeriods(5).GetFired(), "one task is in the queue, and one waits for room")
+		f.update("q", &v1.QueueConfig{}, "max_length")
+		s := f.afterPeriods(2)
+		require.False(f, s.GetLastTaskPending())
+		require.NotNil(f, s.GetLastMissedAt())
+		require.Equal(f, s.GetFired(), f.describe("q").GetCounts().GetReady())
 	})
 }
 

@@ -49,7 +49,8 @@ const (
 	NoBatch                  // the task is not the final task of a batch
 	Over                     // the final task has ended
 	Full                     // the batch has Reply.Size members, which is all of them
-	WrongSize                // the batch has Reply.Size members, which contradicts the note
+	TooSmall                 // the size in the note is below the Reply.Size members that have joined
+	TooLarge                 // it is above Reply.Size, with which the batch was closed
 	Cycle                    // the member might wait for its own final task
 	SameGroup                // the member would stand behind its final task
 	Crowded                  // the partition has too many watches

@@ -63,8 +63,10 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 		r.Verdict = p.join(e, &w, n)
 	case n.Verb == Leave && mine:
 		p.leave(e, &w, n)
-	case n.Verb == Close && (n.Size < w.Joined || w.Size >= 0 && n.Size != w.Size):
-		r.Verdict = WrongSize
+	case n.Verb == Close && n.Size < w.Joined:
+		r.Verdict, r.Size = TooSmall, w.Joined
+	case n.Verb == Close && w.Size >= 0 && n.Size > w.Size: // The final task may have started already.
+		r.Verdict = TooLarge
 	case n.Verb == Close:
 		w.Size = n.Size
 	}

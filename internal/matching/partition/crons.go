@@ -43,6 +43,7 @@ type EditCron struct {
 	// Quota is the number of schedules at which no more are created; negative for no limit.
 	Quota    int64
 	Old, New *rows.Cron // results
+	Pending  bool       // result: the last task is still in the outbox
 }
 
 // FireCrons asks the runner what to do about schedules that are due at Now. It ends with CronsFired.
@@ -88,7 +89,7 @@ type cronTable struct {
 	planned int64 // the latest PlannedAt
 	round   int   // schedules in the round that is under way
 	retryAt int64 // monotonic clock
-	// sent has the schedules of the tasks in the outbox, by the number of the message. It is nil until the first round.
+	// sent has the schedules of the tasks in the outbox, by the number of the message.
 	sent map[uint64]*cronEntry
 }
 
@@ -119,11 +120,18 @@ func (t *cronTable) replace(old, s *rows.Cron) {
 		return
 	}
 	if t.byName == nil {
-		t.byName = map[string]*cronEntry{}
+		t.byName, t.sent = map[string]*cronEntry{}, map[uint64]*cronEntry{}
 	}
 	e.Cron, t.byName[s.Name] = s, e
 	heap.Push(&t.byDue, e)
 	t.planned = max(t.planned, s.PlannedAt)
+}
+
+// awaitArrival holds a schedule back until its last task has left the outbox.
+func (t *cronTable) awaitArrival(s *rows.Cron) {
+	e := t.byName[s.Name]
+	e.sending, t.sent[uint64(s.LastMessage)] = true, e
+	heap.Fix(&t.byDue, e.pos)
 }
 
 // arrived takes note of any message that has left the outbox.
@@ -137,7 +145,12 @@ func (t *cronTable) arrived(number uint64) {
 
 func (t *cronTable) load(all []*rows.Cron) {
 	for _, s := range all {
-		t.replace(nil, s)
+		// From here on the entry tracks this, and a flag in the row would go stale.
+		row := *s
+		row.Pending = false
+		if t.replace(nil, &row); s.Pending {
+			t.awaitArrival(s)
+		}
 	}
 }
 
@@ -180,6 +193,7 @@ func (t *cronTable) noticeReset(now int64) {
 
 func (c *Partition) editCron(r *EditCron) {
 	r.Old = c.crons.get(r.Name)
+	r.Pending = r.Old != nil && c.crons.byName[r.Name].sending
 	r.New = r.Edit(r.Old, c.wall)
 	// Only growth is refused, so that schedules can still be managed after a limit was lowered.
 	switch growth := cronSize(r.New) - cronSize(r.Old); {
@@ -207,8 +221,8 @@ func (c *Partition) replaceCron(b *Batch, old, s *rows.Cron) {
 // mayFire reports whether a round may begin.
 func (c *Partition) mayFire() bool {
 	t := &c.crons
-	// The tasks of deleted schedules must not pile up either, and those that a former owner has left could be of any schedule.
-	return len(t.byDue) > 0 && t.round == 0 && !c.closing && len(t.sent) < len(t.byDue)+roundCrons && (t.sent != nil || !c.sending(c.id.Queue))
+	// The tasks of deleted schedules must not pile up either.
+	return len(t.byDue) > 0 && t.round == 0 && !c.closing && len(t.sent) < len(t.byDue)+roundCrons
 }
 
 func (c *Partition) fireCrons() {
@@ -240,28 +254,26 @@ func (c *Partition) cronsFired(r CronsFired) {
 	}
 	c.crons.round = 0
 	b, lane := c.open(), rows.TaskLane(c.id.Queue)
-	if c.crons.sent == nil {
-		c.crons.sent = map[uint64]*cronEntry{}
-	}
 	var adds []CronFire
 	for _, f := range r.Fires {
 		// The schedule was changed or deleted during the round. If it is still due, the next round has it.
 		if c.crons.get(f.Old.Name) != f.Old {
 			continue
 		}
-		c.replaceCron(b, f.Old, f.New)
 		if f.Cancel != nil {
 			c.post(b, lane, f.Cancel)
 		}
 		if f.Add != nil {
 			adds = append(adds, f)
+		} else {
+			c.replaceCron(b, f.Old, f.New)
 		}
 	}
 	// In a full queue, a cancellation behind an add would wait for the very room that it makes.
 	for _, f := range adds {
 		c.post(b, lane, f.Add)
-		e := c.crons.byName[f.Old.Name]
-		e.sending, c.crons.sent[f.Add.Number] = true, e
-		heap.Fix(&c.crons.byDue, e.pos)
+		f.New.LastMessage = int64(f.Add.Number) // Nobody shares the new row yet.
+		c.replaceCron(b, f.Old, f.New)
+		c.crons.awaitArrival(f.New)
 	}
 }

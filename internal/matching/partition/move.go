@@ -9,14 +9,14 @@ type Move struct {
 	Tasks []rows.StoredTask // found by the lookup; result: Changed
 	Specs [][]byte          // for each task, the body of its message
 	Queue string
-	Moved int // result
+	Moved int // result: so many of the first tasks have left
 }
 
 func (c *Partition) move(m *Move) {
 	for i := range m.Tasks {
 		t := &m.Tasks[i]
 		if t.Changed = c.changedSince(m.Look, t.Seq); t.Changed {
-			continue
+			break // The others must not overtake it.
 		}
 		b := c.open()
 		c.leaveState(b, t)

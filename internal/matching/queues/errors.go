@@ -99,3 +99,9 @@ func GoneError(id string, how rows.Ending) error {
 	}
 	return reason.New(codes.FailedPrecondition, reason.TaskAlreadyCompleted, meta, "task %s is already completed", id)
 }
+
+// QueueFull is the error for a queue that has reached its max_length.
+func QueueFull(queue string, limit int64) error {
+	return reason.New(codes.ResourceExhausted, reason.QueueFull, map[string]string{"queue": queue},
+		"queue %q has reached its max_length of %d waiting tasks; retry when workers have caught up, or raise the limit", queue, limit)
+}

@@ -57,8 +57,10 @@ func LinkError(r *depend.Reply) error {
 	case depend.Full:
 		return refuse(codes.FailedPrecondition, reason.BatchClosed, "the batch of %v has reached its size of %d; "+
 			"if an add has failed, repeat it with the same ID", task, r.Size)
-	case depend.WrongSize:
-		return refuse(codes.FailedPrecondition, reason.BatchClosed, "the batch of %v already has a size of %d; "+
+	case depend.TooLarge:
+		return refuse(codes.FailedPrecondition, reason.BatchClosed, "the batch of %v has a size of %d, which can only be lowered", task, r.Size)
+	case depend.TooSmall:
+		return refuse(codes.FailedPrecondition, reason.BatchClosed, "the batch of %v needs a size of at least %d, because so many members have joined; "+
 			"members whose add had an unknown outcome may count, so repeat those adds", task, r.Size)
 	case depend.Crowded:
 		return refuse(codes.FailedPrecondition, reason.TooManyDependents, "too many tasks wait for the partition of %v; "+

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"strings"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 
@@ -79,22 +80,51 @@ func (q *Queues) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	// The fire checks this again. Checking here too tells the caller, who would otherwise wait for the task in vain.
-	if c.RunTask.String() != req.GetTaskId() && schedules.Open(c).SkipsOverlap() {
-		if overlaps, err := q.Overlaps(ctx, root, c); err != nil || overlaps {
-			return nil, cmp.Or[error](err, reason.New(codes.FailedPrecondition, reason.ScheduleOverlap, map[string]string{"task": c.LastTask.String()},
-				"schedule %q skips overlaps, and its task %s has not ended; wait for that task or cancel it", c.Name, c.LastTask))
+	if c.RunTask.String() != req.GetTaskId() {
+		if err := q.checkRun(ctx, root, c); err != nil {
+			return nil, err
 		}
 	}
 	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Run{Run: req.GetTaskId()}})
 	return &v1.RunScheduleResponse{TaskId: resp.GetTaskId()}, err
 }
 
+// checkRun refuses a run whose task would not appear. The fire does not rely on this; it only keeps the caller from
+// waiting in vain.
+func (q *Queues) checkRun(ctx context.Context, root routing.Partition, c *rows.Cron) error {
+	if s := schedules.Open(c); s.MindsOverlap() {
+		switch overlaps, err := q.Overlaps(ctx, root, c); {
+		case err != nil:
+			return err
+		case overlaps && s.SkipsOverlap():
+			return reason.New(codes.FailedPrecondition, reason.ScheduleOverlap, map[string]string{"task": c.LastTask.String()},
+				"schedule %q skips overlaps, and its task %s has not ended; wait for that task or cancel it", c.Name, c.LastTask)
+		case overlaps && !c.Pending:
+			return nil // Replacing the last task may make room.
+		}
+	}
+	row, err := q.GetRow(ctx, root.Namespace, root.Queue)
+	limit := row.GetConfig().GetMaxLength()
+	if err != nil || limit == 0 || row.GetConfig().GetDropOldest() {
+		return err
+	}
+	var waiting atomic.Int64
+	err = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+		m, _, err := q.StoredMeta(ctx, root.Sibling(n))
+		waiting.Add(m.Counts.Waiting())
+		return err
+	})
+	if waiting.Load() >= limit {
+		return QueueFull(root.Queue, limit)
+	}
+	return err
+}
+
 // Overlaps reports whether the last task of a schedule is still waiting or running.
 func (q *Queues) Overlaps(ctx context.Context, root routing.Partition, c *rows.Cron) (bool, error) {
 	resp, err := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: root.Namespace, Queue: root.Queue, Id: c.LastTask.String(), Key: c.LastKey})
 	if reason.Of(err) == reason.TaskNotFound {
-		return false, nil // It ended so long ago that its id is forgotten.
+		return c.Pending, nil // It has yet to arrive, or it ended so long ago that its id is forgotten.
 	}
 	switch resp.GetTask().GetState() {
 	case v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_HELD, v1.TaskState_TASK_STATE_READY,

@@ -17,6 +17,8 @@ type Cron struct {
 	Name string
 	Spec []byte // a switchyard.v1.ScheduleSpec
 	CronState
+	// Pending says that ReadCrons found LastTask still in the outbox. It is not stored.
+	Pending bool
 }
 
 // CronState is the part of a Cron that fires change. Times are unix nanoseconds of the wall clock.
@@ -35,6 +37,8 @@ type CronState struct {
 	LastKey              string
 	LastFire, LastMissed int64
 	Fired, Skipped       int64
+	// LastMessage is the number with which LastTask was put into the outbox.
+	LastMessage int64
 }
 
 // ClockReset is how far the wall clock must go back for schedules to start over from the new time. After a smaller step
@@ -47,7 +51,7 @@ func (s *CronState) PlannedAhead(now int64) bool { return s.PlannedAt > now+Cloc
 
 // numbers has the integer fields in the order in which they are stored.
 func (s *CronState) numbers() []*int64 {
-	return []*int64{&s.CreatedAt, &s.Next, &s.PlannedAt, &s.Due, &s.RunAt, &s.LastFire, &s.LastMissed, &s.Fired, &s.Skipped}
+	return []*int64{&s.CreatedAt, &s.Next, &s.PlannedAt, &s.Due, &s.RunAt, &s.LastFire, &s.LastMissed, &s.Fired, &s.Skipped, &s.LastMessage}
 }
 
 func (s *CronState) encode() []byte {
@@ -138,7 +142,28 @@ func ReadCrons(v View, uid uint64, from string, limit, size int) ([]*Cron, error
 	if bad == nil && len(rest) > 0 {
 		bad = Corrupt("schedule without a state")
 	}
-	return all, cmp.Or(err, bad)
+	if err = cmp.Or(err, bad); err != nil {
+		return nil, err
+	}
+	return all, markPending(v, uid, all)
+}
+
+// markPending looks in every lane of tasks, because a message changes lanes on its way. Usually there are none.
+func markPending(v View, uid uint64, all []*Cron) error {
+	lanes, err := Lanes(v, uid)
+	for _, l := range lanes {
+		if !l.Tasks {
+			continue
+		}
+		key := func(i int) []byte { return l.messageKey(uid, uint64(all[i].LastMessage)) }
+		ahead := ReadAhead(v, len(all), func(v View, i int) { _, _, _ = v.Get(SpaceOutbox, key(i)) })
+		for i, c := range all {
+			if err == nil && !c.Pending {
+				_, c.Pending, err = ahead.Get(SpaceOutbox, key(i))
+			}
+		}
+	}
+	return err
 }
 
 // CountCrons returns the number of schedules of a partition.

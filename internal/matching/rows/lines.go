@@ -51,6 +51,28 @@ func (b *Batch) DeleteFromLine(uid uint64, key string, p Position) {
 	b.EndKey(k)
 }
 
+// FirstAhead returns the id of the first task of a group, or "" if none is ahead of task seq.
+func FirstAhead(v View, uid uint64, key string, seq uint64) (id string, err error) {
+	value, ok, err := v.Get(SpaceKeys, appendKeyKey(nil, uid, key))
+	if err != nil || !ok {
+		return "", err
+	}
+	var row KeyRow
+	if err := row.decode(value); err != nil {
+		return "", err
+	}
+	at := func(pass uint64) []byte {
+		return appendLineKey(nil, uid, key, Position{Priority: GroupLane, Pass: pass})
+	}
+	err = v.Scan(SpaceLines, at(min(row.Lane(GroupLane).Low, seq)), at(seq), false, func(_, value []byte) bool {
+		var first routing.TaskID
+		copy(first[:], value)
+		id = first.String()
+		return false
+	})
+	return id, err
+}
+
 // LineRead asks for the first tasks in one lane of a key.
 type LineRead struct {
 	Key   string

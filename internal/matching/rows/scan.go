@@ -165,14 +165,15 @@ func (d *DeadRow) task(v View, uid, seq uint64) (Found, error) {
 	return f, err
 }
 
-// FindAgain reads all of a task that was found before. ok is false if it has left its state since.
+// FindAgain reads all of a task that was found before. ok is false if it has ended or is leased, or if it was dead and
+// no longer is.
 func FindAgain(v View, uid uint64, t *StoredTask) (f Found, ok bool, err error) {
 	// Dead tasks are moved by the thousand, and in a cluster each read can be a round trip.
 	if t.State == StoredDead {
 		return findDead(v, uid, t.Seq)
 	}
 	f, ok, err = FindTask(v, uid, t.ID)
-	return f, ok && !f.Gone && f.Seq == t.Seq && f.State == t.State, err
+	return f, ok && !f.Gone && f.Seq == t.Seq && f.State != StoredLeased, err
 }
 
 // WaitingTasks returns up to limit tasks that wait for a worker, their time or other tasks, with sequence numbers below before:
@@ -191,15 +192,20 @@ func WaitingTasks(v View, m *Meta, before uint64, limit int) ([]StoredTask, erro
 	return waitingScheduled(v, m.UID, before, limit, tasks)
 }
 
-func waitingFresh(v View, m *Meta, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
-	// A purge calls this again for each chunk that it has deleted. Without the low marks, each call would skip the
-	// tombstones of all previous ones.
+// lows returns the low marks for ScanBacklog.
+func (m *Meta) lows() *[MaxPriority + 1]uint64 {
 	var lows [MaxPriority + 1]uint64
 	for i := range lows {
 		lows[i] = m.Priorities[i].Low
 	}
+	return &lows
+}
+
+func waitingFresh(v View, m *Meta, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
+	// A purge calls this again for each chunk that it has deleted. Without the low marks, each call would skip the
+	// tombstones of all previous ones.
 	var bad error
-	err := ScanBacklog(v, m.UID, Position{}, &lows, func(p Position, body []byte) bool {
+	err := ScanBacklog(v, m.UID, Position{}, m.lows(), func(p Position, body []byte) bool {
 		// A purge that also took the tasks added since it began would never end in a busy queue. The backlog is not
 		// ordered by sequence number, so a newer task does not end the scan.
 		if p.Seq >= before {

@@ -198,7 +198,7 @@ func Describe(c *rows.Cron, root routing.Partition, fires int) *v1.Schedule {
 	s := Open(c)
 	d := &v1.Schedule{
 		Namespace: root.Namespace, Queue: root.Queue, Name: s.Name, Spec: s.spec, Paused: s.Paused, CreatedAt: stamp(s.CreatedAt),
-		LastFireAt: stamp(s.LastFire), Fired: s.Fired, Skipped: s.Skipped, LastMissedAt: stamp(s.LastMissed),
+		LastFireAt: stamp(s.LastFire), Fired: s.Fired, Skipped: s.Skipped, LastMissedAt: stamp(s.LastMissed), LastTaskPending: s.Pending,
 	}
 	if s.Fired > 0 {
 		d.LastTaskId = s.LastTask.String()

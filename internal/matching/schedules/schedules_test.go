@@ -140,6 +140,14 @@ func TestCheckCron_refusesEmptyFieldsWithoutASearch(t *testing.T) {
 	require.EqualError(t, CheckCron(", * * * *", time.Unix(0, noon)), "a field is empty")
 }
 
+func TestCheckCron_doesNotMistakeTheAWSFormatForOneWithSeconds(t *testing.T) {
+	for _, aws := range []string{"0 12 * * ?", "0/15 * ? * *", "0 18 ? * MON-FRI"} {
+		require.ErrorContains(t, CheckCron(aws+" *", time.Unix(0, noon)), "drop the year")
+		require.NoError(t, CheckCron(aws, time.Unix(0, noon)))
+		require.NoError(t, CheckCron("0 "+aws, time.Unix(0, noon)))
+	}
+}
+
 func FuzzCron(f *testing.F) {
 	for _, seed := range []string{"", " ", "*/5 * * * * *", "0 0 30 2 *", "0 0 * 2 MON#5", "0 0 LW * *", "TZ=", "@every 1s", "@triggered", ", * * * *"} {
 		f.Add(seed, uint32(1761440400))

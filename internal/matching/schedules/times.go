@@ -49,6 +49,11 @@ func Zone(name string) (*time.Location, error) {
 
 // CheckCron returns what is wrong with a cron expression, or nil.
 func CheckCron(expression string, now time.Time) error {
+	// AWS requires a "?" in one of its day fields. With seconds in front, those would be the hour and the month.
+	if f := strings.Fields(expression); len(f) == 6 && (f[2] == "?" || f[4] == "?") {
+		return errors.New("it looks like the AWS format, but here six fields begin with the second; " +
+			"drop the year at the end, and write weekdays as names, because 1 is Monday here")
+	}
 	c, err := parseCron(expression, time.UTC)
 	if err == nil && c.Next(now).IsZero() {
 		return errors.New("it matches no date")

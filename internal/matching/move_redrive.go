@@ -1,0 +1,72 @@
+package matching
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// Redriving into another queue. It takes dead letters as well as dead tasks, since that is how they get back.
+
+// isDeadLetter reports whether a task has come here because it died in another queue.
+func (o *runner) isDeadLetter(b *rows.Body) bool {
+	// A task that was turned back on its way to a dead-letter queue has the header too.
+	return slices.Contains(b.Headers, rows.Header{Key: api.HeaderDeadLetter, Value: "true"}) &&
+		!slices.Contains(b.Headers, rows.Header{Key: api.HeaderOriginQueue, Value: o.id.Queue})
+}
+
+// redriveTo is RedrivePartition for a request that names another queue and no ids.
+func (e *Engine) redriveTo(ctx context.Context, id routing.Partition, req *v1.RedriveDeadTasksRequest, look bool) (*v1.RedrivePartitionResponse, error) {
+	resp := &v1.RedrivePartitionResponse{}
+	read := rows.MovableRead{Limit: maxLongestDead}
+	if limit := req.GetLimit(); limit > 0 {
+		read.Limit, read.ByTime = int(min(limit, maxLongestDead)), true
+	}
+	type listing struct {
+		tasks  []rows.Movable
+		before uint64
+	}
+	for {
+		found, err := viewDurable(ctx, e, id, func(v *storage.View, o *runner) (listing, error) {
+			m, err := queues.ViewMeta(v, o.id)
+			if err != nil || m == nil {
+				return listing{}, err
+			}
+			// Tasks that die again and come back meanwhile stay, or this might never end.
+			r := read
+			r.Before, r.IsLetter = cmp.Or(r.Before, m.NextSeq), o.isDeadLetter
+			tasks, err := r.Read(v, m)
+			return listing{tasks, r.Before}, err
+		})
+		if err != nil {
+			return nil, failedAfter(resp.GetRedriven(), err)
+		}
+		if look {
+			for _, t := range found.tasks {
+				resp.DeadAt = append(resp.DeadAt, t.At)
+			}
+			return resp, nil
+		}
+		for page := range slices.Chunk(found.tasks, pageRows) {
+			tasks := make([]rows.StoredTask, len(page))
+			for i, t := range page {
+				tasks[i] = t.Task()
+			}
+			moved, err := e.moveTasks(ctx, id, tasks, req.GetToQueue())
+			if resp.Redriven += moved; err != nil {
+				return nil, failedAfter(resp.GetRedriven(), err)
+			}
+		}
+		if read.ByTime || len(found.tasks) < read.Limit {
+			return resp, nil
+		}
+		read.From, read.Before = found.tasks[read.Limit-1].Seq+1, found.before
+	}
+}

@@ -1,0 +1,80 @@
+package rows
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// Movable is a task that a redrive into another queue takes: a dead one, or a dead letter that no worker has.
+type Movable struct {
+	DeadSince                // For a dead letter, the time is that of its arrival.
+	Letter    routing.TaskID // the id of a dead letter; zero for other tasks
+}
+
+// Task returns as much of the task as FindAgain needs.
+func (m Movable) Task() StoredTask {
+	if m.Letter == (routing.TaskID{}) {
+		return StoredTask{Seq: m.Seq, State: StoredDead}
+	}
+	return StoredTask{Seq: m.Seq, ID: m.Letter}
+}
+
+// MovableRead asks for the first Limit movable tasks with sequence numbers in [From, Before).
+type MovableRead struct {
+	From, Before uint64
+	Limit        int
+	// ByTime orders the tasks by how long they have been dead, instead of by their sequence numbers.
+	ByTime   bool
+	IsLetter func(*Body) bool
+}
+
+// Read scans all bodies, because dead letters have no index. m is the meta row in the same view.
+func (r MovableRead) Read(v View, m *Meta) ([]Movable, error) {
+	var all []Movable
+	var bad error
+	leased := map[uint64]bool{}
+	keep := func(t Movable) {
+		if all = append(all, t); len(all) >= 2*max(r.Limit, 512) {
+			all = r.first(all)
+		}
+	}
+	var b Body
+	body := func(seq uint64, value []byte) bool {
+		if bad == nil && r.From <= seq && seq < r.Before && !leased[seq] {
+			if bad = b.Decode(value); bad == nil && r.IsLetter(&b) {
+				keep(Movable{DeadSince{b.AddedAt, seq}, b.ID})
+			}
+		}
+		return bad == nil
+	}
+	from, to := appendSeqKey(nil, m.UID, r.From), appendSeqKey(nil, m.UID, r.Before)
+	err := cmp.Or(
+		v.Scan(SpaceLeases, from, to, false, func(key, _ []byte) bool { leased[LastSeq(key)] = true; return true }),
+		v.Scan(SpaceDead, from, to, false, func(key, value []byte) bool {
+			var d DeadRow
+			bad = d.decode(value)
+			keep(Movable{DeadSince: DeadSince{d.DeadAt, LastSeq(key)}})
+			return bad == nil
+		}),
+	)
+	if err == nil && m.Counts.Waiting() > 0 {
+		err = cmp.Or(
+			v.Scan(SpaceDeferred, from, to, false, func(key, value []byte) bool { return body(LastSeq(key), value) }),
+			ScanBacklog(v, m.UID, Position{}, m.lows(), func(p Position, value []byte) bool { return body(p.Seq, value) }),
+		)
+	}
+	return r.first(all), cmp.Or(err, bad)
+}
+
+// first sorts tasks and drops those beyond the limit.
+func (r MovableRead) first(all []Movable) []Movable {
+	slices.SortFunc(all, func(a, b Movable) int { return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.At, b.At)) })
+	// A dead letter that has died again is found twice.
+	all = slices.CompactFunc(all, func(a, b Movable) bool { return a.Seq == b.Seq })
+	if r.ByTime {
+		slices.SortStableFunc(all, func(a, b Movable) int { return cmp.Compare(a.At, b.At) })
+	}
+	return all[:min(len(all), r.Limit)]
+}
