@@ -108,9 +108,14 @@ func (o *runner) request(r partition.AnyRequest) error {
 
 // withPage runs fn when the node has room for another page of rows.
 func (e *Engine) withPage(ctx context.Context, fn func() error) error {
+	return withSemaphore(ctx, e.pages, fn)
+}
+
+// withSemaphore runs fn while it holds a place in sem. Unlike with a mutex, the caller can stop waiting.
+func withSemaphore(ctx context.Context, sem chan struct{}, fn func() error) error {
 	select {
-	case e.pages <- struct{}{}:
-		defer func() { <-e.pages }()
+	case sem <- struct{}{}:
+		defer func() { <-sem }()
 		return fn()
 	case <-ctx.Done():
 		return ctx.Err()

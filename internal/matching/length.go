@@ -46,13 +46,7 @@ type length struct {
 
 func (l *length) locked(ctx context.Context, fn func() error) error {
 	l.once.Do(func() { l.busy = make(chan struct{}, 1) })
-	select {
-	case l.busy <- struct{}{}:
-		defer func() { <-l.busy }()
-		return fn()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return withSemaphore(ctx, l.busy, fn)
 }
 
 // census is one reading of the counts. It never changes.

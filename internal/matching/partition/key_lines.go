@@ -145,10 +145,13 @@ func (c *Partition) gotLines(r foundLines) {
 		for i, line := range r.lines {
 			c.finishRun(s.runs[i], line)
 		}
+		// Runs that did not fit into the read stay at the front for the next round.
 		s.runs = slices.Delete(s.runs, 0, len(r.lines))
 	}
 	for i, k := range r.keys {
 		current := i < len(r.lines) && c.advanceLine(k, r.lines[i], func(t *rows.InLine) bool { return c.admit(k, t) })
+		// A wake-up during the read was only noted. If it were dropped here, the key could stay idle with a free slot
+		// forever.
 		if again := c.keys.Done(k); again || !current {
 			c.keys.Wake(k, c.batches)
 		}
@@ -158,6 +161,7 @@ func (c *Partition) gotLines(r foundLines) {
 		s.inVain++
 	}
 	if !c.linesBusy() {
+		// The next read begins after all changes so far are durable, so it cannot miss them.
 		s.inVain, s.changed = 0, nil
 	}
 }
@@ -167,6 +171,7 @@ func (c *Partition) gotLines(r foundLines) {
 func (c *Partition) advanceLine(k *keygate.Key, line []rows.InLine, take func(*rows.InLine) bool) bool {
 	for i := range line {
 		t := &line[i]
+		// Skipping the task would let those behind it overtake it.
 		if _, changed := c.lines.changed[t.Seq]; changed {
 			return false
 		}
@@ -174,6 +179,7 @@ func (c *Partition) advanceLine(k *keygate.Key, line []rows.InLine, take func(*r
 			t.Body = c.currentBody(t.Seq, t.Body)
 		}
 		if t.Dead && c.queue.SkipDead {
+			// Otherwise every later read would have to pass it again. A redrive restores its place.
 			c.leaveGroup(c.open(), k, t.Seq)
 		} else if t.Body == nil || !take(t) {
 			// Whatever ends the wait of this task wakes the key.
@@ -186,6 +192,7 @@ func (c *Partition) advanceLine(k *keygate.Key, line []rows.InLine, take func(*r
 
 // admit gives the first task in line a slot and makes it ready, if there is still room.
 func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
+	// The limit may have been lowered during the read, or a more urgent task may have arrived.
 	if c.keys.Room(k, t.Ties.Lane) == 0 {
 		return false
 	}
@@ -203,6 +210,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	priority, fairKey, weight := rows.BodyShare(t.Body)
 	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, fairKey, weight)}
 	c.rewriteBody(b, t.Seq, t.Body, t.Loc, loc)
+	// A body in the backlog can be found only by its position, which the id row has to follow.
 	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Ties.Sequence})
 	c.m.Count(priority, 1)
 	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: t.Body, batch: b.number}, fairKey, weight)
@@ -217,6 +225,7 @@ func (c *Partition) waitsForLines(ev any) bool {
 	}
 	_, asks := ev.(*Describe)
 	if b, ok := ev.(*Barrier); ok {
+		// A barrier that confirms a placement holds up adds elsewhere, and does not care about states.
 		asks = b.Placement == 0
 	}
 	if asks {

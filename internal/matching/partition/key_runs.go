@@ -66,8 +66,7 @@ func (p *Poll) grantedBytes() (n int) {
 func (c *Partition) leaseFollower(p *Poll, f *rows.InLine) bool {
 	t := &task{seq: f.Seq, loc: f.Loc, readyAt: f.AddedAt, dueAt: f.Held.At, attempt: f.Held.Attempt, lastError: f.Held.LastError, body: f.Body}
 	b := c.open()
-	// A task that has expired or has no attempts left ends the run, because skipping it would need a second way to end
-	// tasks. charge comes last, since its tokens cannot be returned.
+	// charge comes last, because its tokens cannot be returned.
 	if !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.charge(t) {
 		return false
 	}

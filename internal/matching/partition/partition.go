@@ -155,12 +155,14 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 
 // configure applies the settings of the queue and the partition's share of its rate limits.
 func (c *Partition) configure(q Settings, share float64) {
+	// A negative limit means unlimited attempts, so any other is lower.
 	lowered := q.MaxAttempts < c.queue.MaxAttempts || c.queue.MaxAttempts < 0 && q.MaxAttempts > 0
 	c.queue = q
 	if lowered {
 		c.markSpentDead()
 	}
 	c.keys.SetLimits(q.KeyLimits, c.batches)
+	// A dead-letter queue also takes the tasks that died before it was set, or under an earlier owner.
 	if c.m.Counts.Dead > 0 {
 		c.deadLetter(0)
 	}

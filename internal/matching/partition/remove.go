@@ -88,6 +88,7 @@ func (c *Partition) remove(r *Remove) {
 		if t.Changed = c.changedSince(r.Look, t.Seq); t.Changed {
 			continue
 		}
+		// A completion after the lease has expired comes this way, because the task may be in any state by then.
 		if r.Complete {
 			c.endStored(t, rows.EndingNone)
 			c.stats.count(c.now, StatCompleted, 1)

@@ -79,11 +79,13 @@ func Fence(id routing.Partition, meta []byte) []byte {
 	uid, rangeID, batch, _ := MetaIdentity(meta)
 	var b Batch
 	b.Begin(id.Hash(), uid, rangeID, id.Key())
+	// It takes the place of the owner's next batch, so the store accepts only one of the two.
 	binary.BigEndian.PutUint64(b.Args[batchAt:], batch+1)
 	a := append(b.Args, meta[0])
 	for _, n := range [...]uint64{uid, rangeID + 1, 0} {
 		a = binary.BigEndian.AppendUint64(a, n)
 	}
+	// The rest of the row is copied without being decoded, because it may be what needs the repair.
 	return append(a, meta[metaFixed:]...)
 }
 

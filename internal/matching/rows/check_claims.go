@@ -46,7 +46,7 @@ func (c *checker) claimed(id routing.TaskID) {
 		return
 	}
 	var got Claim
-	// The times are not compared. A dead claim does not keep them, and they lead to no other row.
+	// The times are not compared, because a dead claim does not keep them.
 	if key := want.key(c.UID); got.decode(key, c.get(SpaceClaims, key)) != nil || got.Task != want.Task || got.Started != want.Started {
 		c.report(fmt.Sprintf("task %v cannot be found by its unique value", id), "rebuild the index")
 		c.set(SpaceClaims, key, want.value())

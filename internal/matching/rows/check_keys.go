@@ -107,6 +107,8 @@ func (c KeyCensus) Add(facts []KeyFact) {
 	for _, f := range facts {
 		k := c[string(f.Key)]
 		if k == nil {
+			// A key's tasks are checked before its row, so the first lane is that of a task. It says whether the key is
+			// a group.
 			k = &countedKey{KeyRow: KeyRow{Lanes: Lane{Number: f.Lane}}}
 			c[string(f.Key)] = k
 		}

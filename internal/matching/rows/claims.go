@@ -42,7 +42,7 @@ type Claim struct {
 	ClaimRef
 	Task    Original
 	Started bool  // a worker has had the task
-	AddedAt int64 // unix nanoseconds; 0 after a redrive
+	AddedAt int64 // unix nanoseconds; 0 while the task is dead
 	// Until is the end of a window, on the partition's clock. For a task that has not started, it is the end of the time
 	// to live in unix nanoseconds, or 0.
 	Until int64
@@ -93,6 +93,7 @@ func (c *Claim) value() []byte {
 }
 
 func (c *Claim) decode(key, value []byte) error {
+	// The name can be long, so the value does not repeat it and both have to be read.
 	k, r := Reader{Rest: key[8:]}, Reader{Rest: value}
 	c.read(&k)
 	if r.Byte() != FormatV1 {
@@ -133,18 +134,14 @@ func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (clai
 
 // HoldsClaims reports whether a partition has tasks or windows with any unique value of a key or, if key is empty,
 // with a value that has no key.
-func HoldsClaims(v View, uid uint64, key, value string) (holds bool, err error) {
+func HoldsClaims(v View, uid uint64, key, value string) (bool, error) {
 	prefix := appendShort(binary.BigEndian.AppendUint64(nil, uid), key)
 	// Values without a key share this prefix, but each has a home of its own.
 	if key == "" {
 		prefix = appendShort(prefix, value)
 	}
 	// A length can be 255, but no byte of UTF-8 can.
-	err = v.Scan(SpaceClaims, prefix, append(bytes.Clone(prefix), 255, 255), false, func(_, _ []byte) bool {
-		holds = true
-		return false
-	})
-	return holds, err
+	return anyRow(v, SpaceClaims, prefix, append(bytes.Clone(prefix), 255, 255))
 }
 
 // ClaimedName returns the name in a key of the space claims.

@@ -195,3 +195,12 @@ func (f *Found) fillBody(v View, uid uint64) (bool, error) {
 	f.ID, f.AddedAt, f.Size, f.Ties = f.Body.ID, f.Body.AddedAt, len(value), f.Body.Ties
 	return true, nil
 }
+
+// anyRow reports whether a space has a row in [from, to).
+func anyRow(v View, space keyspace.Space, from, to []byte) (found bool, err error) {
+	err = v.Scan(space, from, to, false, func(_, _ []byte) bool {
+		found = true
+		return false
+	})
+	return found, err
+}

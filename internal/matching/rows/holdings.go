@@ -32,6 +32,7 @@ func Holdings(v View, uid uint64, fn func(key string) bool) error {
 	if err != nil || !more {
 		return err
 	}
+	// The space keys has neither the unique values without a key, nor the keys of which only a window is left.
 	return v.Scan(SpaceClaims, from, UIDEnd(uid), false, func(key, _ []byte) bool {
 		name := ClaimedName(key)
 		return fn(keyhome.Of(name.Key, name.Value))

@@ -77,9 +77,11 @@ func (i *IDRow) Decode(b []byte) error {
 	} else if version != FormatV1 {
 		return Corrupt("task id")
 	}
+	// A merged add has no task of its own, so lookups of its id are sent on to the original.
 	if i.Ending == EndingMerged {
 		copy(i.Into[:], r.Bytes(16))
 	}
+	// The field is optional, so that the rows of plain tasks keep their size and older ones still load.
 	if len(r.Rest) > 0 {
 		i.Sequence = r.U64()
 	}

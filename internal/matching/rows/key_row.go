@@ -30,7 +30,7 @@ type Lane struct {
 	Flow   uint8
 	Last   uint64
 	Others *[Flows]uint64
-	// Low is a lower bound of the passes in the line. Reads start there, and so skip no tombstones.
+	// Low is a lower bound of the passes in the line. Reads start there, behind the tombstones of earlier tasks.
 	Low  uint64
 	Next *Lane
 }
@@ -38,6 +38,7 @@ type Lane struct {
 // Lane returns the lane with a number, and adds it if necessary.
 func (k *KeyRow) Lane(number uint8) *Lane {
 	l := &k.Lanes
+	// There is at most one lane per priority, so a list is as fast as a map and much smaller.
 	for ; l.Number != number; l = l.Next {
 		if l.Next == nil {
 			l.Next = &Lane{Number: number}

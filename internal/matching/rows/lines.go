@@ -169,6 +169,7 @@ func (l *lineReader) readState(t *InLine) error {
 	if held {
 		return t.Held.decode(row)
 	}
+	// A dead task may be skipped. All other states block the group alike, so they need not be told apart.
 	_, t.Dead, err = l.v.Get(SpaceDead, l.key)
 	return err
 }
@@ -177,6 +178,7 @@ func (l *lineReader) readState(t *InLine) error {
 func (l *lineReader) readBodies() error {
 	for ; l.done < len(l.tasks) && l.budget > 0; l.done++ {
 		t := &l.tasks[l.done]
+		// Any other task only blocks the line or is skipped, and neither takes its body.
 		if t.Held.Reasons == HeldByKey {
 			t.State, t.Loc, t.ErrorSize = StoredHeld, deferred, len(t.Held.LastError)
 			body, err := t.readBody(l.v, l.uid)
@@ -185,6 +187,7 @@ func (l *lineReader) readBodies() error {
 			}
 			t.Body = bytes.Clone(body)
 		}
+		// Tasks without a body count too, or a long row of dead ones would be read without limit.
 		size := inLineSize + len(t.Body)
 		l.budget, l.largest = l.budget-size, max(l.largest, size)
 	}

@@ -65,6 +65,7 @@ func (w *Wait) Key(uid uint64) (keyspace.Space, []byte) {
 
 // Left returns how many tasks have yet to end, or -1 if that is not known yet.
 func (w *Wait) Left() int64 {
+	// An open batch can get more members, so it is not finished even if all that have joined are.
 	if w.Size < 0 {
 		return -1
 	}
@@ -170,12 +171,8 @@ func readLinks(v View, uid uint64) (l Links, err error) {
 	return l, err
 }
 
-func hasOutcomes(v View, uid, from uint64) (found bool, err error) {
-	err = v.Scan(SpaceOutcomes, appendSeqKey(nil, uid, from), UIDEnd(uid), false, func(_, _ []byte) bool {
-		found = true
-		return false
-	})
-	return found, err
+func hasOutcomes(v View, uid, from uint64) (bool, error) {
+	return anyRow(v, SpaceOutcomes, appendSeqKey(nil, uid, from), UIDEnd(uid))
 }
 
 // intact decodes the row that is being checked, and discards it if it does not match its key.

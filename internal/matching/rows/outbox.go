@@ -134,6 +134,7 @@ func Lanes(v View, uid uint64) (out []StoredLane, err error) {
 	err = v.Scan(SpaceOutbox, outboxKey(uid, outboxLanes), outboxKey(uid, outboxMessages), false, func(key, value []byte) bool {
 		l, _, err := parseOutboxKey(key)
 		if err != nil || len(value) != 9 || value[0] != FormatV1 {
+			// Going on without the ticket could deliver messages twice, so that decision is left to a repair.
 			bad = Corrupt("lane of the outbox")
 			return false
 		}
@@ -161,12 +162,8 @@ func Messages(v View, uid uint64, l OutboxLane, from uint64, limit, maxBytes int
 }
 
 // HasMessages reports whether a lane has a message with a number in [from, to).
-func HasMessages(v View, uid uint64, l OutboxLane, from, to uint64) (found bool, err error) {
-	err = v.Scan(SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, to), false, func(_, _ []byte) bool {
-		found = true
-		return false
-	})
-	return found, err
+func HasMessages(v View, uid uint64, l OutboxLane, from, to uint64) (bool, error) {
+	return anyRow(v, SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, to))
 }
 
 // outbox checks a row of the space outbox.

@@ -42,6 +42,7 @@ func Applied(v View, uid, ticket uint64) (numbers []uint64, err error) {
 // Receipts returns up to limit receipts that follow another one, or the zero Receipt.
 func Receipts(v View, uid uint64, after Receipt, limit int) (out []Receipt, err error) {
 	var bad error
+	// The sweep keeps the receipts that are still needed, so it cannot just read from the front again.
 	err = v.Scan(SpaceReceipts, receiptKey(uid, after.Ticket, after.Number+1), UIDEnd(uid), false, func(key, value []byte) bool {
 		r := Reader{Rest: value}
 		version := r.Byte()

@@ -129,6 +129,7 @@ type Scheduled struct {
 // Append appends the stored form of s.
 func (s *Scheduled) Append(b []byte) []byte {
 	version := byte(FormatV1)
+	// The version doubles as the flag, so that tasks without a key keep the format that older programs read.
 	if s.Admitted {
 		version = formatV2
 	}

@@ -34,6 +34,7 @@ func (s *Storage) setFence(reason *string, text string) {
 	defer f.mu.Unlock()
 	*reason = text
 	var why *string
+	// The reasons are kept apart so that clearing one does not lift a fence that another still needs.
 	if first := cmp.Or(f.recovered, f.removed, f.starting); first != "" {
 		why = &first
 	}

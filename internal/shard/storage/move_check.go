@@ -252,6 +252,7 @@ func (m *move) keysOf(d dirty, copied bucketReader) ([]string, error) {
 
 // before returns the row that the destination has for a key, and whether a round has sent it.
 func (m *move) before(k string, copied bucketReader) (row sentRow, sent bool, err error) {
+	// What a round has sent has overwritten the first copy at the destination, so it takes precedence.
 	if row, sent = m.sent[k]; sent {
 		return row, true, nil
 	}

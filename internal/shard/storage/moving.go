@@ -50,6 +50,7 @@ func (m *moving) track(cancel context.CancelFunc) (untrack func()) {
 	if m.cancels == nil {
 		m.cancels = map[int]context.CancelFunc{}
 	}
+	// Functions cannot be compared, so each gets a number by which it is removed.
 	n := m.next
 	m.next++
 	m.cancels[n] = cancel

@@ -19,6 +19,7 @@ func (s *Storage) VerifyFiles(ctx context.Context, from, rate uint64) (engine.Ve
 // runScrub verifies this member's files as often and as fast as rows are compared. The engine reports
 // and repairs what it finds.
 func (s *Storage) runScrub(ctx context.Context) {
+	// The first pass comes early, or a node that is restarted often would never be checked.
 	for next := min(compareFirst, s.opts.CompareEvery); ; {
 		if pace.Sleep(ctx, next); ctx.Err() != nil {
 			return

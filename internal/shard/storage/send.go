@@ -117,8 +117,6 @@ func (s *Storage) SendBuckets(ctx context.Context, buckets []shard.BucketID, des
 // move is unnecessary.
 func (s *Storage) elsewhere(buckets []shard.BucketID, err error) (map[shard.BucketID]error, error) {
 	failed, gone := make(map[shard.BucketID]error, len(buckets)), false
-	// A caller with an outdated route may have sent the request to the destination. It needs to learn where the bucket
-	// is, rather than that it has arrived already.
 	if errors.Is(err, shard.MoveToSelf) {
 		for _, b := range buckets {
 			state, peer := s.BucketState(b)

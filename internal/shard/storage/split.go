@@ -95,6 +95,7 @@ func decodeSplitState(b []byte) (*splitState, error) {
 		return nil, &shard.Error{Code: shard.BucketIsCorrupted, Reason: "invalid split state"}
 	}
 	if st.phase == splitting {
+		// Buckets are numbered from 1, and their numbers serve as indexes.
 		st.done = make([]atomic.Bool, st.count+1)
 	}
 	return st, nil
