@@ -50,7 +50,7 @@ func reuseAdd(a *partition.Add) {
 	reuse(a)
 	for i := range a.Items {
 		// Work for tasks with ties can outlast the answer.
-		if it := &a.Items[i]; it.Ties != nil || it.Linking != nil {
+		if it := &a.Items[i]; it.Ties != nil || it.Dependencies != nil {
 			return
 		}
 	}

@@ -19,6 +19,21 @@
 //	rows.Batch           rows/             the contents of a write
 //	write                functions.go      runs in the store on every member: checks the range ID and writes the rows
 //
+// A feature that connects tasks has its rules in a pure package. Its files here do the reads and the calls between
+// nodes; the files with the same prefix in partition and rows have its changes of state and its formats:
+//
+//	feature                               rules       files
+//	concurrency per key, ordered groups   keygate     key_concurrency.go
+//	which partition has a key             keyhome     key_homes.go, key_strays.go
+//	concurrency of a whole queue          slots       queue_concurrency.go
+//	unique values                         unique      unique.go
+//	dependencies and batches              depend      dependencies*.go
+//	schedules                             schedules   schedules.go
+//	max_length, retention of dead tasks   bound       bounds_*.go
+//	messages between partitions           delivery    outbox_*.go; move*.go for dead-letter queues and redrives
+//
+// background_jobs.go runs the work that no caller waits for, and package alarm loads a partition when such work is due.
+//
 // Metrics have three places: events of the partitions in memory are counted in metrics.go, for each queue in
 // metrics_queues.go; how many tasks a queue has is read from the store by package depth; and requests are
 // counted in package frontend.

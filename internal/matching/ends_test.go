@@ -93,7 +93,7 @@ func TestMaxLength_deadLettersWaitForRoom(t *testing.T) {
 			f.failNext(true)
 		}
 		for range 4 {
-			time.Sleep(3 * errandPause)
+			time.Sleep(3 * jobPause)
 			require.Equal(f, []string{""}, f.complete("dlq", f.poll("dlq", 9, time.Minute, 0)...))
 		}
 	})

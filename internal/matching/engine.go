@@ -101,7 +101,7 @@ type Engine struct {
 	workers     sync.WaitGroup // of loads and changes of ownership
 	changed     chan struct{}  // ownership may have changed
 	alarms      *alarm.Clock
-	pages       chan struct{} // has an element for each page of an errand; see withPage
+	pages       chan struct{} // has an element for each page of a background job; see withPage
 
 	mu       sync.Mutex
 	runners  map[routing.Partition]*runner

@@ -46,8 +46,8 @@ func (o *runner) startForward(request any) {
 		go o.helped(func() { o.offer(r) }, func(err error) any { return partition.OfferReturned{Err: err} })
 	case partition.ShareSlots:
 		go o.helped(func() { o.callForSlots(r) }, func(error) any { return r })
-	case partition.FireCrons:
-		go o.helped(func() { o.fireCrons(r) }, func(error) any { return partition.CronsFired{} })
+	case partition.FireSchedules:
+		go o.helped(func() { o.fireSchedules(r) }, func(error) any { return partition.SchedulesFired{} })
 	case partition.AskAllowance:
 		go o.helped(func() { o.askAllowance(r.Ask) }, func(err error) any { return partition.AllowanceAnswered{Err: err} })
 	case partition.RecallAllowance:

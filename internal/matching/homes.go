@@ -27,9 +27,9 @@ type homes struct {
 	past    []*v1.PastPartitions
 	former  *sync.Map // of *formerHome by partition number, for this version
 	// keys changes only with the number of partitions, not with their backlogs, so it has a version of its own.
-	keys  keyhome.Placement
-	hosts *hosts
-	moves uint32 // see partition.AddItem.Moves
+	keys           keyhome.Placement
+	formerKeyHomes *formerKeyHomes
+	moves          uint32 // see partition.AddItem.Moves
 }
 
 // formerHome is another partition that may have ids whose home is now here.
@@ -42,7 +42,7 @@ type formerHome struct {
 func (o *runner) setHomes(q *v1.StoredQueue) {
 	h := &homes{
 		Placement: queues.PlacementOf(q), version: queues.PlacementVersion(q), past: q.GetPastPartitions(), former: &sync.Map{},
-		keys: queues.KeyPlacementOf(q, o.engine.early()), hosts: &hosts{by: map[int32]host{}}, moves: q.GetKeyPlacement().GetChanges(),
+		keys: queues.KeyPlacementOf(q, o.engine.early()), formerKeyHomes: &formerKeyHomes{by: map[int32]formerKeyHome{}}, moves: q.GetKeyPlacement().GetChanges(),
 	}
 	if old := o.homes.Load(); old != nil {
 		if old.version > h.version {
@@ -52,7 +52,7 @@ func (o *runner) setHomes(q *v1.StoredQueue) {
 			h.former = old.former
 		}
 		if old.keys == h.keys {
-			h.hosts = old.hosts
+			h.formerKeyHomes = old.formerKeyHomes
 		}
 	}
 	o.homes.Store(h)
@@ -113,7 +113,7 @@ func (e *Engine) addHere(ctx context.Context, o *runner, h *homes, a *partition.
 	var open map[string][]int
 	for i := range a.Items {
 		it := &a.Items[i]
-		if it.Guest, it.Moves = false, h.moves; it.Result != partition.NeedsLookup || pinned {
+		if it.Stray, it.Moves = false, h.moves; it.Result != partition.NeedsLookup || pinned {
 			continue
 		}
 		if key := homeKey(it); key != "" {

@@ -13,32 +13,32 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// This file carries out what package keyhome decides for an add. key_guests.go answers its questions.
+// This file carries out what package keyhome decides for an add. key_strays.go answers its questions.
 
-// hosts is what a partition has heard from the former homes of its keys, under one version of their placement.
-type hosts struct {
+// formerKeyHomes is what a partition has heard from the former homes of its keys, under one version of their placement.
+type formerKeyHomes struct {
 	mu sync.Mutex
-	by map[int32]host
+	by map[int32]formerKeyHome
 }
 
-type host struct {
-	guests  keyhome.Guests
+type formerKeyHome struct {
+	strays  keyhome.Strays
 	highest routing.TaskID // It has stored no id above this one for a key that has left it.
 }
 
-func (h *hosts) holding(n int32, key string) keyhome.Holding {
+func (h *formerKeyHomes) holding(n int32, key string) keyhome.Holding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	guests := h.by[n].guests
-	return guests.Holding(key)
+	strays := h.by[n].strays
+	return strays.Holding(key)
 }
 
-// heard returns whether a former home has listed its guests, and its highest id.
-func (h *hosts) heard(n int32) (listed bool, highest routing.TaskID) {
+// heard returns whether a former home has listed its strays, and its highest id.
+func (h *formerKeyHomes) heard(n int32) (listed bool, highest routing.TaskID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f := h.by[n]
-	return f.guests.Listed(), f.highest
+	return f.strays.Listed(), f.highest
 }
 
 // homeKey returns what decides the home of an item, or "" if its id does.
@@ -65,7 +65,7 @@ type keyAt struct {
 // addKeys is addHere for an add with keys that are, or may be, away from home.
 func (e *Engine) addKeys(ctx context.Context, o *runner, h *homes, a *partition.Add, open map[string][]int, away map[int32][]int) (map[int32][]int, error) {
 	r := &keyRoute{o: o, h: h, items: a.Items, open: open, away: away, answers: map[keyAt]keyhome.Holding{}}
-	// The other partitions come first. Two that waited for each other while accepting guests would never get an answer.
+	// The other partitions come first. Two that waited for each other while accepting strays would never get an answer.
 	for ask := r.decide(); len(ask) > 0; ask = r.decide() {
 		if err := eachOf(e, ask, func(n int32, keys []string) error { return r.ask(ctx, n, keys) }); err != nil {
 			return nil, err
@@ -80,7 +80,7 @@ func (e *Engine) addKeys(ctx context.Context, o *runner, h *homes, a *partition.
 	if len(r.open) == 0 {
 		return r.away, store()
 	}
-	err := o.guests.door.pass(ctx, accepting, func() error {
+	err := o.strays.lock.do(ctx, accepting, func() error {
 		keys := slices.Collect(maps.Keys(r.open))
 		held, err := viewOwned(ctx, e, o, func(v *storage.View) ([]string, error) { return heldKeys(v, o.uid, keys) })
 		if err != nil {
@@ -93,7 +93,7 @@ func (e *Engine) addKeys(ctx context.Context, o *runner, h *homes, a *partition.
 	return r.away, err
 }
 
-// decide settles the keys that it can, and returns which to ask other partitions about. Possible guests stay open.
+// decide settles the keys that it can, and returns which to ask other partitions about. Possible strays stay open.
 func (r *keyRoute) decide() map[int32][]string {
 	self, ask := r.o.id.Number, map[int32][]string{}
 	for key, items := range r.open {
@@ -101,7 +101,7 @@ func (r *keyRoute) decide() map[int32][]string {
 			if holding, ok := r.answers[keyAt{key, n}]; ok {
 				return holding
 			}
-			return r.h.hosts.holding(n, key)
+			return r.h.formerKeyHomes.holding(n, key)
 		})
 		switch action {
 		case keyhome.Ask:
@@ -126,13 +126,13 @@ func (r *keyRoute) decide() map[int32][]string {
 
 // accept notes where the tasks may have been added before their key came here.
 func (r *keyRoute) accept(key string, items []int) {
-	guest := r.h.keys.Home(key) != r.o.id.Number
+	stray := r.h.keys.Home(key) != r.o.id.Number
 	for n := range r.h.keys.Others(r.o.id.Number, key) {
-		// Nobody was asked about a guest, so the highest id says nothing about its tasks.
-		_, highest := r.h.hosts.heard(n)
+		// Nobody was asked about a stray, so the highest id says nothing about its tasks.
+		_, highest := r.h.formerKeyHomes.heard(n)
 		for _, i := range items {
 			it := &r.items[i]
-			if it.Guest = guest; guest || string(it.ID[:]) <= string(highest[:]) {
+			if it.Stray = stray; stray || string(it.ID[:]) <= string(highest[:]) {
 				r.lookups = addIndex(r.lookups, n, i)
 			}
 		}
@@ -150,8 +150,8 @@ func (r *keyRoute) answered(n int32, asked, held []string) {
 
 // ask finds out which of the keys a former home holds, and remembers what later adds can use.
 func (r *keyRoute) ask(ctx context.Context, n int32, keys []string) error {
-	e, hosts := r.o.engine, r.h.hosts
-	listed, _ := hosts.heard(n)
+	e, former := r.o.engine, r.h.formerKeyHomes
+	listed, _ := former.heard(n)
 	found, err := e.AskForKeys(ctx, r.o.id.Sibling(n), &v1.FindKeysRequest{Placement: r.h.keys.Version, Keys: keys, List: !listed})
 	if e.metrics.forward("find_keys", len(found.GetHeld()) > 0, err); err != nil {
 		return err
@@ -160,20 +160,20 @@ func (r *keyRoute) ask(ctx context.Context, n int32, keys []string) error {
 	defer r.mu.Unlock()
 	r.answered(n, keys, found.GetHeld())
 
-	hosts.mu.Lock()
-	defer hosts.mu.Unlock()
-	f := hosts.by[n]
+	former.mu.Lock()
+	defer former.mu.Unlock()
+	f := former.by[n]
 	if string(found.GetHighestId()) > string(f.highest[:]) { // Answers can overtake each other.
 		copy(f.highest[:], found.GetHighestId())
 	}
 	if found.GetListed() {
-		f.guests.List(r.h.keys, r.o.id.Number, found.GetGuests())
+		f.strays.List(r.h.keys, r.o.id.Number, found.GetGuests())
 	}
 	for _, key := range keys {
 		if r.answers[keyAt{key, n}] == keyhome.NotHeld {
-			f.guests.Left(key)
+			f.strays.Left(key)
 		}
 	}
-	hosts.by[n] = f
+	former.by[n] = f
 	return nil
 }

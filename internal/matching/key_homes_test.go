@@ -70,7 +70,7 @@ func TestKey_staysWhereItIs_untilItsLastTaskHasEnded(t *testing.T) {
 	f.makeQueue("q", 4)
 	addsAt(3, "at home")
 	f.setPartitionCount("q", 16)
-	addsAt(3, "as a guest")
+	addsAt(3, "as a stray")
 	f.purge("q")
 	addsAt(9, "at its new home")
 	f.setPartitionCount("q", 2)
@@ -110,7 +110,7 @@ func TestUniqueWindow_keepsItsKeyAndItsPartition_untilItHasClosed(t *testing.T) 
 		empty, err := f.dropStored(f.ctx, homesRoot.Sibling(3))
 		require.NoError(t, err)
 		require.False(t, empty)
-		for range 2 { // The second time, the home goes by the list of guests.
+		for range 2 { // The second time, the home goes by the list of strays.
 			require.Equal(t, first.GetId(), add(time.Hour).GetId())
 		}
 		_, err = f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q"})
@@ -143,33 +143,33 @@ func TestKey_hasOneHolder_whilePartitionsChangeAndMove(t *testing.T) {
 	}
 }
 
-func TestFormerHome_doesNotAnswer_whileItAcceptsAGuest(t *testing.T) {
+func TestFormerHome_doesNotAnswer_whileItAcceptsAStray(t *testing.T) {
 	f, key := newFixture(t, newStore(t, ""), nil), wanderers(1)[0]
 	f.makeQueue("q", 4)
 	f.add("q", tasksOfKeys(key)...)
 	f.setPartitionCount("q", 16)
-	door := &f.present(homesRoot.Sibling(3)).guests.door
+	lock := &f.present(homesRoot.Sibling(3)).strays.lock
 	var wg sync.WaitGroup
 	// The add waits twice: for the answer to its home, and then to be accepted.
-	turn := door.join(accepting)
+	turn := lock.join(accepting)
 	wg.Go(func() { f.add("q", tasksOfKeys(key)...) })
-	for _, kind := range []guestWork{answering, accepting} {
+	for _, kind := range []strayWork{answering, accepting} {
 		await.True(t, "the add waits for its turn", func() bool {
-			door.mu.Lock()
-			defer door.mu.Unlock()
-			return len(door.groups) == 2 && door.groups[1].kind == kind
+			lock.mu.Lock()
+			defer lock.mu.Unlock()
+			return len(lock.groups) == 2 && lock.groups[1].kind == kind
 		})
 		f.purge("q")
 		if kind == answering {
 			f.addTo("q", 3, tasksOfKeys(key)...)
 		}
-		next := door.join(kind)
-		door.leave(turn)
+		next := lock.join(kind)
+		lock.leave(turn)
 		turn = next
 	}
-	door.leave(turn)
+	lock.leave(turn)
 	wg.Wait()
-	require.Equal(t, []int32{9}, f.holders(key), "the guest left while the task was on its way")
+	require.Equal(t, []int32{9}, f.holders(key), "the stray left while the task was on its way")
 }
 
 func TestKey_isNotStartedAgain_byANodeThatHasMissedTheChange(t *testing.T) {
@@ -254,7 +254,7 @@ func (c *overheard) ShareSlots(ctx context.Context, req *v1.ShareSlotsRequest) (
 	return c.Engine.ShareSlots(ctx, req)
 }
 
-func TestFormerHomes_areAskedOnlyAboutTheirGuests_andForgottenWhenTheseHaveLeft(t *testing.T) {
+func TestFormerHomes_areAskedOnlyAboutTheirStrays_andForgottenWhenTheseHaveLeft(t *testing.T) {
 	f, calls := newOverheard(t)
 	keys := wanderers(20)
 	remembered := func(after int64) bool {
@@ -277,10 +277,10 @@ func TestFormerHomes_areAskedOnlyAboutTheirGuests_andForgottenWhenTheseHaveLeft(
 	require.False(t, remembered(rows.DedupWindow))
 }
 
-func TestFormerHome_withTooManyGuestsToList_isAskedAboutEachKey(t *testing.T) {
+func TestFormerHome_withTooManyStraysToList_isAskedAboutEachKey(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	var keys []string
-	for i := 0; len(keys) < maxGuestList+3; i++ {
+	for i := 0; len(keys) < maxStrayList+3; i++ {
 		if key := fmt.Sprintf("%06d", i); keyhome.Home(key, 2) == 1 {
 			keys = append(keys, key)
 		}
@@ -308,19 +308,19 @@ func TestTaskWithAKey_isFoundByIt_orByASearchThatLoadsNoOtherPartition(t *testin
 	require.Len(t, f.inMemory(), 1)
 }
 
-func TestTurnstile_letsKindsTakeTurns(t *testing.T) {
+func TestGroupMutex_letsKindsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var door turnstile[guestWork]
+		var lock groupMutex[strayWork]
 		var inside [2]atomic.Int32
 		leave := make(chan struct{})
 		impatient, giveUp := context.WithCancel(t.Context())
-		enter := func(ctx context.Context, kind guestWork) {
+		enter := func(ctx context.Context, kind strayWork) {
 			go func() {
-				_ = door.pass(ctx, kind, func() error { inside[kind].Add(1); <-leave; inside[kind].Add(-1); return nil })
+				_ = lock.do(ctx, kind, func() error { inside[kind].Add(1); <-leave; inside[kind].Add(-1); return nil })
 			}()
 			synctest.Wait()
 		}
-		for _, kind := range []guestWork{accepting, accepting, answering, accepting, answering} {
+		for _, kind := range []strayWork{accepting, accepting, answering, accepting, answering} {
 			enter(t.Context(), kind)
 		}
 		enter(impatient, answering)

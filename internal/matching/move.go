@@ -96,7 +96,7 @@ func (e *Engine) moveTasks(ctx context.Context, id routing.Partition, tasks []ro
 	return moved, err
 }
 
-// moveDead is a round of the errand that moves dead tasks to the dead-letter queue.
+// moveDead is a round of the job that moves dead tasks to the dead-letter queue.
 func (o *runner) moveDead(ctx context.Context, from *uint64) (idle bool, err error) {
 	e, queue := o.engine, o.settings.Load().DeadLetterQueue
 	if queue == "" {

@@ -116,9 +116,9 @@ func (r *mailRig) addDead(queue string, tasks ...*v1.TaskSpec) {
 	}
 }
 
-func (f *fixture) duties(queue string, n int32) rows.Duties {
-	d, err := viewStored(f.ctx, f.Engine, routing.Root("default", queue).Sibling(n), func(v *storage.View, uid uint64) (rows.Duties, error) {
-		return rows.ReadDuties(v, uid)
+func (f *fixture) pending(queue string, n int32) rows.PendingWork {
+	d, err := viewStored(f.ctx, f.Engine, routing.Root("default", queue).Sibling(n), func(v *storage.View, uid uint64) (rows.PendingWork, error) {
+		return rows.ReadPendingWork(v, uid)
 	})
 	require.NoError(f, err)
 	return d
@@ -126,7 +126,7 @@ func (f *fixture) duties(queue string, n int32) rows.Duties {
 
 func (r *mailRig) awaitLanes(queue string, some bool) {
 	r.Helper()
-	await.True(r, "the outbox has changed", func() bool { return len(r.duties(queue, 0).Lanes) > 0 == some })
+	await.True(r, "the outbox has changed", func() bool { return len(r.pending(queue, 0).Lanes) > 0 == some })
 }
 
 // specAt returns a task whose home is partition n of 2.
@@ -232,7 +232,7 @@ func TestDeadLetters_waitForTheirQueueAndGetANewIDIfTheirsIsTaken(t *testing.T) 
 	first, second := r.next("dlq"), r.next("dlq")
 	require.NotEqual(t, first.GetId(), second.GetId())
 	require.Equal(t, s.GetId(), second.GetHeaders()[api.HeaderOriginID])
-	await.True(t, "the receipts are gone", func() bool { return !r.duties("dlq", 0).Receipts })
+	await.True(t, "the receipts are gone", func() bool { return !r.pending("dlq", 0).Receipts })
 }
 
 func TestOutbox_aTaskComesBackDeadIfItsDestinationIsDeleted(t *testing.T) {
@@ -282,7 +282,7 @@ func TestOutbox_aLostAnswerRepeatsNothingAlthoughTheDestinationIsRemoved(t *test
 	r.awaitLanes("q", false)
 	require.Zero(t, r.describe("dlq").GetCounts().GetReady())
 	r.dropLeft(r.ctx, dlq, muchLater)
-	require.False(t, r.duties("dlq", 1).Receipts)
+	require.False(t, r.pending("dlq", 1).Receipts)
 }
 
 func TestOutbox_aPartitionThatIsDownBlocksNoOtherAndALateRequestHasNoEffect(t *testing.T) {
@@ -324,7 +324,7 @@ func TestAlarm_loadsAPartitionWithoutACallOnWhicheverNodeOwnsIt(t *testing.T) {
 		fs[0].add(queue, s)
 	}
 	require.NoError(t, fs[0].Stop(fs[0].ctx))
-	if fs[1].duties("soon", 0).Alarm == 0 && time.Since(began) > 2*time.Second {
+	if fs[1].pending("soon", 0).Alarm == 0 && time.Since(began) > 2*time.Second {
 		t.Skip("the task came due before its node had stopped")
 	}
 	ring.setOwner(func(routing.Partition) int { return 1 })

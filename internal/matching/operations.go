@@ -107,7 +107,7 @@ func (e *Engine) DropPartition(ctx context.Context, req *v1.DropPartitionRequest
 		}
 		if !req.GetLeaveIds() {
 			// Other queues may be waiting for these messages, and a moment is usually enough to send them.
-			_ = o.awaitOutbox(ctx, "", errandPause)
+			_ = o.awaitOutbox(ctx, "", jobPause)
 		}
 		d := &partition.Drop{Force: req.GetForce(), Retire: req.GetLeaveIds()}
 		expect(d)

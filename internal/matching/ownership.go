@@ -128,7 +128,7 @@ func (e *Engine) runner(ctx context.Context, id routing.Partition, why loading) 
 	o := &runner{
 		engine: e, id: id, key: id.Key(), bucket: shard.BucketOf(id.Hash(), e.router.BucketCount()), limits: e.options.Limits,
 		loaded: make(chan struct{}), signal: make(chan struct{}, 1), exited: make(chan struct{}),
-		lastUsed: e.monotonic(), links: linker{planning: make(chan struct{}, 1)},
+		lastUsed: e.monotonic(), dependencies: dependencyState{planning: make(chan struct{}, 1)},
 	}
 	o.forwards, o.endForwards = context.WithCancel(e.forwards)
 	o.offers, o.endOffers = context.WithCancel(o.forwards)

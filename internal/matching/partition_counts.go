@@ -37,7 +37,7 @@ func drifted(client, right int32) bool {
 
 const (
 	opWrite operation = iota // adds
-	opGuest                  // adds that are passed on to the holder of their key, even if it is being emptied
+	opStray                  // adds that are passed on to the holder of their key, even if it is being emptied
 	opRead                   // polls
 	opEnd                    // goes to where its task is, whatever the counts
 )

@@ -63,7 +63,7 @@ type runner struct {
 	scaler atomic.Pointer[scaler]
 	homes  atomic.Pointer[homes] // nil for a sticky queue
 	rounds slotRounds            // of a root whose queue has a concurrency limit
-	guests guests
+	strays strays
 	length length
 	// countsAt is when the partition last looked for newer counts; monotonic clock.
 	countsAt     atomic.Int64
@@ -72,7 +72,7 @@ type runner struct {
 	leased       atomic.Bool  // there are leases
 	dueAt        atomic.Int64 // see Partition.DueAt; 0 until the first turn
 	inbox        inbox
-	links        linker
+	dependencies dependencyState
 	backlog      atomic.Int64 // tasks that are ready
 	added        atomic.Int64 // tasks taken since the partition was loaded
 	polledAt     atomic.Int64 // when a poll last came or went; monotonic clock
@@ -235,8 +235,8 @@ func (o *runner) start(w *partition.Work) {
 	for _, r := range w.Forwards {
 		o.startForward(r)
 	}
-	for _, errand := range w.Errands {
-		o.startErrand(errand)
+	for _, job := range w.Jobs {
+		o.startJob(job)
 	}
 	for _, r := range w.Answers {
 		o.answer(r)

@@ -21,7 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/quota"
 )
 
-// This file connects the rules in package schedules with the root that stores them; see partition/crons.go.
+// This file connects the rules in package schedules with the root that stores them; see partition/schedules.go.
 
 // ChangeSchedule implements v1.MatchingServiceServer.
 func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleRequest) (*v1.ChangeScheduleResponse, error) {
@@ -33,7 +33,7 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 	if err != nil {
 		return nil, err
 	}
-	r := &partition.EditCron{Name: req.GetName(), Edit: edit, Quota: quota.Unlimited}
+	r := &partition.EditSchedule{Name: req.GetName(), Edit: edit, Quota: quota.Unlimited}
 	var refuse func() error
 	if e.options.Quota != nil {
 		r.Quota, refuse = e.options.Quota(root.Namespace, quota.Schedules)
@@ -47,11 +47,11 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 		return e.confirm(ctx, o)
 	})
 	switch {
-	case err == partition.ErrCronQuota:
+	case err == partition.ErrScheduleQuota:
 		return nil, refuse()
-	case err == partition.ErrCronBytes:
+	case err == partition.ErrScheduleBytes:
 		return nil, reason.New(codes.FailedPrecondition, reason.TooManySchedules, map[string]string{"queue": root.Queue},
-			"the schedules of queue %q would exceed %d bytes; use smaller payloads or more queues, or raise matching.schedule_bytes", root.Queue, e.options.Limits.CronBytes)
+			"the schedules of queue %q would exceed %d bytes; use smaller payloads or more queues, or raise matching.schedule_bytes", root.Queue, e.options.Limits.ScheduleBytes)
 	case err != nil:
 		return nil, err
 	case r.New != nil:
@@ -64,21 +64,23 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 	return &v1.ChangeScheduleResponse{}, nil
 }
 
-func editOf(req *v1.ChangeScheduleRequest) (func(old *rows.Cron, now int64) *rows.Cron, error) {
+func editOf(req *v1.ChangeScheduleRequest) (func(old *rows.Schedule, now int64) *rows.Schedule, error) {
 	switch c := req.GetChange().(type) {
 	case *v1.ChangeScheduleRequest_Put:
 		// The same spec must have the same bytes, whatever the order of its headers.
 		spec, err := proto.MarshalOptions{Deterministic: true}.Marshal(c.Put)
-		if err == nil && schedules.Open(&rows.Cron{Spec: spec}).Err == nil {
-			return func(old *rows.Cron, now int64) *rows.Cron { return schedules.Put(old, req.GetName(), spec, now) }, nil
+		if err == nil && schedules.Open(&rows.Schedule{Spec: spec}).Err == nil {
+			return func(old *rows.Schedule, now int64) *rows.Schedule {
+				return schedules.Put(old, req.GetName(), spec, now)
+			}, nil
 		}
 	case *v1.ChangeScheduleRequest_Paused:
-		return func(old *rows.Cron, now int64) *rows.Cron { return schedules.SetPaused(old, c.Paused, now) }, nil
+		return func(old *rows.Schedule, now int64) *rows.Schedule { return schedules.SetPaused(old, c.Paused, now) }, nil
 	case *v1.ChangeScheduleRequest_Run:
 		id, err := queues.ParseUUID(c.Run)
-		return func(old *rows.Cron, now int64) *rows.Cron { return schedules.RequestRun(old, id, now) }, err
+		return func(old *rows.Schedule, now int64) *rows.Schedule { return schedules.RequestRun(old, id, now) }, err
 	case *v1.ChangeScheduleRequest_Delete:
-		return func(*rows.Cron, int64) *rows.Cron { return nil }, nil
+		return func(*rows.Schedule, int64) *rows.Schedule { return nil }, nil
 	}
 	return nil, reason.New(codes.InvalidArgument, reason.InvalidSchedule, nil,
 		"the node that owns the queue does not understand this schedule; check that all nodes have the same version and time zones")
@@ -87,13 +89,13 @@ func editOf(req *v1.ChangeScheduleRequest) (func(old *rows.Cron, now int64) *row
 // overlapTime bounds the search for the previous tasks of one round. Schedules that it does not reach stay due.
 const overlapTime = 5 * time.Second
 
-// fireCrons decides one round.
-func (o *runner) fireCrons(r partition.FireCrons) {
+// fireSchedules decides one round.
+func (o *runner) fireSchedules(r partition.FireSchedules) {
 	e := o.engine
 	// The search may lead to this very partition, so it has to end when that is to be unloaded.
 	ctx, cancel := context.WithTimeout(o.offers, overlapTime)
 	defer cancel()
-	fires := make([]partition.CronFire, len(r.Due))
+	fires := make([]partition.ScheduleFire, len(r.Due))
 	var g errgroup.Group
 	g.SetLimit(fanOut)
 	for i, old := range r.Due {
@@ -103,7 +105,7 @@ func (o *runner) fireCrons(r partition.FireCrons) {
 		}
 		fire := func(overlaps bool) {
 			replaced, add := s.Fire(r.Now, routing.TaskID(uuid.Must(uuid.NewV7())), overlaps)
-			fires[i] = partition.CronFire{Old: old, New: s.Row(), Cancel: replaced, Add: add}
+			fires[i] = partition.ScheduleFire{Old: old, New: s.Row(), Cancel: replaced, Add: add}
 		}
 		if !s.MindsOverlap() {
 			fire(false)
@@ -121,14 +123,14 @@ func (o *runner) fireCrons(r partition.FireCrons) {
 	if err := g.Wait(); err != nil {
 		e.log.Debug("cannot tell whether the previous task of a schedule has ended", "queue", o.id.String(), "err", err)
 	}
-	fires = o.withinQuotas(slices.DeleteFunc(fires, func(f partition.CronFire) bool { return f.Old == nil }))
+	fires = o.withinQuotas(slices.DeleteFunc(fires, func(f partition.ScheduleFire) bool { return f.Old == nil }))
 	e.metrics.fired(o.id, r, fires)
-	o.internal(partition.CronsFired{Fires: fires})
+	o.internal(partition.SchedulesFired{Fires: fires})
 }
 
 // withinQuotas removes the fires whose tasks the namespace cannot take now. They pass no frontend, so without this a
 // schedule would be a way around all quotas.
-func (o *runner) withinQuotas(fires []partition.CronFire) []partition.CronFire {
+func (o *runner) withinQuotas(fires []partition.ScheduleFire) []partition.ScheduleFire {
 	var sizes []int64
 	for _, f := range fires {
 		if f.Add != nil {
@@ -140,7 +142,7 @@ func (o *runner) withinQuotas(fires []partition.CronFire) []partition.CronFire {
 		return fires
 	}
 	room := admit(o.offers, o.id.Namespace, sizes)
-	return slices.DeleteFunc(fires, func(f partition.CronFire) bool {
+	return slices.DeleteFunc(fires, func(f partition.ScheduleFire) bool {
 		if f.Add == nil {
 			return false
 		}
@@ -150,7 +152,7 @@ func (o *runner) withinQuotas(fires []partition.CronFire) []partition.CronFire {
 }
 
 // fired counts the decisions of a round. The few that a change or a crash then voids are counted again with the next.
-func (m *metrics) fired(id routing.Partition, r partition.FireCrons, fires []partition.CronFire) {
+func (m *metrics) fired(id routing.Partition, r partition.FireSchedules, fires []partition.ScheduleFire) {
 	q := m.queues.name(queueName{id.Namespace, id.Queue})
 	count := func(event string, happened bool) {
 		if happened {

@@ -168,7 +168,7 @@ func TestSchedules_goOnAfterTheClockWasFarAhead(t *testing.T) {
 }
 
 func TestSchedules_areListedInPagesUpToTheirLimit(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Limits.CronBytes = 1200 })
+	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Limits.ScheduleBytes = 1200 })
 	want := []string{"a1", "a11", "a2", "c1", "d0"}
 	f.makeQueue("b", 1)
 	for _, s := range append(want, "a1") {

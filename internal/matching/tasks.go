@@ -68,7 +68,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	}
 	op := opWrite
 	if preq.GetPlacement() != 0 && slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return homeKey(&it) != "" }) {
-		op = opGuest
+		op = opStray
 	}
 	var passed []*v1.AddTasksResponse_Result // of items whose home is another partition
 	var counts *v1.PartitionCounts
@@ -117,8 +117,8 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		}
 		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
 		r.AlreadyAdded = a.Items[i].Result == partition.AlreadyAdded && !a.Items[i].Tried
-		if a.Items[i].Result == partition.Unlinked {
-			r.Error = reason.Item(queues.LinkError(a.Items[i].Linking.Links.Refusal))
+		if a.Items[i].Result == partition.DependencyRefused {
+			r.Error = reason.Item(queues.DependencyError(a.Items[i].Dependencies.Registration.Refusal))
 		}
 		if a.Items[i].Result == partition.Full {
 			r.Error = o.queueFull()
@@ -241,8 +241,8 @@ func (e *Engine) addTo(ctx context.Context, o *runner, a *partition.Add) error {
 		if err := o.do(ctx, a); err != nil {
 			return err
 		}
-		if a.WantsLinks() {
-			if err := e.addLinked(ctx, o, a); err != nil {
+		if a.WantsRegistration() {
+			if err := e.addDependents(ctx, o, a); err != nil {
 				return err
 			}
 		}

@@ -133,7 +133,7 @@ func (b *backend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (
 	if t == nil {
 		return b.Backend.PutSchedule(ctx, req)
 	}
-	growth := rows.CronBytes(len(req.Name), proto.Size(req.Spec))
+	growth := rows.ScheduleBytes(len(req.Name), proto.Size(req.Spec))
 	if old, err := b.GetSchedule(ctx, &v1.GetScheduleRequest{Namespace: req.Namespace, Queue: req.Queue, Name: req.Name}); err == nil {
 		growth = proto.Size(req.Spec) - proto.Size(old.GetSchedule().GetSpec())
 	}

@@ -1,5 +1,5 @@
 // Package allowance shares the rate limit of a queue among its partitions. The root grants allowances, the other
-// partitions use them; partition/queue_limit.go connects the two. Everything here is pure: callers hand in the time, store what has to be stored, and carry the
+// partitions use them; partition/queue_rate.go connects the two. Everything here is pure: callers hand in the time, store what has to be stored, and carry the
 // messages.
 //
 // # The protocol

@@ -62,14 +62,14 @@ const (
 	Report                // only report the receipts
 )
 
-// maxTickets bounds the tickets of a desk. Each source has at most two in use.
+// maxTickets bounds the tickets of a receiver. Each source has at most two in use.
 const maxTickets = 1 << 14
 
-// Desk has the tickets of one owner of a destination. A value says whether the ticket's messages are being applied.
-type Desk map[Ticket]bool
+// Receiver has the tickets of one owner of a destination. A value says whether the ticket's messages are being applied.
+type Receiver map[Ticket]bool
 
 // Issue makes a new ticket valid.
-func (d Desk) Issue(t Ticket) {
+func (d Receiver) Issue(t Ticket) {
 	// Tickets whose answer was lost are never presented. Forgetting any unused one only costs its source another try.
 	for old, busy := range d {
 		if len(d) < maxTickets {
@@ -83,7 +83,7 @@ func (d Desk) Issue(t Ticket) {
 }
 
 // Present decides about a request.
-func (d Desk) Present(t Ticket) Verdict {
+func (d Receiver) Present(t Ticket) Verdict {
 	switch busy, valid := d[t]; {
 	case !valid:
 		return Report
@@ -95,4 +95,4 @@ func (d Desk) Present(t Ticket) Verdict {
 }
 
 // Finish ends what Apply has permitted.
-func (d Desk) Finish(t Ticket) { delete(d, t) }
+func (d Receiver) Finish(t Ticket) { delete(d, t) }

@@ -1,5 +1,5 @@
 // Package delivery is the protocol by which a message from one partition takes effect in another exactly once. It does
-// no I/O: a Sender says what the source does next, and a Desk what the destination may do.
+// no I/O: a Sender says what the source does next, and a Receiver what the destination may do.
 //
 //	source                                          destination
 //	   │ ── a ticket, please ─────────────────────────▶ │  keeps it in memory only

@@ -20,16 +20,16 @@ type world struct {
 	issued  Ticket
 	effects uint8
 	to      [2]struct {
-		valid, busy       uint8 // the desk
+		valid, busy       uint8 // the receiver
 		applying          uint8 // busy with the message, which is neither stored nor refused yet
 		receipts          uint8
 		sent, onlyTickets uint8 // requests in the network
 	}
 }
 
-// atDesk runs fn on the desk of a destination.
-func (w *world) atDesk(n uint8, fn func(Desk)) {
-	to, d := &w.to[n], Desk{}
+// atReceiver runs fn on the receiver of a destination.
+func (w *world) atReceiver(n uint8, fn func(Receiver)) {
+	to, d := &w.to[n], Receiver{}
 	for t := range w.issued + 1 {
 		if to.valid>>t&1 != 0 {
 			d[t] = to.busy>>t&1 != 0
@@ -68,7 +68,7 @@ func (x *explorer) source(w world) {
 		if w.issued < x.tickets {
 			x.try(w, func(w *world) {
 				w.issued++
-				w.atDesk(w.lane, func(d Desk) { d.Issue(w.issued) })
+				w.atReceiver(w.lane, func(d Receiver) { d.Issue(w.issued) })
 				w.sender.Granted(w.issued)
 			})
 		}
@@ -90,7 +90,7 @@ func (x *explorer) source(w world) {
 func (x *explorer) destination(w world, n uint8, t Ticket) {
 	bit, to := uint8(1)<<t, w.to[n]
 	present := func(w *world, message uint8) (v Verdict) {
-		if w.atDesk(n, func(d Desk) { v = d.Present(t) }); v == Apply {
+		if w.atReceiver(n, func(d Receiver) { v = d.Present(t) }); v == Apply {
 			w.to[n].applying |= message
 		}
 		return v
@@ -114,7 +114,7 @@ func (x *explorer) destination(w world, n uint8, t Ticket) {
 		x.try(w, func(w *world) { w.effects++; w.to[n].receipts |= bit; w.to[n].applying &^= bit })
 	}
 	if to.busy&bit != 0 { // If the message has not been applied, it is refused.
-		x.try(w, func(w *world) { w.to[n].applying &^= bit; w.atDesk(n, func(d Desk) { d.Finish(t) }) })
+		x.try(w, func(w *world) { w.to[n].applying &^= bit; w.atReceiver(n, func(d Receiver) { d.Finish(t) }) })
 	}
 	// This is a sweep or, together with a new owner, the removal of the partition.
 	if w.stored != t || x.flaw == "receipts expire" {
@@ -163,8 +163,8 @@ func TestDelivery_needsEachOfItsRules(t *testing.T) {
 	}
 }
 
-func TestDesk_forgetsOnlyUnusedTicketsWhenItIsFull(t *testing.T) {
-	d := Desk{}
+func TestReceiver_forgetsOnlyUnusedTicketsWhenItIsFull(t *testing.T) {
+	d := Receiver{}
 	for ticket := range Ticket(2 * maxTickets) {
 		if d.Issue(ticket); ticket < 100 {
 			d.Present(ticket)

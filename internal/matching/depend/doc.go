@@ -7,7 +7,7 @@
 //
 // # Adding
 //
-// The new task's partition has the other side's row written first, and stores its own with the task; see Links. So the
+// The new task's partition has the other side's row written first, and stores its own with the task; see Registration. So the
 // check that a parent exists and its watch are one step, and no parent can end and be forgotten between them. In return, a
 // note can arrive before its dependent has been added. The partition's owner leaves such notes with their sender while
 // the add is under way. An add cannot outlive its owner, so any other note without a dependent can be dropped.

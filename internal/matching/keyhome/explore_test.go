@@ -47,7 +47,7 @@ type world struct {
 	row     row
 	sites   [3]site
 	adds    [2]add
-	cleared int8 // how many sites the root has found without guests
+	cleared int8 // how many sites the root has found without strays
 }
 
 // flaw is a part of the rule that is left out.
@@ -56,11 +56,11 @@ type flaw string
 const (
 	noRefusal     flaw = "a partition that has answered accepts adds of older placements"
 	noSync        flaw = "a partition answers before its writes are durable"
-	noTurns       flaw = "a partition answers while it accepts a guest"
+	noTurns       flaw = "a partition answers while it accepts a stray"
 	noFence       flaw = "an owner that was replaced can still write"
 	staleLoad     flaw = "a new owner goes by an old row"
 	shortMemory   flaw = "partitions that are being emptied are not asked"
-	forgetsGuests flaw = "former homes are forgotten although they have guests"
+	forgetsStrays flaw = "former homes are forgotten although they have strays"
 	staleSurvey   flaw = "former homes are forgotten although the placement has changed meanwhile"
 )
 
@@ -163,7 +163,7 @@ func (e explorer) survey(w *world) {
 	case i == len(e.numbers):
 		w.row, w.cleared = rowOf(Settled(p.Version, p.Partitions)), 0
 	default:
-		if h := e.answer(w, i, w.row.version); h == NotHeld || h == Held && (p.Home(e.key) == e.numbers[i] || e.flaw == forgetsGuests) {
+		if h := e.answer(w, i, w.row.version); h == NotHeld || h == Held && (p.Home(e.key) == e.numbers[i] || e.flaw == forgetsStrays) {
 			w.cleared++
 		}
 	}
@@ -249,7 +249,7 @@ func TestKey_isNeverHeldByTwoPartitions(t *testing.T) {
 }
 
 func TestExplorer_catchesEachBrokenRule(t *testing.T) {
-	for _, f := range []flaw{noRefusal, noSync, noTurns, noFence, staleLoad, shortMemory, forgetsGuests, staleSurvey} {
+	for _, f := range []flaw{noRefusal, noSync, noTurns, noFence, staleLoad, shortMemory, forgetsStrays, staleSurvey} {
 		_, trace := newExplorer(2, f, movesTwice).explore()
 		require.NotEmpty(t, trace, f)
 		t.Logf("%s: %q", f, trace)

@@ -47,18 +47,18 @@ func (p Placement) Decide(self int32, key string, known func(partition int32) Ho
 	return Accept, self
 }
 
-// Guests is what a home remembers of the keys at one former home, under one version of the placement. The zero value
+// Strays is what a home remembers of the keys at one former home, under one version of the placement. The zero value
 // knows nothing. It is not safe for concurrent use.
-type Guests struct {
+type Strays struct {
 	keys map[string]bool // nil until they have been listed
 }
 
 // Listed reports whether List has been called.
-func (g *Guests) Listed() bool { return g.keys != nil }
+func (g *Strays) Listed() bool { return g.keys != nil }
 
-// List takes all guests of the former home, and keeps those whose home is self. An old list is as safe as a new one,
-// because guests only leave.
-func (g *Guests) List(p Placement, self int32, keys []string) {
+// List takes all strays of the former home, and keeps those whose home is self. An old list is as safe as a new one,
+// because strays only leave.
+func (g *Strays) List(p Placement, self int32, keys []string) {
 	g.keys = map[string]bool{}
 	for _, key := range keys {
 		if p.Home(key) == self {
@@ -68,10 +68,10 @@ func (g *Guests) List(p Placement, self int32, keys []string) {
 }
 
 // Left notes that the former home has said that it does not hold a key.
-func (g *Guests) Left(key string) { delete(g.keys, key) }
+func (g *Strays) Left(key string) { delete(g.keys, key) }
 
-// Holding never returns Held, because a guest may leave at any time.
-func (g *Guests) Holding(key string) Holding {
+// Holding never returns Held, because a stray may leave at any time.
+func (g *Strays) Holding(key string) Holding {
 	if g.Listed() && !g.keys[key] {
 		return NotHeld
 	}

@@ -35,12 +35,12 @@ type AddItem struct {
 	Into *rows.Original // result: the task that stands for one that was Merged
 	// Arrival is set if the task comes from an outbox.
 	Arrival *Arrival
-	// Linking is set if the task names others, or begins a batch.
-	Linking *Linking
+	// Dependencies is set if the task names others, or begins a batch.
+	Dependencies *Dependencies
 	// Hold says what the task has to wait for, apart from its time and its key.
 	Hold rows.HoldReasons
-	// Guest says that the partition is not the home of the task's key, and accepts it because it still holds that key.
-	Guest bool
+	// Stray says that the partition is not the home of the task's key, and accepts it because it still holds that key.
+	Stray bool
 	// Moves is how often the homes of keys have changed in the life of the queue.
 	Moves uint32
 	Seq   uint64 // result: the sequence number in the partition
@@ -68,8 +68,8 @@ func (a *Add) Anew() {
 func (it *AddItem) anew() {
 	it.Result, it.Looked = NeedsLookup, false
 	it.Into = nil
-	if l := it.Linking; l != nil {
-		*l = Linking{Needs: l.Needs}
+	if l := it.Dependencies; l != nil {
+		*l = Dependencies{Needs: l.Needs}
 	}
 }
 
@@ -88,8 +88,8 @@ const (
 	Full
 	// Merged means that another task with the same unique value stands for this one.
 	Merged
-	// Unlinked means that the task was refused because of one that it names; see depend.Links.Refusal.
-	Unlinked
+	// DependencyRefused means that the task was refused because of one that it names; see depend.Registration.Refusal.
+	DependencyRefused
 )
 
 func (c *Partition) add(a *Add) {
@@ -113,7 +113,7 @@ func (c *Partition) add(a *Add) {
 			continue
 		}
 		// A task must not overtake one of its key that has to wait for a lookup.
-		if known, sure := c.knowsID(it); it.awaitsLinks(sure && !known) || !sure || behind && it.Ties != nil {
+		if known, sure := c.knowsID(it); it.awaitsRegistration(sure && !known) || !sure || behind && it.Ties != nil {
 			behind = behind || it.Ties != nil
 			it.Looked, it.generation = false, c.ids.generation
 			continue
@@ -121,8 +121,8 @@ func (c *Partition) add(a *Add) {
 			it.Result = AlreadyAdded
 			continue
 		}
-		if it.Linking != nil && !c.admitLinked(it) {
-			it.Result = Unlinked
+		if it.Dependencies != nil && !c.admitDependent(it) {
+			it.Result = DependencyRefused
 			continue
 		}
 		if it.Ties.GetUnique() == "" {
@@ -208,8 +208,8 @@ func (c *Partition) addOne(it *AddItem) {
 		c.putDead(b, taskRef{seq, it.ID, it.Ties}, it.Arrival.Dead)
 		return
 	}
-	if it.Linking != nil && it.Linking.Links.Failure != "" {
-		c.failDependent(b, taskRef{seq, it.ID, it.Ties}, it.Linking.Links.Failure)
+	if it.Dependencies != nil && it.Dependencies.Registration.Failure != "" {
+		c.failDependent(b, taskRef{seq, it.ID, it.Ties}, it.Dependencies.Registration.Failure)
 		return
 	}
 	if it.Hold != 0 {

@@ -30,12 +30,12 @@ func (c *Partition) dueAt() int64 {
 	if c.id.Sticky != "" {
 		return rows.Never
 	}
-	at := c.errandsDueAt()
+	at := c.jobsDueAt()
 	at = min(at, c.deadDueAt())
 	at = min(at, c.delaysDueAt())
-	at = min(at, c.crons.dueAt())
+	at = min(at, c.schedules.dueAt())
 	at = min(at, c.lapsesDueAt())
-	at = min(at, c.linksDueAt())
+	at = min(at, c.dependenciesDueAt())
 	return at
 }
 
@@ -44,7 +44,7 @@ func (c *Partition) delaysDueAt() int64 {
 	case ok && at > c.wall:
 		return at
 	case !ok && !c.delays.whole:
-		return c.alarm.at // until the schedule has been read
+		return c.alarm.at // until the timer index has been read
 	}
 	// If tasks are due and still here, the window is full of ready ones, and only polls can change anything.
 	return rows.Never

@@ -168,12 +168,12 @@ func (c *Partition) lowOf(priority uint8) uint64 {
 	return low
 }
 
-// hideScheduled makes reads of the schedule ignore a row that batch b deletes.
+// hideScheduled makes reads of the timer index ignore a row that batch b deletes.
 func (c *Partition) hideScheduled(at int64, seq uint64, b *Batch) {
 	if c.removedScheduled == nil {
-		c.removedScheduled = map[scheduleKey]uint64{}
+		c.removedScheduled = map[timerKey]uint64{}
 	}
-	c.removedScheduled[scheduleKey{at, seq}] = b.number
+	c.removedScheduled[timerKey{at, seq}] = b.number
 }
 
 // hideFresh makes reads of the backlog ignore a task that batch b takes out of it.
@@ -189,7 +189,7 @@ func (c *Partition) hideFresh(seq uint64, b *Batch) {
 func (c *Partition) trimHidden() {
 	c.trimReplaced()
 	if len(c.removedScheduled) > 0 && !c.delays.reading && !c.pauses.reading {
-		maps.DeleteFunc(c.removedScheduled, func(_ scheduleKey, number uint64) bool { return number <= c.durable })
+		maps.DeleteFunc(c.removedScheduled, func(_ timerKey, number uint64) bool { return number <= c.durable })
 	}
 	if len(c.removedFresh) > 0 && !c.win.reading {
 		maps.DeleteFunc(c.removedFresh, func(_, number uint64) bool { return number <= c.durable })

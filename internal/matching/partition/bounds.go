@@ -7,7 +7,7 @@ import (
 )
 
 // Bounds limit the tasks of the whole queue; 0 means no limit. A partition knows neither its oldest tasks nor those of
-// other partitions, so it only notices when a limit may be exceeded, and leaves the rest to errands.
+// other partitions, so it only notices when a limit may be exceeded, and leaves the rest to jobs.
 type Bounds struct {
 	RefuseAt, DropAbove int64 // waiting tasks
 	DeadCount           int64
@@ -50,7 +50,7 @@ func (a *Add) RetryFull() {
 	}
 }
 
-// checkBounds begins the errands that the changes of a turn call for.
+// checkBounds begins the jobs that the changes of a turn call for.
 func (c *Partition) checkBounds() {
 	b, now := &c.bounds, &c.m.Counts
 	if b.Bounds == (Bounds{}) {
@@ -58,16 +58,16 @@ func (c *Partition) checkBounds() {
 	}
 	// The limits apply to the whole queue, so any growth may exceed them, however few tasks this partition has.
 	if b.DropAbove > 0 && now.Waiting() > b.seen.Waiting() {
-		c.needErrand(Errand{Kind: TrimWaiting}, 0)
+		c.needJob(Job{Kind: TrimWaiting}, 0)
 	}
 	if b.DeadCount > 0 && now.Dead > b.seen.Dead {
-		c.needErrand(Errand{Kind: TrimDead}, 0)
+		c.needJob(Job{Kind: TrimDead}, 0)
 	}
 	if c.deadDueAt() <= c.early() {
-		// The errand reports the oldest task that it leaves. Until then, the old time would call for another scan in
+		// The job reports the oldest task that it leaves. Until then, the old time would call for another scan in
 		// every turn.
 		b.oldestDeath = rows.Never
-		c.needErrand(Errand{Kind: ExpireDead}, 0)
+		c.needJob(Job{Kind: ExpireDead}, 0)
 	}
 	b.seen = *now
 }

@@ -57,15 +57,15 @@ func (c *Partition) queueCounts() StateCounts {
 
 func (c *Partition) describe(d *Describe) {
 	// Right after loading, it is not known which scheduled tasks are due, and all of them would count as delayed.
-	// gotSchedule calls this again.
+	// gotTimers calls this again.
 	if c.delays.unread() || c.pauses.unread() {
 		c.describes = append(c.describes, d)
 		return
 	}
 	d.Counts = c.queueCounts()
-	// Some tasks may be due and still in the schedule, because there is no room for them in memory.
-	for _, s := range [...]*scheduleIndex{&c.delays, &c.pauses} {
-		now := c.scheduleNow(s)
+	// Some tasks may be due and still in the timer index, because there is no room for them in memory.
+	for _, s := range [...]*timerIndex{&c.delays, &c.pauses} {
+		now := c.timerNow(s)
 		for _, u := range s.heap {
 			if !u.gone && u.at <= now {
 				d.Counts.Ready++

@@ -22,22 +22,24 @@
 //
 // Requests embed Request and carry their results back in fields of their own:
 //
-//	Add                       each task: added, merged, added before, or "look the id up and send it again"
+//	Add                       each task: added, merged, added before, refused, or "look it up and send it again"
 //	Poll                      leased tasks, or none; it may wait here or at another partition
 //	Settle                    per lease: completed, retried, dead, released, extended, or no longer valid
 //	Barrier                   answered when all earlier changes are durable
-//	BeginLookup               before the caller looks for tasks in the store, for Remove or Redrive;
+//	BeginLookup               before the caller looks for tasks in the store, for one of the next requests;
 //	                          EndLookup instead of these when it found nothing
 //	Remove, Redrive           change the tasks found; those that have changed since are marked, to be looked up again
-//	Move                      the same, for tasks that go to another queue
-//	CheckIn                   begins a round of an errand, or ends the errand
+//	Move, Reschedule, Trim    the same: to another queue, to another time, or out of a queue that is over its bounds
+//	ApplyPlan                 the same, for what package depend has decided; DescribeWatches asks for room first
+//	PostNotes                 puts notes to parents and final tasks into the outbox
+//	CheckIn                   begins a round of a background job, or ends the job
 //	UpdateLane                what has become of messages in the outbox; DescribeOutbox asks whether any are left
 //	ForgetReceipts            of messages whose sources know that they have arrived
 //	Describe                  counts, rates and pollers
 //	Drop                      closes the partition for good, unless it has tasks
 //	Offer                     a child has tasks and no poll: true if a poll was sent to it
 //	CancelWorker              ends the waiting polls of a worker
-//	EditCron                  creates, changes or deletes a schedule
+//	EditSchedule              creates, changes or deletes a schedule
 //	TakeAllowance             a root grants another partition a part of the queue's limit
 //	ReturnAllowance           a partition returns what it does not use of it
 //	CollectSlots, GrantSlots  the root takes back and hands out parts of the queue's concurrency limit
@@ -47,6 +49,7 @@
 //	CancelPoll                the poll is answered with what it has
 //	WithdrawOffer             the child does not need a poll any more
 //	Configure, SetShare       settings, and the partition's share of the limits of fairness keys
+//	OldestDeath               tells when the retention of dead tasks is next due
 //	RootLoaded                the root has just been loaded, so an offer is worth a try now
 //	Close                     hands out no more tasks, so that the partition can leave memory
 //	Fail                      the partition belongs to another node now, or the runner has failed
@@ -57,7 +60,7 @@
 //	the result of Read        of a read, or ReadFailed
 //	PollReturned              of ForwardPoll and PollChild
 //	OfferReturned             of OfferTasks
-//	CronsFired                of FireCrons
+//	SchedulesFired            of FireSchedules
 //	ForwardCancelled          of CancelForwarded
 //	AllowanceAnswered         of AskAllowance
 //	AllowanceReturned         of RecallAllowance
@@ -65,22 +68,21 @@
 //
 // # The states of a task
 //
-//	             Poll                complete, cancel, expire
-//	fresh ───────────────▶ leased ─────────────────────────────▶ gone
-//	  ▲                    │    │
-//	  │ Add                │    └─ last attempt failed ──▶ dead ──Redrive──┐
-//	  │                    │ fail, release, expiry                         │
-//	  │                    ▼                                               │
-//	  └────── Add ──▶ scheduled ◀──────────────────────────────────────────┘
-//	    (run_at)           │ its time comes
-//	                       ▼
-//	                      due ──Poll──▶ leased
+// A new task passes three gates, and skips those that do not apply to it:
+//
+//	         other tasks     its time      its key
+//	Add ──────▶ held ─────▶ scheduled ─────▶ held ─────▶ ready ──Poll──▶ leased ──complete──▶ gone
+//	            │  ▲          ▲   ▲                  (fresh or due)       │  │
+//	   a parent │  │          │   └──── fail, release, snooze, expiry ────┘  │
+//	     failed │  └ Redrive ─┤                                              │
+//	            └─────────▶ dead ◀──────────── last attempt failed ──────────┘
+//
+// A task can also be cancelled or moved to another queue, and it can expire until its first lease. A ready task is held
+// again if its key's limit allows no further lease. All paths go through the hooks in lifecycle.go.
 //
 // match.go grants leases, and settle.go extends, ends and expires them; leases.go is only their index in memory.
 // lease_takeover.go decides how long they last after a change of owner.
 // retry_delay.go computes the delay before a failed task is retried.
-//
-// A task that waits for other tasks is held before it becomes fresh or scheduled (lifecycle.go, keys.go).
 //
 // Fresh tasks are the backlog: they have had no attempt yet, and no row beside their body. A scheduled task keeps its
 // row until it is leased, so "due" exists only in memory.
@@ -88,10 +90,10 @@
 // # The order in which tasks are handed out
 //
 // By priority, then by pass, then by sequence number (rows.Position). The pass is a virtual time: with every task, a
-// fairness key advances by the inverse of its weight, so a key with many tasks does not hold up the others (passes.go).
-// Tasks that came due have no pass. They take the next turn of their key, and within the key go by how long they have
-// been ready. In memory, ready.go picks the next key and keyqueue.go the next task of that key. window.go decides
-// how much of the backlog is in memory.
+// fairness key advances by the inverse of its weight, so a key with many tasks does not hold up the others
+// (fairness_passes.go). Tasks that came due have no pass. They take the next turn of their key, and within the key go
+// by how long they have been ready. In memory, ready.go picks the next key and fairness_queue.go the next task of that
+// key. window.go decides how much of the backlog is in memory.
 //
 // # Neighbours
 //
@@ -104,4 +106,23 @@
 //
 // Tasks never move. Whichever partition has the task leases it in its own log, so an offered task is as durable as any
 // other. forward.go says why there are no loops.
+//
+// # Files
+//
+//	step.go, events.go               the entry points
+//	add.go, poll.go, settle.go       the requests of producers and workers; match.go joins them
+//	remove.go, reschedule.go         requests about tasks that a lookup has found; also move.go
+//	batches.go, reads.go             what goes to the store
+//	timers*.go                       scheduled tasks: delays and retry pauses
+//	schedules.go                     schedules, which add tasks by a cron expression or an interval
+//	fairness_*.go                    fairness keys: their turns, weights and rate limits
+//	keys.go, key_*.go                task keys: concurrency per key and ordered groups
+//	unique*.go                       unique values
+//	dependencies.go                  dependencies and batches of tasks
+//	queue_*.go, bounds.go            limits of the whole queue: rate, concurrency, length, dead tasks
+//	limits.go                        limits on the partition's own memory and work
+//	outbox.go                        messages to other partitions
+//	background_jobs.go, alarm.go     work without a caller, and when the partition has to be loaded for it
+//
+// The scripts in testdata show most of this step by step.
 package partition

@@ -65,10 +65,10 @@ type Work struct {
 	// Reads are arguments for Read. Each ends with its result as an event, or with ReadFailed.
 	Reads []any
 	// Forwards are calls to other partitions: ForwardPoll, CancelForwarded, PollChild, OfferTasks, AskAllowance,
-	// RecallAllowance and ShareSlots. forward.go, queue_limit.go and concurrency.go say which event ends each.
+	// RecallAllowance and ShareSlots. forward.go, queue_rate.go and queue_concurrency.go say which event ends each.
 	Forwards []any
-	// Errands are to be run until a CheckIn says that they have ended, or the partition leaves memory.
-	Errands []Errand
+	// Jobs are to be run until a CheckIn says that they have ended, or the partition leaves memory.
+	Jobs []Job
 	// Answers are requests that are to be answered now. A caller may reuse the memory of its request as soon as it has
 	// the answer, so the runner must not touch it afterwards.
 	Answers []*Request
@@ -93,7 +93,7 @@ func (w *Work) Reset() {
 	clear(w.Reads)
 	clear(w.Forwards)
 	clear(w.Answers)
-	w.Errands = nil
+	w.Jobs = nil
 	w.Batches, w.Reads, w.Forwards, w.Answers = w.Batches[:0], w.Reads[:0], w.Forwards[:0], w.Answers[:0]
 }
 

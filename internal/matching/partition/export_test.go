@@ -117,8 +117,8 @@ func (c *Partition) AtRest() bool {
 	return len(c.pending)+c.inFlight+c.fetches == 0 && !c.win.reading && !c.delays.reading && !c.pauses.reading && !c.sweeping
 }
 
-// ScheduleRead says whether the result of a read is one of the schedule that has a task.
-func ScheduleRead(result any, seq uint64) bool {
-	r, ok := result.(scheduleRows)
+// TimersRead says whether the result of a read is one of the timer index that has a task.
+func TimersRead(result any, seq uint64) bool {
+	r, ok := result.(timerRows)
 	return ok && slices.ContainsFunc(r.rows, func(u *upcomingTask) bool { return u.seq == seq })
 }

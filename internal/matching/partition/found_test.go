@@ -11,10 +11,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 )
 
-// TestSchedule_aTaskThatIsReleasedDuringAReadIsNotForgotten: the read still returns the task's old row, which is passed
+// TestTimers_aTaskThatIsReleasedDuringAReadIsNotForgotten: the read still returns the task's old row, which is passed
 // over. Its new row must not be taken for the same one.
-func TestSchedule_aTaskThatIsReleasedDuringAReadIsNotForgotten(t *testing.T) {
-	r := newRig(t, partition.Limits{ScheduleWindow: 4})
+func TestTimers_aTaskThatIsReleasedDuringAReadIsNotForgotten(t *testing.T) {
+	r := newRig(t, partition.Limits{TimerWindow: 4})
 	const n = 12
 	for range n {
 		r.addAt(0)
@@ -36,7 +36,7 @@ func TestSchedule_aTaskThatIsReleasedDuringAReadIsNotForgotten(t *testing.T) {
 			return
 		}
 		r.Queue.Clock.After(0, func() {
-			if partition.ScheduleRead(w.Look(), last.Seq) {
+			if partition.TimersRead(w.Look(), last.Seq) {
 				held = w
 			} else {
 				w.End()

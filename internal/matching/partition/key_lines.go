@@ -202,11 +202,11 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	c.keys.Reached(k, h.Place)
 	// The backlog cannot record attempts, and its reads would ignore a task that has only just left it.
 	if _, hidden := c.removedFresh[t.Seq]; hidden || t.Started() || h.Attempt > 0 {
-		u := c.schedule(b, t.Seq, c.scheduleNow(c.scheduleOf(h.At)), rows.Scheduled{Admitted: true, Attempt: h.Attempt, LastError: h.LastError})
+		u := c.schedule(b, t.Seq, c.timerNow(c.timersOf(h.At)), rows.Scheduled{Admitted: true, Attempt: h.Attempt, LastError: h.LastError})
 		u.size = int32(t.Size)
 		return true
 	}
-	// Unlike the schedule, the backlog keeps priority and fairness among any number of ready tasks.
+	// Unlike the timer index, the backlog keeps priority and fairness among any number of ready tasks.
 	priority, fairKey, weight := rows.BodyShare(t.Body)
 	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, fairKey, weight)}
 	c.rewriteBody(b, t.Seq, t.Body, t.Loc, loc)

@@ -65,7 +65,7 @@ func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bo
 	}
 	// Between two changes of the number of partitions, a key can only go from a former home to its home.
 	epoch := 2 * it.Moves
-	if it.Guest && epoch > 0 {
+	if it.Stray && epoch > 0 {
 		epoch--
 	}
 	k := c.keys.Add(it.Ties, it.Seq, epoch)
@@ -205,7 +205,7 @@ func (c *Partition) passesKey(t *task) bool {
 	c.takeKeySlot(ref.ties)
 	t.outside = false
 	// The key's row now counts this slot. Without the mark, the next owner would make the task take a second one.
-	b.PutSchedule(c.m.UID, t.dueAt, t.seq, &rows.Scheduled{Admitted: true, Attempt: t.attempt, Loc: t.loc, LastError: t.lastError})
+	b.PutTimer(c.m.UID, t.dueAt, t.seq, &rows.Scheduled{Admitted: true, Attempt: t.attempt, Loc: t.loc, LastError: t.lastError})
 	return true
 }
 

@@ -88,7 +88,7 @@ func newKeySim(t *testing.T, seed uint64) *keySim {
 		Retry: rows.RetryPolicy{Initial: 5 * time.Millisecond, Max: time.Second, Multiplier: 2},
 	}}
 	if seed%3 == 0 {
-		o.Limits = partition.Limits{WindowTasks: 3, ScheduleWindow: 4, BatchBytes: 200, PollBytes: 700}
+		o.Limits = partition.Limits{WindowTasks: 3, TimerWindow: 4, BatchBytes: 200, PollBytes: 700}
 	}
 	o.Begin = func(w *partitiontest.Work) {
 		if w.Kind == partitiontest.Read && s.rng.IntN(2) == 0 {

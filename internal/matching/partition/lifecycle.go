@@ -30,7 +30,7 @@ func (t *task) ref() taskRef {
 // onAdded runs when a task has got its body and its id, just before it gets its first state.
 func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 	c.claimValue(b, t, it)
-	c.storeLinks(b, t, it)
+	c.storeDependencies(b, t, it)
 }
 
 // onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
@@ -86,7 +86,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 	case rows.StoredScheduled:
 		c.unschedule(t.At, t.Seq)
 		c.hideScheduled(t.At, t.Seq, b)
-		b.DeleteSchedule(c.m.UID, t.At, t.Seq)
+		b.DeleteTimer(c.m.UID, t.At, t.Seq)
 		c.m.Counts.Scheduled--
 	case rows.StoredLeased:
 		// All leases are in memory. If this one is not, memory and store disagree, and only loading the partition
@@ -118,9 +118,9 @@ func (c *Partition) deferBody(b *Batch, t *rows.StoredTask) {
 func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled) *upcomingTask {
 	row.Loc = rows.Location{Deferred: true}
 	u := &upcomingTask{at: at, seq: seq, batch: b.number, Scheduled: row}
-	b.PutSchedule(c.m.UID, at, seq, &u.Scheduled)
+	b.PutTimer(c.m.UID, at, seq, &u.Scheduled)
 	c.m.Counts.Scheduled++
-	c.scheduleOf(at).add(u)
+	c.timersOf(at).add(u)
 	return u
 }
 
@@ -143,7 +143,7 @@ func (c *Partition) unhold(b *Batch, t *rows.StoredTask, reason rows.HoldReasons
 		return
 	}
 	// The time for which it was held does not count towards the age of the backlog.
-	at := max(h.At, c.scheduleNow(c.scheduleOf(h.At)))
-	// Even a task that is due goes through the schedule, which reads its body and takes it to its key.
+	at := max(h.At, c.timerNow(c.timersOf(h.At)))
+	// Even a task that is due goes through the timer index, which reads its body and takes it to its key.
 	c.schedule(b, t.Seq, at, rows.Scheduled{Attempt: h.Attempt, LastError: h.LastError})
 }

@@ -12,9 +12,9 @@ type Limits struct {
 	// Defaults 8192 and 16 MiB.
 	WindowTasks int
 	WindowBytes int
-	// ScheduleWindow bounds the scheduled tasks whose times are in memory. There may be twice as many for a while, and
+	// TimerWindow bounds the scheduled tasks whose times are in memory. There may be twice as many for a while, and
 	// the limit holds for delayed tasks and for retries separately. Default 8192.
-	ScheduleWindow int
+	TimerWindow int
 	// BatchBytes is the size at which a batch takes no more operations. Default 2 MiB.
 	BatchBytes int
 	// WritesInFlight is the maximum number of batches that are being written. Default 4.
@@ -27,8 +27,8 @@ type Limits struct {
 	PendingBytes int
 	// PollBytes bounds the bodies that one poll returns, unless the first one alone is larger. Default 4 MiB.
 	PollBytes int
-	// CronBytes bounds the schedules of a queue, which its root keeps in memory. Default 32 MiB.
-	CronBytes int
+	// ScheduleBytes bounds the schedules of a queue, which its root keeps in memory. Default 32 MiB.
+	ScheduleBytes int
 	// RecentIDs is how many of the latest task ids are kept in memory, so that a repeated add is recognised without
 	// reading the store. Default 131,072.
 	RecentIDs int
@@ -55,13 +55,13 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.WaitingPolls, 10_000)
 	def(&l.WindowTasks, 8192)
 	def(&l.WindowBytes, 16<<20)
-	def(&l.ScheduleWindow, 8192)
+	def(&l.TimerWindow, 8192)
 	def(&l.BatchBytes, 2<<20)
 	def(&l.WritesInFlight, 4)
 	def(&l.PendingCalls, 10_000)
 	def(&l.PendingBytes, 32<<20)
 	def(&l.PollBytes, 4<<20)
-	def(&l.CronBytes, 32<<20)
+	def(&l.ScheduleBytes, 32<<20)
 	def(&l.RecentIDs, 131_072)
 	def(&l.Pollers, 1000)
 	def(&l.FairnessKeys, 10_000)

@@ -130,7 +130,7 @@ func (c *Partition) serve(p *Poll) {
 
 // isExpired reports whether a task's time to live is over.
 func (c *Partition) isExpired(t *task) bool {
-	// The time to live ends with the first lease. A negative time in the schedule means that a worker has had the
+	// The time to live ends with the first lease. A negative time in the timer index means that a worker has had the
 	// task, and then it must not disappear between two attempts.
 	x := rows.BodyExpiresAt(t.body)
 	return x != 0 && x <= c.early() && t.dueAt >= 0
@@ -193,12 +193,12 @@ func (c *Partition) leaveReady(b *Batch, t *task) {
 func (c *Partition) unready(b *Batch, t *task) {
 	c.touch(t.seq)
 	if t.dueAt != 0 {
-		// The row stays in the schedule until now, so that the task is not lost if the partition fails before it is
+		// The row stays in the timer index until now, so that the task is not lost if the partition fails before it is
 		// leased. A read behind the horizon may still return it.
-		if c.scheduleOf(t.dueAt).beyond(t.dueAt, t.seq) {
+		if c.timersOf(t.dueAt).beyond(t.dueAt, t.seq) {
 			c.hideScheduled(t.dueAt, t.seq, b)
 		}
-		b.DeleteSchedule(c.m.UID, t.dueAt, t.seq)
+		b.DeleteTimer(c.m.UID, t.dueAt, t.seq)
 		c.m.Counts.Scheduled--
 		return
 	}

@@ -78,7 +78,7 @@ func benchMatch(b *testing.B, what string, n int) {
 	limits := partition.Limits{WindowTasks: 300_000, WindowBytes: 1 << 30, WaitingPolls: 200_000, FairnessKeys: 200_000}
 	meta := rows.NewMeta(1)
 	now := time.Now().UnixNano()
-	c := partition.New(now, now, routing.Partition{Namespace: "n", Queue: "q"}, partition.DefaultSettings(), limits, partition.Forwarding{Off: true}, rand.New(rand.NewPCG(1, 1)), rows.Loaded{Meta: meta, ScheduleEmpty: true})
+	c := partition.New(now, now, routing.Partition{Namespace: "n", Queue: "q"}, partition.DefaultSettings(), limits, partition.Forwarding{Off: true}, rand.New(rand.NewPCG(1, 1)), rows.Loaded{Meta: meta, NoTimers: true})
 	if what == "both" {
 		c.Step(partition.Configure{Settings: partition.Settings{LeaseTime: time.Minute, MaxAttempts: 1, Fairness: partition.Fairness{KeyLimit: ptr(0.0), Keys: map[string]partition.KeySetting{"": {Limit: ptr(1e9)}}}}})
 	}

@@ -31,10 +31,10 @@ func (c *Partition) move(m *Move) {
 }
 
 // deadLetter has the dead tasks from a sequence number on moved, if the queue has a dead-letter queue. That takes an
-// errand, because their bodies are not in memory.
+// job, because their bodies are not in memory.
 func (c *Partition) deadLetter(from uint64) {
 	if c.queue.DeadLetterQueue != "" && c.id.Sticky == "" {
-		c.needErrand(Errand{Kind: MoveDead}, from)
+		c.needJob(Job{Kind: MoveDead}, from)
 	}
 }
 

@@ -2,7 +2,7 @@ package partition
 
 import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 
-// Whatever a partition does to another one is a message in its outbox, written in the batch of its cause. An errand
+// Whatever a partition does to another one is a message in its outbox, written in the batch of its cause. A background job
 // delivers it by the protocol of package delivery. This file has the writes of both sides.
 
 // post adds a message to the outbox, and sets its number.
@@ -15,7 +15,7 @@ func (c *Partition) post(b *Batch, to rows.OutboxLane, m *rows.Message) {
 func (c *Partition) putMessage(b *Batch, to rows.OutboxLane, m *rows.Message) {
 	b.PutMessage(c.m.UID, to, m)
 	// A lane that is in use has its row already, perhaps with a ticket that must not be overwritten.
-	if c.needErrand(Errand{SendMessages, to}, m.Number) {
+	if c.needJob(Job{SendMessages, to}, m.Number) {
 		b.PutLane(c.m.UID, to, 0)
 	}
 }
@@ -23,7 +23,7 @@ func (c *Partition) putMessage(b *Batch, to rows.OutboxLane, m *rows.Message) {
 // sending reports whether the outbox has tasks for a queue, or anything at all if queue is empty.
 // Outcomes count too, since they are about to become messages.
 func (c *Partition) sending(queue string) bool {
-	for e := range c.errands.running {
+	for e := range c.jobs.running {
 		if e.Kind == SendMessages && (queue == "" || e.Lane.Tasks && e.Lane.Queue == queue) || e.Kind == FollowUp && queue == "" {
 			return true
 		}
@@ -38,7 +38,7 @@ type DescribeOutbox struct {
 	Sending bool // result
 }
 
-// UpdateLane changes a lane of the outbox in one write. Only the lane's errand may send it.
+// UpdateLane changes a lane of the outbox in one write. Only the lane's job may send it.
 type UpdateLane struct {
 	Request
 	Lane   rows.OutboxLane
@@ -59,7 +59,7 @@ func (c *Partition) updateLane(u *UpdateLane) {
 	b.PutLane(c.m.UID, u.Lane, u.Ticket)
 	for _, number := range u.Done {
 		b.DeleteMessage(c.m.UID, u.Lane, number)
-		c.crons.arrived(number)
+		c.schedules.arrived(number)
 	}
 	for i := range u.Divert {
 		d := &u.Divert[i]
@@ -73,7 +73,7 @@ func (c *Partition) updateLane(u *UpdateLane) {
 func (c *Partition) received(b *Batch, r *rows.Receipt) {
 	if r != nil {
 		b.PutReceipt(c.m.UID, r)
-		c.needErrand(Errand{Kind: SweepReceipts}, 0)
+		c.needJob(Job{Kind: SweepReceipts}, 0)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // says how its answers relate to what is durable.
 //
 // Invariants, besides those that the fields state:
-//   - A task is in exactly one of ready, leases, the two schedule indexes and fetching, or it is only in the store.
+//   - A task is in exactly one of ready, leases, the two timer indexes and fetching, or it is only in the store.
 //   - A fresh task whose position is before win.readTo is in memory, unless it is behind a gap of its key.
 //   - A scheduled task whose key is not behind the horizon of its index is in memory.
 //   - The meta row of a closed batch describes exactly the changes up to that batch. So a change opens its batch first
@@ -41,20 +41,20 @@ type Partition struct {
 	keys  keygate.Table
 	lines lineReads
 
-	win    window
-	passes passBook
-	crons  cronTable
+	win       window
+	passes    passBook
+	schedules scheduleTable
 	// lowAfter is how many more fresh tasks may leave the backlog before the low marks are computed anew.
 	lowAfter int
 	durable  uint64 // the highest number of a batch that is known to be durable, and with it all earlier ones
 	// A read of the store may return rows that a batch under way deletes. removedScheduled are such rows of the
 	// schedule, and removedFresh such tasks of the backlog by sequence number, each with the number of that batch.
-	removedScheduled map[scheduleKey]uint64
+	removedScheduled map[timerKey]uint64
 	removedFresh     map[uint64]uint64
 
 	// delays are the scheduled tasks that wait for a time of the wall clock, and pauses those that wait for a duration,
 	// which the partition's own clock measures. fetching are those that came due and whose bodies are being read.
-	delays, pauses scheduleIndex
+	delays, pauses timerIndex
 	fetching       map[uint64]*upcomingTask
 	fetches        int             // reads of bodies under way
 	fetchBytes     int             // what they will bring, as far as that is known
@@ -98,12 +98,12 @@ type Partition struct {
 	failure      error    // why the partition has ended early; see failure.go
 	abandoned    bool     // it has panicked, so a change may have been made halfway
 
-	errands errands
-	alarm   alarm
+	jobs  jobs
+	alarm alarm
 
 	stats     stats
 	history   pollerHistory
-	describes []*Describe // wait until the schedule has been read
+	describes []*Describe // wait until the timer index has been read
 	answers   []*Request  // of this turn
 
 	fwd forwarding
@@ -121,8 +121,8 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	}
 	c.drift = Drift(c.wall, c.time())
 	c.limitStored = from.Limit
-	c.loadDuties(from.Duties)
-	c.loadLinks(from.Links)
+	c.loadPendingWork(from.PendingWork)
+	c.loadDependencies(from.Dependencies)
 	c.ready.init(now)
 	c.ready.usedUp = usedUpKeys{from.Limit.Keys, c.ahead}
 	for i := range c.m.Priorities {
@@ -137,10 +137,10 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.loadKeys(&from)
 	// The runner sends the actual share with the first events.
 	c.configure(q, 1)
-	c.delays.init(0, c.limits.ScheduleWindow, from.ScheduleEmpty)
-	c.pauses.init(rows.OwnTime, c.limits.ScheduleWindow, from.ScheduleEmpty)
+	c.delays.init(0, c.limits.TimerWindow, from.NoTimers)
+	c.pauses.init(rows.OwnTime, c.limits.TimerWindow, from.NoTimers)
 	c.ids.init(c.limits.RecentIDs, from.LastID)
-	c.crons.load(from.Crons)
+	c.schedules.load(from.Schedules)
 	c.leases.init()
 	c.expiry.at = from.FirstExpiry
 	c.unique.lapses = from.Lapses

@@ -33,8 +33,8 @@ func TestDelayed_task_follows_the_wall_clock(t *testing.T) {
 	require.Len(t, r.pollNow(1), 1)
 }
 
-func TestSchedule_larger_than_its_window_comes_in_order(t *testing.T) {
-	r := newRig(t, partition.Limits{ScheduleWindow: 8, WindowTasks: 16})
+func TestTimers_larger_than_its_window_comes_in_order(t *testing.T) {
+	r := newRig(t, partition.Limits{TimerWindow: 8, WindowTasks: 16})
 	var want []int64
 	start := r.Now()
 	for i := range 200 {
@@ -80,7 +80,7 @@ func TestDescribe_counts_a_due_task_as_ready_right_after_loading(t *testing.T) {
 	r.Load()
 	d := &partition.Describe{}
 	r.Call(d, nil)
-	require.False(t, partitiontest.Answered(d), "the schedule has not been read")
+	require.False(t, partitiontest.Answered(d), "the timer index has not been read")
 	r.rest()
 	require.True(t, partitiontest.Answered(d))
 	require.Equal(t, partition.StateCounts{Ready: 1, Delayed: 1}, d.Counts)

@@ -18,8 +18,8 @@ func Read(v rows.View, uid uint64, request any) (any, error) {
 		return viewFresh(v, uid, r)
 	case readGaps:
 		return viewGaps(v, uid, r)
-	case readSchedule:
-		return viewSchedule(v, uid, r)
+	case readTimers:
+		return viewTimers(v, uid, r)
 	case FetchBodies:
 		return viewBodies(v, uid, r)
 	case readValues:
@@ -89,17 +89,17 @@ func viewGaps(v rows.View, uid uint64, r readGaps) (freshTasks, error) {
 	return out, err
 }
 
-func viewSchedule(v rows.View, uid uint64, r readSchedule) (scheduleRows, error) {
+func viewTimers(v rows.View, uid uint64, r readTimers) (timerRows, error) {
 	// With another byte, the first key is the one behind the last row that was read.
-	from := append(rows.AppendScheduleKey(nil, uid, r.afterAt, r.afterSeq), 0)
+	from := append(rows.AppendTimerKey(nil, uid, r.afterAt, r.afterSeq), 0)
 	// The times of the wall clock end where those of the partition's clock begin.
 	to := rows.UIDEnd(uid)
 	if r.afterAt >= 0 {
-		to = rows.AppendScheduleKey(nil, uid, rows.OwnTime, 0)
+		to = rows.AppendTimerKey(nil, uid, rows.OwnTime, 0)
 	}
-	out := scheduleRows{after: r.afterAt, whole: true}
+	out := timerRows{after: r.afterAt, whole: true}
 	var bad error
-	err := v.Scan(rows.SpaceSchedule, from, to, false, func(key, value []byte) bool {
+	err := v.Scan(rows.SpaceTimers, from, to, false, func(key, value []byte) bool {
 		// Only a row beyond the limit shows that there are more.
 		if len(out.rows) >= r.limit {
 			out.whole = false

@@ -14,7 +14,7 @@ type task struct {
 	loc rows.Location
 	// readyAt decides the order among the tasks of one key. It is on the wall clock, in unix nanoseconds.
 	readyAt int64
-	// dueAt is the task's time in the schedule, or 0 for a fresh task. It is negative if a worker had the task before;
+	// dueAt is the task's time in the timer index, or 0 for a fresh task. It is negative if a worker had the task before;
 	// see rows.OwnTime.
 	dueAt     int64
 	attempt   int32  // attempts so far

@@ -122,7 +122,7 @@ func (c *Partition) unschedule(at int64, seq uint64) {
 		return
 	}
 	if c.ready.removeDue(seq) == nil {
-		c.scheduleOf(at).remove(at, seq)
+		c.timersOf(at).remove(at, seq)
 	}
 }
 
@@ -149,8 +149,8 @@ func (c *Partition) redrive(r *Redrive) {
 			// Only the store knows whether it still has parents. If it has none, its outcome releases it.
 			c.hold(b, t.Seq, &rows.Held{Reasons: rows.HeldByDependency, At: c.time() + rows.OwnTime})
 		} else {
-			// The task is due immediately. It goes through the schedule because its body is not in memory, and reading the
-			// bodies of due tasks is what the schedule does.
+			// The task is due immediately. It goes through the timer index because its body is not in memory, and reading the
+			// bodies of due tasks is what timers do.
 			back = append(back, c.schedule(b, t.Seq, c.time()+rows.OwnTime, rows.Scheduled{}))
 		}
 		c.onRedriven(b, refOf(t), t.AddedAt)
@@ -175,7 +175,7 @@ func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.
 	if t := c.m.Counts.Tasks(); t > 0 && !d.Force {
 		d.Tasks = t
-	} else if d.Retire && c.mayHaveWindows() || !d.Force && (c.sending("") || len(c.crons.byName) > 0) {
+	} else if d.Retire && c.mayHaveWindows() || !d.Force && (c.sending("") || len(c.schedules.byName) > 0) {
 		d.Tasks = 1 // Windows, messages and schedules are not counted.
 	} else {
 		c.close()

@@ -18,20 +18,20 @@ func (c *Partition) changeStart(r *Reschedule) {
 	c.endLookup()
 	// The key is the last gate, so the time of a task that waits for it has come.
 	due := t.State == rows.StoredFresh || t.Held.Reasons == rows.HeldByKey ||
-		t.State == rows.StoredScheduled && t.At <= c.scheduleNow(c.scheduleOf(t.At))
+		t.State == rows.StoredScheduled && t.At <= c.timerNow(c.timersOf(t.At))
 	// Asking for a task to run now must not cost it its place.
 	if !t.Changed && (!due || r.At > c.wall) {
 		at := max(r.At, c.wall)
 		// The clock of a task also says whether its time to live still applies.
 		if t.Started() {
-			at += c.scheduleNow(&c.pauses) - c.wall
+			at += c.timerNow(&c.pauses) - c.wall
 		}
 		c.startAt(c.open(), t, at, rows.Scheduled{Attempt: r.Task.Attempt, LastError: r.Task.LastError})
 	}
 	c.answerOnceDurable(r)
 }
 
-// startAt gives a waiting task another time of the schedule, and updates t to match.
+// startAt gives a waiting task another start time, and updates t to match.
 func (c *Partition) startAt(b *Batch, t *rows.StoredTask, at int64, row rows.Scheduled) {
 	c.leaveState(b, t)
 	c.deferBody(b, t)

@@ -6,7 +6,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// A task that goes back to the ready ones passes through the schedule, since its body is only in the store. A request
+// A task that goes back to the ready ones passes through the timer index, since its body is only in the store. A request
 // that returns tasks is answered when they are ready. Otherwise a poll right after it would get a task of a lower
 // priority, or none.
 

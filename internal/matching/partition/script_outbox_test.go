@@ -20,8 +20,8 @@ func (s *script) move(r *partitiontest.Runner, name string) {
 	}, func() { s.say("the move ends: %v", move.Err) })
 }
 
-func (s *script) duties(r *partitiontest.Runner) {
-	d, err := rows.ReadDuties(s.Store, r.UID)
+func (s *script) pending(r *partitiontest.Runner) {
+	d, err := rows.ReadPendingWork(s.Store, r.UID)
 	require.NoError(s.t, err)
 	if d.Alarm == 0 {
 		s.say("none")

@@ -11,15 +11,15 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
-// spaces are those of which scripts tell, in the order in which they do. Of the others, when repeats schedule, and
+// spaces are those of which scripts tell, in the order in which they do. Of the others, when repeats timers, and
 // clock, passes and ended are for the partition's own use.
 var spaces = []struct {
 	space shard.Space
 	name  string
 }{
 	{rows.SpaceIDs, "ids"}, {rows.SpaceBacklog, "backlog"}, {rows.SpaceDeferred, "deferred"}, {rows.SpaceLeases, "leases"},
-	{rows.SpaceCrons, "crons"}, {rows.SpaceFires, "fires"},
-	{rows.SpaceSchedule, "schedule"}, {rows.SpaceDead, "dead"}, {rows.SpaceHeld, "held"},
+	{rows.SpaceSchedules, "schedules"}, {rows.SpaceFires, "fires"},
+	{rows.SpaceTimers, "timers"}, {rows.SpaceDead, "dead"}, {rows.SpaceHeld, "held"},
 }
 
 // write says which rows a write puts and deletes; nothing for one that is of no interest.
@@ -78,7 +78,7 @@ func (c *changes) note(what string, space shard.Space, key []byte) {
 	if space == rows.SpaceIDs {
 		name = c.s.names[routing.TaskID(key[8:]).String()]
 	}
-	if space == rows.SpaceCrons || space == rows.SpaceFires {
+	if space == rows.SpaceSchedules || space == rows.SpaceFires {
 		name = string(key[8:])
 	}
 	c.rows[space] = append(c.rows[space], what+name)
@@ -89,8 +89,8 @@ func (s *script) read(w *partitiontest.Work) string {
 	switch fmt.Sprintf("%T", w.What) {
 	case "partition.readFresh", "partition.readGaps":
 		return "reads tasks of the backlog"
-	case "partition.readSchedule":
-		return "reads rows of the schedule"
+	case "partition.readTimers":
+		return "reads rows of the timer index"
 	}
 	return ""
 }
@@ -103,7 +103,7 @@ func (s *script) message(w *partitiontest.Work) string {
 	switch m := w.What.(type) {
 	case partition.ForwardPoll:
 		return up + m.P.Identity + "'s poll, in case you have a task"
-	case partition.FireCrons:
+	case partition.FireSchedules:
 		return roundText(m)
 	case partition.CancelForwarded:
 		return up + "give " + m.P.Identity + "'s poll back"

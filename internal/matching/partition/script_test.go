@@ -36,7 +36,7 @@ import (
 //	reschedule TASK [in=TIME]
 //	configure max-length=N
 //	cancel TASK
-//	cron NAME [every=TIME]                                  puts a schedule, or deletes it
+//	schedule NAME [every=TIME]                              puts a schedule, or deletes it
 //	move TASK                                               to another queue
 //	alarm                                                   shows the stored alarm and lanes
 //	redrive                                                 all dead tasks
@@ -227,8 +227,8 @@ func (s *script) step(t *testing.T, line string) {
 		s.leave[first]()
 	case second == "completes", second == "fails", second == "releases", second == "extends":
 		s.settle(first, second, a)
-	case first == "cron":
-		s.cron(r, second, a.duration(a.value["every"]))
+	case first == "schedule":
+		s.schedule(r, second, a.duration(a.value["every"]))
 	case first == "reschedule":
 		s.reschedule(r, second, a.duration(a.value["in"]))
 	case first == "cancel":
@@ -236,7 +236,7 @@ func (s *script) step(t *testing.T, line string) {
 	case first == "move":
 		s.move(r, second)
 	case first == "alarm":
-		s.duties(r)
+		s.pending(r)
 	case first == "redrive":
 		s.redrive(r)
 	case first == "configure":
@@ -255,8 +255,8 @@ func (s *script) step(t *testing.T, line string) {
 			t.Fatal(err)
 		}
 		s.say("%sthe range id is %d, here it is %d", s.by(r), m.RangeID, m.RangeID-1)
-	case first == "link":
-		s.link(r, second, a)
+	case first == "depend":
+		s.depend(r, second, a)
 	case first == "follow-up":
 		s.followUp(r, a)
 	case line == "damage waits":

@@ -168,7 +168,7 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	c.countBytes(len(text) - len(l.LastError))
 	released := attempts < l.Attempt && at <= c.time()
 	admitted := released && c.regainKeySlot(l.Ties)
-	// This goes through the schedule even if the time has come already. So there is one way back to the ready tasks,
+	// This goes through the timer index even if the time has come already. So there is one way back to the ready tasks,
 	// and it starts from what is stored.
 	u := c.schedule(b, l.seq, at+rows.OwnTime, rows.Scheduled{Admitted: admitted, Attempt: attempts, LastError: text})
 	u.size = l.Size

@@ -172,7 +172,7 @@ func (s *sim) checkStore() {
 		}
 		n := func(space shard.Space) int64 { return s.Store.Count(space, r.UID) }
 		bodies := n(rows.SpaceBacklog) + n(rows.SpaceDeferred)
-		want := rows.Counts{Scheduled: n(rows.SpaceSchedule), Leased: n(rows.SpaceLeases), Dead: n(rows.SpaceDead)}
+		want := rows.Counts{Scheduled: n(rows.SpaceTimers), Leased: n(rows.SpaceLeases), Dead: n(rows.SpaceDead)}
 		want.Fresh = bodies - want.Scheduled - want.Leased - want.Dead
 		if m.Counts != want {
 			s.fatalf("partition %d: counts are %+v, the rows say %+v", r.ID.Number, m.Counts, want)
@@ -182,8 +182,8 @@ func (s *sim) checkStore() {
 		if _, wrong := page.Next.Census.Correct(r.ID.Key(), m.Append(nil), 0); err != nil || len(page.Findings)+len(wrong) > 0 {
 			s.fatalf("partition %d: a check finds %q and %q, error %v", r.ID.Number, page.Findings, wrong, err)
 		}
-		if n(rows.SpaceWhen) != n(rows.SpaceSchedule) {
-			s.fatalf("%d rows in when, %d in schedule", n(rows.SpaceWhen), n(rows.SpaceSchedule))
+		if n(rows.SpaceWhen) != n(rows.SpaceTimers) {
+			s.fatalf("%d rows in when, %d in timers", n(rows.SpaceWhen), n(rows.SpaceTimers))
 		}
 		if err := r.CheckWindow(s.Store); err != nil {
 			s.fatalf("partition %d: %v", r.ID.Number, err)
@@ -318,7 +318,7 @@ func TestPartition_keeps_its_promises_under_random_events_and_crashes(t *testing
 	eachSeed(t, func(t *testing.T, seed uint64, rough bool) {
 		runSim(t, seed, rough, partitiontest.Options{
 			Forwarding: partition.Forwarding{Off: true},
-			Limits:     partition.Limits{Leases: 12, WindowTasks: 6, WindowBytes: 4000, ScheduleWindow: 4, BatchBytes: 700, WritesInFlight: 3, RecentIDs: 16, FairnessKeys: 8},
+			Limits:     partition.Limits{Leases: 12, WindowTasks: 6, WindowBytes: 4000, TimerWindow: 4, BatchBytes: 700, WritesInFlight: 3, RecentIDs: 16, FairnessKeys: 8},
 		})
 	})
 }
@@ -327,7 +327,7 @@ func TestTree_keeps_its_promises_with_messages_lost_and_partitions_crashing(t *t
 	eachSeed(t, func(t *testing.T, seed uint64, rough bool) {
 		runSim(t, seed, rough, partitiontest.Options{
 			Partitions: []int32{0, 1, 2, 21, 22}, // 21 and 22 are children of 1
-			Limits:     partition.Limits{Leases: 1000, WindowTasks: 8, WindowBytes: 8000, ScheduleWindow: 4, BatchBytes: 900, WritesInFlight: 3, RecentIDs: 64},
+			Limits:     partition.Limits{Leases: 1000, WindowTasks: 8, WindowBytes: 8000, TimerWindow: 4, BatchBytes: 900, WritesInFlight: 3, RecentIDs: 64},
 		})
 	})
 }

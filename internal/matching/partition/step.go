@@ -33,8 +33,8 @@ func (c *Partition) Step(ev any) {
 	case freshTasks:
 		c.gotFresh(ev)
 		return
-	case scheduleRows:
-		c.gotSchedule(ev)
+	case timerRows:
+		c.gotTimers(ev)
 		return
 	case fetchedBodies:
 		c.gotBodies(ev)
@@ -60,8 +60,8 @@ func (c *Partition) Step(ev any) {
 	case OfferReturned:
 		c.offerEnded(ev)
 		return
-	case CronsFired:
-		c.cronsFired(ev)
+	case SchedulesFired:
+		c.schedulesFired(ev)
 		return
 	case ForwardCancelled:
 		c.ended()
@@ -122,8 +122,8 @@ func (c *Partition) handle(ev any) {
 		c.takeAllowance(ev)
 	case *ReturnAllowance:
 		c.returnAllowance(ev)
-	case *EditCron:
-		c.editCron(ev)
+	case *EditSchedule:
+		c.editSchedule(ev)
 	case *CancelWorker:
 		c.cancelWorker(ev)
 	case CancelPoll:
@@ -148,11 +148,11 @@ func (c *Partition) handle(ev any) {
 		c.redrive(ev)
 	case *Move:
 		c.move(ev)
-	case *Link:
-		c.link(ev)
+	case *ApplyPlan:
+		c.applyPlan(ev)
 	case *PostNotes:
 		c.postNotes(ev)
-	case *DescribeLinks:
+	case *DescribeWatches:
 		ev.Crowded = c.crowded()
 		c.answerNow(ev, nil)
 	case *CheckIn:
@@ -204,7 +204,7 @@ func (c *Partition) Ready(w *Work) {
 		c.plan()
 		w.Reads, c.reads = c.reads, w.Reads
 		w.Forwards, c.fwd.forwards = c.fwd.forwards, w.Forwards
-		w.Errands, c.errands.begun = c.errands.begun, nil
+		w.Jobs, c.jobs.begun = c.jobs.begun, nil
 		c.underWay += len(w.Reads) + len(w.Forwards)
 	}
 	// Answers are handed out after a failure too: they are how everyone who waits learns of it.
@@ -219,7 +219,7 @@ func (c *Partition) Ready(w *Work) {
 func (c *Partition) tick() {
 	c.noteNow()
 	c.resumeAskers()
-	c.fireCrons()
+	c.fireSchedules()
 	c.startExpiry()
 	c.expireLeases()
 	c.promote()
@@ -234,17 +234,17 @@ func (c *Partition) tick() {
 	}
 }
 
-// plan asks for the reads that keep the ready tasks and the schedule in memory filled.
+// plan asks for the reads that keep the ready tasks and the timer index in memory filled.
 func (c *Partition) plan() {
 	c.planFresh()
 	c.planUnfetched()
 	c.planValues()
 	c.planLines()
 	c.planExpiry()
-	for _, s := range [...]*scheduleIndex{&c.delays, &c.pauses} {
+	for _, s := range [...]*timerIndex{&c.delays, &c.pauses} {
 		if s.wantsRead(c.inFlight+len(c.pending) == 0) {
 			s.reading, s.readFrom = true, c.durable
-			c.reads = append(c.reads, readSchedule{afterAt: s.horizonAt, afterSeq: s.horizonSeq, limit: c.limits.ScheduleWindow / 2})
+			c.reads = append(c.reads, readTimers{afterAt: s.horizonAt, afterSeq: s.horizonSeq, limit: c.limits.TimerWindow / 2})
 		}
 	}
 }
@@ -253,7 +253,7 @@ func (c *Partition) plan() {
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
 	return c.freshComing() || c.linesMoving() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() || c.successorComing() ||
-		c.roomForUnfetched() || (c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.scheduleNow(&c.pauses))) && c.roomForDue()
+		c.roomForUnfetched() || (c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.timerNow(&c.pauses))) && c.roomForDue()
 }
 
 // wake returns how long the partition can do without an event. It is asked at the end of a turn and must mirror
@@ -265,7 +265,7 @@ func (c *Partition) wake() time.Duration {
 	if c.failure != nil {
 		return time.Duration(sweepEvery)
 	}
-	w := min(c.nextSweep-c.now, c.alarmWake(), c.cronWake())
+	w := min(c.nextSweep-c.now, c.alarmWake(), c.scheduleWake())
 	if at := c.deadDueAt(); at != rows.Never {
 		w = min(w, at-c.early())
 	}

@@ -30,7 +30,7 @@ func newTree(t *testing.T, numbers ...int32) *tree {
 	s := &tree{t: t}
 	s.Queue = partitiontest.New(partitiontest.Options{
 		Partitions: numbers, Settings: treeSettings, Seed: 1,
-		Limits: partition.Limits{Leases: 1000, WindowTasks: 8, WindowBytes: 8000, ScheduleWindow: 4, BatchBytes: 900, WritesInFlight: 3, RecentIDs: 64},
+		Limits: partition.Limits{Leases: 1000, WindowTasks: 8, WindowBytes: 8000, TimerWindow: 4, BatchBytes: 900, WritesInFlight: 3, RecentIDs: 64},
 		Begin:  func(w *partitiontest.Work) { s.begin(w) },
 	})
 	s.Rest()

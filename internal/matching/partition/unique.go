@@ -8,7 +8,7 @@ import (
 )
 
 // What adds with a unique value do, and how the index follows their tasks. unique_reads.go provides what they need to
-// know from the store, and replace.go changes a task that waits.
+// know from the store, and unique_replace.go changes a task that waits.
 
 func (it *AddItem) rule() unique.Rule {
 	if it.Rule == nil {

@@ -146,7 +146,7 @@ func raceForValues(t *testing.T, seed uint64) {
 		settings.KeyLimits.Default = ptr(int32(2))
 	}
 	q := partitiontest.New(partitiontest.Options{Seed: seed, Settings: settings,
-		Limits: partition.Limits{WindowTasks: 4, ScheduleWindow: 4, RecentIDs: 32, BatchBytes: 1 << (4 * rng.IntN(5))}})
+		Limits: partition.Limits{WindowTasks: 4, TimerWindow: 4, RecentIDs: 32, BatchBytes: 1 << (4 * rng.IntN(5))}})
 	q.Begin = func(w *partitiontest.Work) {
 		q.Clock.After(upTo(4), func() {
 			if w.Kind == partitiontest.Read {

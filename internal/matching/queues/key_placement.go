@@ -12,7 +12,7 @@ import (
 // KeyPlacementOf returns where a queue's keys, and the ids of their tasks, can be. now is in unix nanoseconds.
 func KeyPlacementOf(q *v1.StoredQueue, now int64) keyhome.Placement {
 	n, stored := min(max(q.GetWritePartitions(), 1), routing.MaxPartitions), q.GetKeyPlacement()
-	// When the last guest has left a partition, the ids of its tasks are still needed there for a while.
+	// When the last stray has left a partition, the ids of its tasks are still needed there for a while.
 	if stored == nil || stored.GetSettled() != nil && now-stored.GetSettled().AsTime().UnixNano() >= rows.DedupWindow {
 		return keyhome.Settled(stored.GetVersion(), n)
 	}
@@ -36,7 +36,7 @@ func (q *Queues) SettleKeys(ctx context.Context, root routing.Partition) error {
 	if p == nil || p.GetSettled() != nil {
 		return err
 	}
-	// One guest is enough to give up, and partitions that are being emptied are the most likely to have one.
+	// One stray is enough to give up, and partitions that are being emptied are the most likely to have one.
 	for n := p.GetMost() - 1; n >= 0; n-- {
 		found, err := q.AskForKeys(ctx, root.Sibling(n), &v1.FindKeysRequest{Placement: p.GetVersion(), List: true})
 		if !found.GetListed() || len(found.GetGuests()) > 0 {

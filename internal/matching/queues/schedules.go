@@ -76,7 +76,7 @@ func (q *Queues) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleReque
 // RunSchedule requests an extra fire; see ScheduleService.
 func (q *Queues) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error) {
 	root := routing.Root(req.GetNamespace(), req.GetQueue())
-	c, err := q.getCron(ctx, root, req.GetName())
+	c, err := q.getSchedule(ctx, root, req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (q *Queues) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*
 
 // checkRun refuses a run whose task would not appear. The fire does not rely on this; it only keeps the caller from
 // waiting in vain.
-func (q *Queues) checkRun(ctx context.Context, root routing.Partition, c *rows.Cron) error {
+func (q *Queues) checkRun(ctx context.Context, root routing.Partition, c *rows.Schedule) error {
 	if s := schedules.Open(c); s.MindsOverlap() {
 		switch overlaps, err := q.Overlaps(ctx, root, c); {
 		case err != nil:
@@ -121,7 +121,7 @@ func (q *Queues) checkRun(ctx context.Context, root routing.Partition, c *rows.C
 }
 
 // Overlaps reports whether the last task of a schedule is still waiting or running.
-func (q *Queues) Overlaps(ctx context.Context, root routing.Partition, c *rows.Cron) (bool, error) {
+func (q *Queues) Overlaps(ctx context.Context, root routing.Partition, c *rows.Schedule) (bool, error) {
 	resp, err := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: root.Namespace, Queue: root.Queue, Id: c.LastTask.String(), Key: c.LastKey})
 	if reason.Of(err) == reason.TaskNotFound {
 		return c.Pending, nil // It has yet to arrive, or it ended so long ago that its id is forgotten.
@@ -137,15 +137,15 @@ func (q *Queues) Overlaps(ctx context.Context, root routing.Partition, c *rows.C
 // GetSchedule returns a schedule; see ScheduleService.
 func (q *Queues) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
 	root := routing.Root(req.GetNamespace(), req.GetQueue())
-	c, err := q.getCron(ctx, root, req.GetName())
+	c, err := q.getSchedule(ctx, root, req.GetName())
 	if err != nil {
 		return nil, err
 	}
 	return &v1.GetScheduleResponse{Schedule: schedules.Describe(c, root, int(req.GetNextFires()))}, nil
 }
 
-func (q *Queues) getCron(ctx context.Context, root routing.Partition, name string) (*rows.Cron, error) {
-	found, err := q.readCrons(ctx, root, name, 1, 0)
+func (q *Queues) getSchedule(ctx context.Context, root routing.Partition, name string) (*rows.Schedule, error) {
+	found, err := q.readSchedules(ctx, root, name, 1, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -156,14 +156,14 @@ func (q *Queues) getCron(ctx context.Context, root routing.Partition, name strin
 	return found[0], nil
 }
 
-func (q *Queues) readCrons(ctx context.Context, root routing.Partition, from string, limit, size int) ([]*rows.Cron, error) {
-	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Cron, error) {
-		return rows.ReadCrons(v, uid, from, limit, size)
+func (q *Queues) readSchedules(ctx context.Context, root routing.Partition, from string, limit, size int) ([]*rows.Schedule, error) {
+	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Schedule, error) {
+		return rows.ReadSchedules(v, uid, from, limit, size)
 	})
 }
 
-func (q *Queues) countCrons(ctx context.Context, root routing.Partition) (int64, error) {
-	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) (int64, error) { return rows.CountCrons(v, uid) })
+func (q *Queues) countSchedules(ctx context.Context, root routing.Partition) (int64, error) {
+	return ViewStored(ctx, q, root, func(v *storage.View, uid uint64) (int64, error) { return rows.CountSchedules(v, uid) })
 }
 
 // pageQueues bounds the queues that one page of schedules covers, because each of them costs a read.
@@ -197,7 +197,7 @@ func (q *Queues) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest
 			firstName = ""
 		}
 		root := routing.Root(req.GetNamespace(), queue)
-		found, err := q.readCrons(ctx, root, firstName, room, size)
+		found, err := q.readSchedules(ctx, root, firstName, room, size)
 		if err != nil {
 			return nil, err
 		}
@@ -236,7 +236,7 @@ func (q *Queues) visibleQueues(ctx context.Context, namespace, from string, limi
 func (q *Queues) MostSchedules(ctx context.Context, namespace string) (most int64, err error) {
 	names, err := q.visibleQueues(ctx, namespace, "", math.MaxInt)
 	for _, queue := range names {
-		n, err := q.countCrons(ctx, routing.Root(namespace, queue))
+		n, err := q.countSchedules(ctx, routing.Root(namespace, queue))
 		if err != nil {
 			return 0, err
 		}
@@ -247,7 +247,7 @@ func (q *Queues) MostSchedules(ctx context.Context, namespace string) (most int6
 
 // checkNoSchedules protects a queue that looks unused only because it is between two fires.
 func (q *Queues) checkNoSchedules(ctx context.Context, root routing.Partition) error {
-	n, err := q.countCrons(ctx, root)
+	n, err := q.countSchedules(ctx, root)
 	if err != nil || n == 0 {
 		return err
 	}

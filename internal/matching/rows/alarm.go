@@ -38,15 +38,15 @@ func DecodeAlarm(b []byte) (Alarm, error) {
 	return Alarm{at, id}, nil
 }
 
-// Duties are what a partition has to do even if nobody calls it.
-type Duties struct {
+// PendingWork is what a partition has to do even if nobody calls it.
+type PendingWork struct {
 	Alarm    int64 // its time, or 0 if there is none
 	Lanes    []StoredLane
 	Receipts bool
 }
 
-// ReadDuties reads the duties of a partition.
-func ReadDuties(v View, uid uint64) (d Duties, err error) {
+// ReadPendingWork reads the pending work of a partition.
+func ReadPendingWork(v View, uid uint64) (d PendingWork, err error) {
 	row, ok, err := v.Get(SpaceAlarms, binary.BigEndian.AppendUint64(nil, uid))
 	if err != nil {
 		return d, err

@@ -205,10 +205,10 @@ func (b *Batch) DeleteRow(space keyspace.Space, uid, seq uint64) {
 	b.EndKey(k)
 }
 
-// PutSchedule lets a task wait until at, a time as described at OwnTime.
-func (b *Batch) PutSchedule(uid uint64, at int64, seq uint64, s *Scheduled) {
-	k := b.Op(OpPut, SpaceSchedule)
-	b.Args = AppendScheduleKey(b.Args, uid, at, seq)
+// PutTimer lets a task wait until at, a time as described at OwnTime.
+func (b *Batch) PutTimer(uid uint64, at int64, seq uint64, s *Scheduled) {
+	k := b.Op(OpPut, SpaceTimers)
+	b.Args = AppendTimerKey(b.Args, uid, at, seq)
 	b.EndKey(k)
 	v := b.BeginValue()
 	b.Args = s.Append(b.Args)
@@ -218,10 +218,10 @@ func (b *Batch) PutSchedule(uid uint64, at int64, seq uint64, s *Scheduled) {
 	b.PutRow(SpaceWhen, uid, seq, when(at))
 }
 
-// DeleteSchedule deletes both rows that PutSchedule wrote.
-func (b *Batch) DeleteSchedule(uid uint64, at int64, seq uint64) {
-	k := b.Op(opDelete, SpaceSchedule)
-	b.Args = AppendScheduleKey(b.Args, uid, at, seq)
+// DeleteTimer deletes both rows that PutTimer wrote.
+func (b *Batch) DeleteTimer(uid uint64, at int64, seq uint64) {
+	k := b.Op(opDelete, SpaceTimers)
+	b.Args = AppendTimerKey(b.Args, uid, at, seq)
 	b.EndKey(k)
 	b.DeleteRow(SpaceWhen, uid, seq)
 }

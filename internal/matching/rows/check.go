@@ -76,14 +76,14 @@ const (
 	seqLimit = 1 << 62
 )
 
-// steps are the parts of a pass. The schedule comes first, because a body finds its row there only through an intact
+// steps are the parts of a pass. The timer index comes first, because a body finds its row there only through an intact
 // row in when. The other states follow the bodies, which by then have claimed the rows that belong to them.
 var steps = []struct {
 	name  string
 	space keyspace.Space
 	check func(c *checker, key, value []byte)
 }{
-	{"schedule", SpaceSchedule, (*checker).schedule},
+	{"timers", SpaceTimers, (*checker).timer},
 	{"waits", SpaceWaits, (*checker).wait},
 	{"backlog", SpaceBacklog, (*checker).body},
 	{"deferred", SpaceDeferred, (*checker).body},
@@ -101,8 +101,8 @@ var steps = []struct {
 	{"keys", SpaceKeys, (*checker).key},
 	{"ended", SpaceEnded, (*checker).bookkeeping},
 	{"passes", SpacePasses, (*checker).bookkeeping},
-	{"crons", SpaceCrons, (*checker).cronSpec},
-	{"fires", SpaceFires, (*checker).cronState},
+	{"schedules", SpaceSchedules, (*checker).scheduleSpec},
+	{"fires", SpaceFires, (*checker).scheduleState},
 	{"clock", SpaceClock, (*checker).bookkeeping},
 	{"expiry", SpaceExpiry, (*checker).bookkeeping},
 	{"outbox", SpaceOutbox, (*checker).outbox},

@@ -45,16 +45,16 @@ func (c *checker) scheduled(seq uint64) (key, value []byte) {
 	if len(at) != 8 {
 		return nil, nil
 	}
-	key = AppendScheduleKey(nil, c.UID, int64(binary.BigEndian.Uint64(at)), seq)
-	return key, c.get(SpaceSchedule, key)
+	key = AppendTimerKey(nil, c.UID, int64(binary.BigEndian.Uint64(at)), seq)
+	return key, c.get(SpaceTimers, key)
 }
 
-func (c *checker) schedule(key, _ []byte) {
+func (c *checker) timer(key, _ []byte) {
 	seq := c.seqOf(key, 24)
 	if seq == 0 {
 		c.discard("the key is invalid")
 	} else if indexed, value := c.scheduled(seq); value == nil {
-		c.report("the index of the schedule does not lead to this row", "rebuild the index")
+		c.report("the index of timers does not lead to this row", "rebuild the index")
 		c.set(SpaceWhen, c.seqKey(seq), when(scheduledAt(key)).Append(nil))
 	} else if scheduledAt(indexed) != scheduledAt(key) {
 		// The row that the index leads to stays, so the task is neither lost nor delivered twice.
@@ -171,9 +171,9 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 }
 
 func (c *checker) deleteStates(seq uint64, except keyspace.Space) {
-	// The schedule goes first, because its row can be found only while the row in when exists.
+	// The timer index goes first, because its row can be found only while the row in when exists.
 	if key, row := c.scheduled(seq); row != nil && except != SpaceWhen {
-		c.set(SpaceSchedule, key, nil)
+		c.set(SpaceTimers, key, nil)
 	}
 	for _, space := range stateSpaces {
 		if space != except {

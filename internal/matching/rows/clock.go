@@ -69,13 +69,13 @@ func (n TimeNote) Passed(wall, monotonic int64) int64 {
 	return passed
 }
 
-// OwnTime separates the two kinds of times in the schedule. A task that was added with a run_at waits for a point in
+// OwnTime separates the two kinds of times in the timer index. A task that was added with a run_at waits for a point in
 // time, so its key has the time of the wall clock. A retry waits for a duration, so its key has the time of the
 // partition's own clock plus OwnTime. That sets the top bit: as int64 these times are negative, and as keys they form a
 // range of their own behind the others.
 const OwnTime = math.MinInt64
 
-// WallTime converts a time in the schedule to the wall clock, in unix nanoseconds. drift is how far the wall clock is
+// WallTime converts a time in the timer index to the wall clock, in unix nanoseconds. drift is how far the wall clock is
 // ahead of the partition's.
 func WallTime(at, drift int64) int64 {
 	// The sign says which clock a time is on: OwnTime makes those of the partition's clock negative.

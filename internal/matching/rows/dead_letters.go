@@ -36,6 +36,7 @@ func (r MovableRead) Read(v View, m *Meta) ([]Movable, error) {
 	var bad error
 	leased := map[uint64]bool{}
 	keep := func(t Movable) {
+		// The scans are not in the order of the result, so none can stop early. Trimming as they go bounds the memory.
 		if all = append(all, t); len(all) >= 2*max(r.Limit, 512) {
 			all = r.first(all)
 		}
@@ -50,6 +51,7 @@ func (r MovableRead) Read(v View, m *Meta) ([]Movable, error) {
 		return bad == nil
 	}
 	from, to := appendSeqKey(nil, m.UID, r.From), appendSeqKey(nil, m.UID, r.Before)
+	// A body does not say whether its task is leased, so the leases have to be read first.
 	err := cmp.Or(
 		v.Scan(SpaceLeases, from, to, false, func(key, _ []byte) bool { leased[LastSeq(key)] = true; return true }),
 		v.Scan(SpaceDead, from, to, false, func(key, value []byte) bool {

@@ -5,12 +5,12 @@
 //	space     key                         value
 //	queues    namespace NUL queue         configuration of a queue (in the bucket of the namespace)
 //	meta      partition key               uid, range id, next sequence number, watermarks, counts
-//	backlog   uid priority pass seq       body of a task that was ready when it was added
-//	deferred  uid seq                     body of a task that was delayed when it was added, or that outlived its first lease
+//	backlog   uid priority pass seq       body of a task that is ready and has never been leased
+//	deferred  uid seq                     body of a task that was delayed or held, or that outlived its first lease
 //	leases    uid seq                     lease: attempt, deadline, nonce, worker
 //	late      uid seq                     the nonce of a task's last lease, if that has expired
-//	schedule  uid time seq                a task that waits for a time: attempt, last error
-//	when      uid seq                     the time under which the task is in schedule
+//	timers    uid time seq                a task that waits for a time: attempt, last error
+//	when      uid seq                     the time under which the task is in timers
 //	dead      uid seq                     a dead task: attempts, error, time of death
 //	held      uid seq                     a task that waits for other tasks: reasons, attempt, last error
 //	keys      uid key                     how many tasks a key has, and how many of them have slots
@@ -23,7 +23,7 @@
 //	ids       uid task-id                 sequence number by task id; how the task ended
 //	ended     uid time nonce              ids of the tasks that one write ended
 //	passes    uid priority fairness-key   how far a fairness key has advanced
-//	crons     uid name                    the spec of a schedule, see Cron
+//	schedules uid name                    the spec of a schedule, see Schedule
 //	fires     uid name                    its state: next and last fire
 //	clock     uid                         the partition's own time, see TimeNote
 //	expiry    uid, time, seq              the id of a task whose time to live ends then, see ExpiredTasks
@@ -34,10 +34,13 @@
 // The uid is a random number that a partition gets when it is first used. If a queue is deleted and created again, its
 // partitions have new uids and never see a row of the old ones.
 //
-// A body is written once, unless an add with its unique value replaces it.
-// The state of its task is recorded in at most one small row beside it: none while the task is
-// fresh in the backlog, then one in leases, schedule (with when), held or dead. So a change of state never
-// sends the payload through the log again.
+// The state of a task is recorded in at most one small row beside its body: none while the task is fresh in the backlog,
+// then one in leases, timers (with when), held or dead. So a change of state does not send the payload through the log
+// again. A body is rewritten only if an add with its unique value replaces it, or if the task goes between the line of
+// its key and the backlog.
+//
+// "Key" has three meanings here: the key of a row (row_keys.go), a task's fairness key (position.go), and the task's own
+// key, which limits concurrency or forms an ordered group (key_*.go).
 //
 // Check finds rows that break these rules, and says how to fix them. A new space needs a step there.
 //

@@ -144,13 +144,13 @@ func (f *Found) findState(v View, uid uint64) error {
 	} else if ok {
 		// The row only has the time, which completes the key of the row that has the rest.
 		f.State, f.At = StoredScheduled, int64(binary.BigEndian.Uint64(value))
-		value, ok, err := v.Get(SpaceSchedule, AppendScheduleKey(nil, uid, f.At, f.Seq))
+		value, ok, err := v.Get(SpaceTimers, AppendTimerKey(nil, uid, f.At, f.Seq))
 		if err != nil {
 			return err
 		}
 		// Every batch writes and deletes the two rows together, and a view has the rows of one moment.
 		if !ok {
-			return Corrupt("schedule without its row")
+			return Corrupt("timer without its row")
 		}
 		var s Scheduled
 		if err := s.Decode(value); err != nil {

@@ -19,7 +19,7 @@ const (
 type Held struct {
 	Reasons HoldReasons
 	Attempt int32 // attempts so far
-	// At is the earliest start, as a time of the schedule, or 0. It is negative if a worker has had the task; see OwnTime.
+	// At is the earliest start, as a time of the timer index, or 0. It is negative if a worker has had the task; see OwnTime.
 	At        int64
 	LastError string
 	// Place is where a task that is HeldByKey stands in the line of its key.

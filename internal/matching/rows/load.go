@@ -13,19 +13,19 @@ type Loaded struct {
 	Meta   Meta
 	Leases []StoredLease
 	// LastID is the highest task id that is stored. Any higher id must be new.
-	LastID routing.TaskID
-	Passes []StoredPass
-	Keys   []StoredKey
-	Lapses Lapses
-	Links  Links
-	Time   TimeNote
-	Limit  Allowances
-	Duties Duties
-	Crons  []*Cron
+	LastID       routing.TaskID
+	Passes       []StoredPass
+	Keys         []StoredKey
+	Lapses       Lapses
+	Dependencies Dependencies
+	Time         TimeNote
+	Limit        Allowances
+	PendingWork  PendingWork
+	Schedules    []*Schedule
 	// FirstExpiry is when the next time to live ends, in unix nanoseconds; see ExpiredTasks.
 	FirstExpiry int64
-	// ScheduleEmpty says that no task waits for a time, which saves the partition its first read of the schedule.
-	ScheduleEmpty bool
+	// NoTimers says that no task waits for a time, which saves the partition its first read of the timer index.
+	NoTimers bool
 }
 
 // StoredLease is a row of the space leases with the sequence number of its task.
@@ -39,7 +39,7 @@ type StoredLease struct {
 func Load(v View, m Meta) (Loaded, error) {
 	// A view runs again if its member is lost meanwhile. So everything is collected in a new value: leases appended to
 	// a list of the caller's would be in it twice.
-	l := Loaded{Meta: m, ScheduleEmpty: true}
+	l := Loaded{Meta: m, NoTimers: true}
 	uid := m.UID
 	start, end := appendSeqKey(nil, uid, 0), UIDEnd(uid)
 	// All leases have to be in memory: their deadlines must be watched, and a worker may present its token at any time.
@@ -72,27 +72,27 @@ func Load(v View, m Meta) (Loaded, error) {
 	if l.Lapses, err = readLapses(v, uid); err != nil {
 		return l, err
 	}
-	if l.Links, err = readLinks(v, uid); err != nil {
+	if l.Dependencies, err = readDependencies(v, uid); err != nil {
 		return l, err
 	}
 	if l.Time, err = readTime(v, uid); err != nil {
 		return l, err
 	}
-	if l.Crons, err = ReadCrons(v, uid, "", math.MaxInt, math.MaxInt); err != nil {
+	if l.Schedules, err = ReadSchedules(v, uid, "", math.MaxInt, math.MaxInt); err != nil {
 		return l, err
 	}
 	if l.Limit, err = readAllowances(v, uid); err != nil {
 		return l, err
 	}
-	if l.Duties, err = ReadDuties(v, uid); err != nil {
+	if l.PendingWork, err = ReadPendingWork(v, uid); err != nil {
 		return l, err
 	}
 	if l.FirstExpiry, err = firstExpiry(v, uid); err != nil {
 		return l, err
 	}
-	// One row is enough to know that the schedule has to be read. Its rows may be as many as the backlog's.
-	return l, v.Scan(SpaceSchedule, start[:8], end, false, func(_, _ []byte) bool {
-		l.ScheduleEmpty = false
+	// One row is enough to know that the timer index has to be read. Its rows may be as many as the backlog's.
+	return l, v.Scan(SpaceTimers, start[:8], end, false, func(_, _ []byte) bool {
+		l.NoTimers = false
 		return false
 	})
 }

@@ -45,7 +45,7 @@ type priorityMeta struct {
 // Counts are numbers of tasks by the rows that they have.
 type Counts struct {
 	Fresh     int64 // in the backlog without a lease, over all priorities
-	Scheduled int64 // in the schedule, whether their time has come or not
+	Scheduled int64 // in the timer index, whether their time has come or not
 	Leased    int64
 	Dead      int64
 	Held      int64

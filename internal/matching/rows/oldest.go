@@ -39,7 +39,7 @@ func OldestWaiting(v View, m *Meta, limit int) (tasks []StoredTask, err error) {
 // oldestScheduled appends scheduled tasks in the order in which they were added.
 func oldestScheduled(v View, uid uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
 	var bad error
-	// The space schedule is ordered by start time. This one has the same tasks by sequence number.
+	// The space timers is ordered by start time. This one has the same tasks by sequence number.
 	err := v.Scan(SpaceWhen, appendSeqKey(nil, uid, 0), UIDEnd(uid), false, func(key, _ []byte) bool {
 		f := Found{StoredTask: StoredTask{Seq: LastSeq(key), Loc: deferred}}
 		if bad = f.findState(v, uid); bad == nil {

@@ -21,6 +21,7 @@ type remoteView interface {
 // depends on the steps of one lookup, and not on n. lookUp must have no effects. Errors are left to the real lookups.
 func ReadAhead(v View, n int, lookUp func(v View, i int)) View {
 	remote, ok := v.(remoteView)
+	// Repeating the lookups pays off only if it saves round trips.
 	if n < 2 || !ok || !remote.Remote() {
 		return v
 	}
@@ -64,6 +65,8 @@ func (c *cachedView) Get(space keyspace.Space, key []byte) ([]byte, bool, error)
 	case !asked:
 		c.rows[k], c.missing[space] = cachedRow{}, append(c.missing[space], bytes.Clone(key))
 	}
+	// An error stops the lookup. If the row seemed absent instead, the lookup would go on to ask for rows that it does
+	// not need.
 	return nil, false, errNotFetched
 }
 
@@ -71,6 +74,7 @@ func (c *cachedView) Get(space keyspace.Space, key []byte) ([]byte, bool, error)
 func (c *cachedView) fetch(v remoteView) bool {
 	for space, keys := range c.missing {
 		err := v.GetMany(space, keys, func(i int, value []byte, ok bool) bool {
+			// Absent rows are remembered too, because a task's state is found by trying one space after another.
 			c.rows[cachedKey{space, string(keys[i])}] = cachedRow{bytes.Clone(value), true, ok}
 			c.size += len(value)
 			return c.size < readAheadBytes

@@ -9,42 +9,42 @@ import (
 
 // Spaces of the store that belong to this package; doc.go has their keys and values. The numbers are on disk.
 const (
-	SpaceQueues   keyspace.Space = 0x10
-	SpaceMeta     keyspace.Space = 0x11
-	SpaceBacklog  keyspace.Space = 0x12
-	SpaceDeferred keyspace.Space = 0x13
-	SpaceSchedule keyspace.Space = 0x14
-	SpaceWhen     keyspace.Space = 0x15
-	SpaceLeases   keyspace.Space = 0x16
-	SpaceIDs      keyspace.Space = 0x17
-	SpaceDead     keyspace.Space = 0x18
-	SpaceEnded    keyspace.Space = 0x19
-	SpacePasses   keyspace.Space = 0x1a
-	SpaceClock    keyspace.Space = 0x1b
-	SpaceExpiry   keyspace.Space = 0x1c
-	SpaceLate     keyspace.Space = 0x3d
-	SpaceHeld     keyspace.Space = 0x1d
-	SpaceKeys     keyspace.Space = 0x1e
-	SpaceClaims   keyspace.Space = 0x36
-	SpaceLapses   keyspace.Space = 0x37
-	SpaceLines    keyspace.Space = 0x30
-	SpaceOutbox   keyspace.Space = 0x33
-	SpaceReceipts keyspace.Space = 0x34
-	SpaceAlarms   keyspace.Space = 0x35
-	SpaceCrons    keyspace.Space = 0x3b
-	SpaceFires    keyspace.Space = 0x3c
-	SpaceWaits    keyspace.Space = 0x38
-	SpaceWatches  keyspace.Space = 0x39
-	SpaceOutcomes keyspace.Space = 0x3a
+	SpaceQueues    keyspace.Space = 0x10
+	SpaceMeta      keyspace.Space = 0x11
+	SpaceBacklog   keyspace.Space = 0x12
+	SpaceDeferred  keyspace.Space = 0x13
+	SpaceTimers    keyspace.Space = 0x14
+	SpaceWhen      keyspace.Space = 0x15
+	SpaceLeases    keyspace.Space = 0x16
+	SpaceIDs       keyspace.Space = 0x17
+	SpaceDead      keyspace.Space = 0x18
+	SpaceEnded     keyspace.Space = 0x19
+	SpacePasses    keyspace.Space = 0x1a
+	SpaceClock     keyspace.Space = 0x1b
+	SpaceExpiry    keyspace.Space = 0x1c
+	SpaceLate      keyspace.Space = 0x3d
+	SpaceHeld      keyspace.Space = 0x1d
+	SpaceKeys      keyspace.Space = 0x1e
+	SpaceClaims    keyspace.Space = 0x36
+	SpaceLapses    keyspace.Space = 0x37
+	SpaceLines     keyspace.Space = 0x30
+	SpaceOutbox    keyspace.Space = 0x33
+	SpaceReceipts  keyspace.Space = 0x34
+	SpaceAlarms    keyspace.Space = 0x35
+	SpaceSchedules keyspace.Space = 0x3b
+	SpaceFires     keyspace.Space = 0x3c
+	SpaceWaits     keyspace.Space = 0x38
+	SpaceWatches   keyspace.Space = 0x39
+	SpaceOutcomes  keyspace.Space = 0x3a
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
 // in each of them, so a new space must be added here or its rows outlive their partition.
 var PartitionSpaces = []keyspace.Space{
-	SpaceBacklog, SpaceDeferred, SpaceSchedule, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
+	SpaceBacklog, SpaceDeferred, SpaceTimers, SpaceWhen, SpaceLeases, SpaceIDs, SpaceDead, SpaceEnded, SpacePasses, SpaceClock,
 	SpaceExpiry, SpaceLate, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses, SpaceLines,
 	SpaceOutbox, SpaceReceipts, SpaceAlarms,
-	SpaceCrons, SpaceFires,
+	SpaceSchedules, SpaceFires,
 	SpaceWaits, SpaceWatches, SpaceOutcomes,
 }
 
@@ -54,7 +54,7 @@ const (
 	// FormatV1 is the only version of most rows.
 	FormatV1 = 1
 	// formatV2 extends version 1 of three rows: leases and ids add the pass of a location in the backlog, bodies
-	// add priority, fairness key and weight. In the schedule, it marks a task as admitted.
+	// add priority, fairness key and weight. In the timer index, it marks a task as admitted.
 	formatV2 = 2
 	// formatV3 adds the size of the body to version 2 of a lease, and ties to version 2 of a body.
 	formatV3 = 3

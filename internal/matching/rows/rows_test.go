@@ -138,6 +138,6 @@ func bodyExpiresAtSafe(row []byte) int64 {
 
 func TestKeys_sort_as_numbers(t *testing.T) {
 	require.Negative(t, bytes.Compare(appendSeqKey(nil, 1, 255), appendSeqKey(nil, 1, 256)))
-	require.Negative(t, bytes.Compare(AppendScheduleKey(nil, 1, 5, 9), AppendScheduleKey(nil, 1, 6, 1)))
+	require.Negative(t, bytes.Compare(AppendTimerKey(nil, 1, 5, 9), AppendTimerKey(nil, 1, 6, 1)))
 	require.Negative(t, bytes.Compare(appendSeqKey(nil, 1, 1<<63), UIDEnd(1)))
 }

@@ -229,7 +229,7 @@ func waitingFresh(v View, m *Meta, before uint64, limit int, tasks []StoredTask)
 // waitingScheduled appends scheduled tasks to tasks.
 func waitingScheduled(v View, uid, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
 	var bad error
-	err := v.Scan(SpaceSchedule, binary.BigEndian.AppendUint64(nil, uid), UIDEnd(uid), false, func(key, value []byte) bool {
+	err := v.Scan(SpaceTimers, binary.BigEndian.AppendUint64(nil, uid), UIDEnd(uid), false, func(key, value []byte) bool {
 		t := StoredTask{Seq: LastSeq(key), State: StoredScheduled, At: int64(binary.BigEndian.Uint64(key[8:]))}
 		if t.Seq >= before {
 			return true
@@ -238,7 +238,7 @@ func waitingScheduled(v View, uid, before uint64, limit int, tasks []StoredTask)
 		if bad = s.Decode(value); bad != nil {
 			return false
 		}
-		// Removing a task also changes the row of its id, but the schedule knows tasks only by sequence number. The id
+		// Removing a task also changes the row of its id, but the timer index knows tasks only by sequence number. The id
 		// is in the body.
 		t.Loc, t.ErrorSize, t.Admitted = s.Loc, len(s.LastError), s.Admitted
 		if _, bad = t.readBody(v, uid); bad != nil {

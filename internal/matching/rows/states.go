@@ -117,7 +117,7 @@ func (l *Lease) decode(b []byte) error {
 	return r.end("lease")
 }
 
-// Scheduled is a row of the space schedule: a task that waits for a time, which is in the key.
+// Scheduled is a row of the space timers: a task that waits for a time, which is in the key.
 type Scheduled struct {
 	Attempt int32 // attempts so far; 0 for a task that was delayed when it was added
 	// Admitted says that the task is due and has a slot of its key.
@@ -144,15 +144,15 @@ func (s *Scheduled) Decode(b []byte) error {
 	r := Reader{Rest: b}
 	version := r.Byte()
 	if s.Admitted = version == formatV2; !s.Admitted && version != FormatV1 {
-		return Corrupt("schedule")
+		return Corrupt("timer")
 	}
 	s.Loc = locationOf(r.Byte())
 	s.Attempt = int32(r.uvarint())
 	s.LastError = r.str()
-	return r.end("schedule")
+	return r.end("timer")
 }
 
-// when is a row of the space when: the time in the task's key in schedule. The schedule is ordered by time, so without
+// when is a row of the space when: the time in the task's key in timers. The timer index is ordered by time, so without
 // this row a single task could only be found by scanning all of it.
 type when int64
 

@@ -24,7 +24,7 @@ type Tally struct {
 // A partition may have millions of tasks. So the numbers come from its meta row, which counts tasks by the rows that
 // they have. Only what time alone has changed since is looked up, and only so much of it:
 const (
-	// tallyRows is how many rows of the schedule are read. To people, more than that is simply "many".
+	// tallyRows is how many rows of the timer index are read. To people, more than that is simply "many".
 	tallyRows = 10_000
 	// tallyBodies and tallyBytes bound the tasks that are read to find the oldest one, and those that have outlived
 	// their time to live.
@@ -87,12 +87,12 @@ func (t *tally) since(at int64) {
 
 // schedule turns tasks whose time has come into ready ones.
 func (t *tally) schedule() error {
-	// The schedule has one range of keys for each of the two clocks; see OwnTime.
+	// The timer index has one range of keys for each of the two clocks; see OwnTime.
 	for _, r := range [...]struct{ from, now int64 }{{0, t.wall}, {OwnTime, t.wall - t.drift + OwnTime}} {
-		from, to := AppendScheduleKey(nil, t.m.UID, r.from, 0), AppendScheduleKey(nil, t.m.UID, r.now+1, 0)
+		from, to := AppendTimerKey(nil, t.m.UID, r.from, 0), AppendTimerKey(nil, t.m.UID, r.now+1, 0)
 		var first int64
 		due := 0
-		err := t.v.Scan(SpaceSchedule, from, to, false, func(key, _ []byte) bool {
+		err := t.v.Scan(SpaceTimers, from, to, false, func(key, _ []byte) bool {
 			if due++; due == 1 {
 				first = WallTime(scheduledAt(key), t.drift)
 			}
@@ -123,12 +123,12 @@ func scheduledAt(key []byte) int64 { return int64(binary.BigEndian.Uint64(key[8:
 // eachDue calls fn with the bodies of scheduled tasks and when they became ready.
 func (t *tally) eachDue(from, to []byte, reverse bool, fn func(body []byte, at int64) bool) error {
 	var bad error
-	err := t.v.Scan(SpaceSchedule, from, to, reverse, func(key, value []byte) bool {
+	err := t.v.Scan(SpaceTimers, from, to, reverse, func(key, value []byte) bool {
 		var s Scheduled
 		if bad = s.Decode(value); bad != nil {
 			return false
 		}
-		// Bodies are not stored in schedule order, so each one costs a seek.
+		// Bodies are not stored in timer order, so each one costs a seek.
 		t.Cost += seekCost
 		body, ok, err := t.v.Get(s.Loc.Space(), s.Loc.AppendBodyKey(nil, t.m.UID, LastSeq(key)))
 		if err == nil && !ok {

@@ -13,7 +13,7 @@ import (
 // PutExpiry writes the row of a task. at is in unix nanoseconds.
 func (b *Batch) PutExpiry(uid uint64, at int64, seq uint64, id [16]byte) {
 	k := b.Op(OpPut, SpaceExpiry)
-	b.Args = AppendScheduleKey(b.Args, uid, at, seq)
+	b.Args = AppendTimerKey(b.Args, uid, at, seq)
 	b.EndKey(k)
 	v := b.BeginValue()
 	b.Args = append(b.Args, FormatV1)

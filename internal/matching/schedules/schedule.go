@@ -24,7 +24,7 @@ const (
 
 // Schedule is a decoded copy of a stored schedule. Its methods change only the copy.
 type Schedule struct {
-	rows.Cron
+	rows.Schedule
 	// Err says why the spec cannot be used: it is damaged, or this node lacks its time zone. Such a schedule has no fire
 	// times, but it can still be listed, replaced and deleted.
 	Err   error
@@ -33,8 +33,8 @@ type Schedule struct {
 }
 
 // Open decodes a schedule.
-func Open(c *rows.Cron) *Schedule {
-	s := &Schedule{Cron: *c, spec: &v1.ScheduleSpec{}}
+func Open(c *rows.Schedule) *Schedule {
+	s := &Schedule{Schedule: *c, spec: &v1.ScheduleSpec{}}
 	if s.Err = proto.Unmarshal(c.Spec, s.spec); s.Err == nil {
 		s.times, s.Err = timesOf(s.spec, c.CreatedAt)
 	}
@@ -45,8 +45,8 @@ func Open(c *rows.Cron) *Schedule {
 }
 
 // Row returns the schedule to store.
-func (s *Schedule) Row() *rows.Cron {
-	c := s.Cron
+func (s *Schedule) Row() *rows.Schedule {
+	c := s.Schedule
 	c.Due = min(s.jittered(), cmp.Or(s.RunAt, rows.Never))
 	return &c
 }
@@ -72,13 +72,13 @@ func (s *Schedule) plan(now int64) {
 }
 
 // Put returns the schedule with an encoded spec, or old itself if it has that spec. old may be nil.
-func Put(old *rows.Cron, name string, spec []byte, now int64) *rows.Cron {
-	c := rows.Cron{Name: name, Spec: spec, CronState: rows.CronState{CreatedAt: now}}
+func Put(old *rows.Schedule, name string, spec []byte, now int64) *rows.Schedule {
+	c := rows.Schedule{Name: name, Spec: spec, ScheduleState: rows.ScheduleState{CreatedAt: now}}
 	if old != nil {
 		if bytes.Equal(old.Spec, spec) {
 			return old
 		}
-		c.CronState = old.CronState
+		c.ScheduleState = old.ScheduleState
 	}
 	s := Open(&c)
 	// A new payload must not cost a fire that is overdue, or that is waiting for its jitter.
@@ -94,7 +94,7 @@ func timing(s *v1.ScheduleSpec) *v1.ScheduleSpec {
 }
 
 // SetPaused returns the paused or resumed schedule, or old itself if there is nothing to change. old may be nil.
-func SetPaused(old *rows.Cron, paused bool, now int64) *rows.Cron {
+func SetPaused(old *rows.Schedule, paused bool, now int64) *rows.Schedule {
 	if old == nil || old.Paused == paused {
 		return old
 	}
@@ -106,7 +106,7 @@ func SetPaused(old *rows.Cron, paused bool, now int64) *rows.Cron {
 
 // RequestRun returns the schedule with an extra fire, or old itself if that has one waiting or has seen this request.
 // old may be nil.
-func RequestRun(old *rows.Cron, task routing.TaskID, now int64) *rows.Cron {
+func RequestRun(old *rows.Schedule, task routing.TaskID, now int64) *rows.Schedule {
 	if old == nil || old.RunAt != 0 || old.RunTask == task {
 		return old
 	}
@@ -188,7 +188,7 @@ func message(kind rows.MessageKind, id routing.TaskID, task *v1.TaskSpec) *rows.
 }
 
 // Describe returns a schedule of the given root as users see it, with up to fires of its next fire times.
-func Describe(c *rows.Cron, root routing.Partition, fires int) *v1.Schedule {
+func Describe(c *rows.Schedule, root routing.Partition, fires int) *v1.Schedule {
 	stamp := func(at int64) *timestamppb.Timestamp {
 		if at == 0 {
 			return nil

@@ -23,7 +23,7 @@ const (
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC).UnixNano()
 
-func put(t *testing.T, old *rows.Cron, text string, now int64) *rows.Cron {
+func put(t *testing.T, old *rows.Schedule, text string, now int64) *rows.Schedule {
 	spec := &v1.ScheduleSpec{}
 	require.NoError(t, prototext.Unmarshal([]byte(text), spec))
 	encoded, err := proto.Marshal(spec)
@@ -32,7 +32,7 @@ func put(t *testing.T, old *rows.Cron, text string, now int64) *rows.Cron {
 }
 
 // fireAll advances c as its partition would at now, and returns the fire times.
-func fireAll(c *rows.Cron, now int64) string {
+func fireAll(c *rows.Schedule, now int64) string {
 	var all []string
 	for c.Due <= now || c.PlannedAhead(now) {
 		s := Open(c)

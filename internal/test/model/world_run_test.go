@@ -262,7 +262,7 @@ func (t *trial) checkRows() {
 
 // lasting are the spaces in which an empty partition may have rows. Old ids and expiry times are not worth loading
 // a partition for.
-var lasting = []storage.Space{rows.SpaceIDs, rows.SpaceEnded, rows.SpacePasses, rows.SpaceClock, rows.SpaceExpiry, rows.SpaceCrons, rows.SpaceFires}
+var lasting = []storage.Space{rows.SpaceIDs, rows.SpaceEnded, rows.SpacePasses, rows.SpaceClock, rows.SpaceExpiry, rows.SpaceSchedules, rows.SpaceFires}
 
 // leftovers reports the rows that empty queues should not have.
 func (t *trial) leftovers() (err error) {

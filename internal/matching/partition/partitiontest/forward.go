@@ -34,8 +34,8 @@ func (r *Runner) forward(request any) {
 			a.cancel()
 			done()
 		})
-	case partition.FireCrons:
-		r.fireCrons(f)
+	case partition.FireSchedules:
+		r.fireSchedules(f)
 	case partition.OfferTasks:
 		r.offerTasks(f)
 	case partition.ShareSlots: // The ledger is not part of a partition, so a test has to collect and grant.

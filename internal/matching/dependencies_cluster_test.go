@@ -58,19 +58,19 @@ func (p *distantPeers) DeliverMessages(ctx context.Context, req *v1.DeliverMessa
 }
 
 // withDistance runs a test in virtual time, with the queues p and q.
-func withDistance(t *testing.T, partitions int, test func(linkRig, *distantPeers)) {
+func withDistance(t *testing.T, partitions int, test func(dependencyRig, *distantPeers)) {
 	inBubble(t, func(t *testing.T) {
 		p := &distantPeers{}
 		f := timelessFixture(t, Options{Router: newStore(t, ""), Peers: p})
 		p.Engine = f.Engine
 		f.makeQueue("p", partitions)
 		f.makeQueue("q", partitions)
-		test(linkRig{&mailRig{fixture: f}}, p)
+		test(dependencyRig{&mailRig{fixture: f}}, p)
 	})
 }
 
 func TestAfter_searchesAllPartitionsAtOnceAndWaitsForNoOther(t *testing.T) {
-	withDistance(t, 16, func(r linkRig, p *distantPeers) {
+	withDistance(t, 16, func(r dependencyRig, p *distantPeers) {
 		parent, home := spec(""), keyhome.Home("k", 16)
 		r.addTo("p", (home+15)%16, parent)
 		p.delayAll(time.Second)
@@ -84,7 +84,7 @@ func TestAfter_searchesAllPartitionsAtOnceAndWaitsForNoOther(t *testing.T) {
 }
 
 func TestBatch_keepsNoPlaceForARefusedOrAbandonedMember(t *testing.T) {
-	withDistance(t, 1, func(r linkRig, p *distantPeers) {
+	withDistance(t, 1, func(r dependencyRig, p *distantPeers) {
 		final, parent := finalSpec(1), spec("")
 		r.expect("", "q", final)
 		r.expect("", "p", parent)
@@ -103,12 +103,12 @@ func TestBatch_keepsNoPlaceForARefusedOrAbandonedMember(t *testing.T) {
 		r.expect("", "q", member)
 		r.run("q", member)
 		r.run("q", final)
-		r.awaitNoLinks()
+		r.awaitNoDependencies()
 	})
 }
 
 func TestPurge_takesDependentsWhoseParentGoesFirst(t *testing.T) {
-	withDistance(t, 2, func(r linkRig, _ *distantPeers) {
+	withDistance(t, 2, func(r dependencyRig, _ *distantPeers) {
 		parent := spec("")
 		child, tolerant := specAfter("", parent), specAfter("", parent)
 		grandchild := specAfter("", child)
@@ -122,16 +122,16 @@ func TestPurge_takesDependentsWhoseParentGoesFirst(t *testing.T) {
 		for _, s := range []*v1.TaskSpec{parent, child, tolerant, grandchild} {
 			require.Equal(r, v1.TaskState_TASK_STATE_CANCELLED, r.get("q", s.GetId()).GetState())
 		}
-		r.awaitNoLinks()
+		r.awaitNoDependencies()
 	})
 }
 
 func TestOutbox_learnsFromASlowPartitionThatATaskBelongsElsewhere(t *testing.T) {
-	withDistance(t, 1, func(r linkRig, p *distantPeers) {
-		guest := spec("")
-		guest.Key = "customer"
-		require.NotZero(r, keyhome.Home(guest.GetKey(), 16))
-		r.expect("", "q", guest)
+	withDistance(t, 1, func(r dependencyRig, p *distantPeers) {
+		stray := spec("")
+		stray.Key = "customer"
+		require.NotZero(r, keyhome.Home(stray.GetKey(), 16))
+		r.expect("", "q", stray)
 		r.setPartitionCount("q", 16)
 		p.delayAll(deliveryTime * 2 / 3)
 		require.NoError(r, r.putSchedule("q", "s", 0))
@@ -141,7 +141,7 @@ func TestOutbox_learnsFromASlowPartitionThatATaskBelongsElsewhere(t *testing.T) 
 }
 
 func TestSchedules_waitOnlyForTheirOwnTasks(t *testing.T) {
-	withDistance(t, 2, func(r linkRig, p *distantPeers) {
+	withDistance(t, 2, func(r dependencyRig, p *distantPeers) {
 		require.NoError(r, r.putSchedule("q", "s", 0))
 		other, down := r.afterPeriods(0).GetSpec(), 1-keyhome.Home("customer", 2)
 		for keyhome.Home(other.Task.Key, 2) != down {

@@ -17,8 +17,8 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// linkGrace is how long the calls that make links go on after the caller of their add has left.
-const linkGrace = 2 * time.Second
+// registerGrace is how long the calls that register a task go on after the caller of their add has left.
+const registerGrace = 2 * time.Second
 
 // waits reports whether a task is a dependent.
 func waits(t *v1.TaskSpec) bool { return len(t.GetAfter()) > 0 || t.GetBatchSize() != 0 }
@@ -41,34 +41,34 @@ func readNeeds(a *partition.Add, req *v1.AddTasksRequest) (err error) {
 		if t.GetBatch() != nil {
 			n.Batch = new(ref(t.GetBatch()))
 		}
-		a.Items[i].Linking = &partition.Linking{Needs: n}
+		a.Items[i].Dependencies = &partition.Dependencies{Needs: n}
 	}
 	return err
 }
 
-// addLinked decides the remaining items of an add, some of which need links.
-func (e *Engine) addLinked(ctx context.Context, o *runner, a *partition.Add) error {
-	var made []*partition.Linking
-	defer func() { o.endLinking(ctx, made) }()
+// addDependents decides the remaining items of an add, some of which need a registration.
+func (e *Engine) addDependents(ctx context.Context, o *runner, a *partition.Add) error {
+	var made []*partition.Dependencies
+	defer func() { o.endRegistration(ctx, made) }()
 	for slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return it.Result == partition.NeedsLookup }) {
 		first := len(made)
 		for i := range a.Items {
 			it := &a.Items[i]
-			if l := it.Linking; l != nil && l.Wanted && l.Links == nil {
+			if l := it.Dependencies; l != nil && l.Wanted && l.Registration == nil {
 				self := depend.Ref{Address: rows.Address{Queue: o.id.Queue, Partition: o.id.Number, ID: it.ID}, Key: it.Ties.GetKey()}
-				l.Links = &depend.Links{Needs: l.Needs, Self: self, Token: rand.Uint64(), Now: it.AddedAt}
-				o.links.adding.Store(l.Links.Token, nil)
+				l.Registration = &depend.Registration{Needs: l.Needs, Self: self, Token: rand.Uint64(), Now: it.AddedAt}
+				o.dependencies.adding.Store(l.Registration.Token, nil)
 				made = append(made, l)
 			}
 		}
-		if err := e.makeLinks(ctx, o.id.Namespace, made[first:]); err != nil {
+		if err := e.register(ctx, o.id.Namespace, made[first:]); err != nil {
 			// Other items may be stored, and a member may have its place in a batch. Only repeating the add settles that.
 			return reason.Uncertain(err)
 		}
 		if err := e.lookUpIDs(ctx, o, a); err != nil {
 			return err
 		}
-		// This waits even if the caller has left. A task that was stored after endLinking could have missed its notes.
+		// This waits even if the caller has left. A task that was stored after endRegistration could have missed its notes.
 		if err := o.request(a); err != nil {
 			return err
 		}
@@ -76,22 +76,22 @@ func (e *Engine) addLinked(ctx context.Context, o *runner, a *partition.Add) err
 	return nil
 }
 
-// makeLinks registers new tasks with those that they name.
-func (e *Engine) makeLinks(ctx context.Context, namespace string, all []*partition.Linking) error {
+// register registers new tasks with those that they name.
+func (e *Engine) register(ctx context.Context, namespace string, all []*partition.Dependencies) error {
 	// Only a link whose reply has arrived can be taken back.
 	calls, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	defer context.AfterFunc(ctx, func() { pace.Sleep(calls, linkGrace); stop() })()
-	for _, step := range []func(*depend.Links) []depend.Note{(*depend.Links).Watches, (*depend.Links).Joins} {
+	defer context.AfterFunc(ctx, func() { pace.Sleep(calls, registerGrace); stop() })()
+	for _, step := range []func(*depend.Registration) []depend.Note{(*depend.Registration).Watches, (*depend.Registration).Joins} {
 		var notes []depend.Note
-		var senders []*depend.Links
+		var senders []*depend.Registration
 		for _, l := range all {
-			for _, n := range step(l.Links) {
-				notes, senders = append(notes, n), append(senders, l.Links)
+			for _, n := range step(l.Registration) {
+				notes, senders = append(notes, n), append(senders, l.Registration)
 			}
 		}
 		// The replies that come with an error tell what has to be undone.
-		replies, err := e.Link(calls, namespace, notes)
+		replies, err := e.ApplyNotes(calls, namespace, notes)
 		for i, r := range replies {
 			senders[i].Learn(notes[i].Verb, r)
 		}
@@ -102,12 +102,12 @@ func (e *Engine) makeLinks(ctx context.Context, namespace string, all []*partiti
 	return nil
 }
 
-// endLinking lets notes reach the tasks that were added, and takes back the links of the others.
-func (o *runner) endLinking(ctx context.Context, made []*partition.Linking) {
+// endRegistration lets notes reach the tasks that were added, and takes back the registration of the others.
+func (o *runner) endRegistration(ctx context.Context, made []*partition.Dependencies) {
 	undo := &partition.PostNotes{}
 	for _, l := range made {
-		if o.links.adding.Delete(l.Links.Token); !l.Stored {
-			undo.Notes = append(undo.Notes, l.Links.Undo()...)
+		if o.dependencies.adding.Delete(l.Registration.Token); !l.Stored {
+			undo.Notes = append(undo.Notes, l.Registration.Undo()...)
 		}
 	}
 	// If this fails, a watch lasts until its task ends, and a place in a batch stays reserved for the same id.

@@ -7,8 +7,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// How scheduled tasks become ready: the schedule knows only their times, so when one comes due, its body is read from
-// the store. The row in the schedule stays until the task is leased.
+// How scheduled tasks become ready: the timer index knows only their times, so when one comes due, its body is read from
+// the store. The row in the timer index stays until the task is leased.
 
 // FetchBodies asks for the bodies of tasks that came due. Of the requests in Work.Reads, it alone is exported, so that
 // tests of the runner can let this read fail.
@@ -50,7 +50,7 @@ func (c *Partition) promote() {
 	}
 }
 
-// popDue takes the scheduled task that has been due for longest out of the schedule. It returns nil if there is none.
+// popDue takes the scheduled task that has been due for longest out of the timer index. It returns nil if there is none.
 func (c *Partition) popDue() *upcomingTask {
 	// The two indexes run on different clocks. Only on the wall clock can their times be compared.
 	first, second := &c.pauses, &c.delays
@@ -60,10 +60,10 @@ func (c *Partition) popDue() *upcomingTask {
 		first, second = second, first
 	}
 	// The first one may be due and still have to wait until it is durable. It must not hold up the other index.
-	if u := first.popDue(c.scheduleNow(first)); u != nil {
+	if u := first.popDue(c.timerNow(first)); u != nil {
 		return u
 	}
-	return second.popDue(c.scheduleNow(second))
+	return second.popDue(c.timerNow(second))
 }
 
 // roomForDue reports whether more due tasks may be read into memory. They have room of their own, half as much as fresh
@@ -134,15 +134,15 @@ func (c *Partition) gotBodies(r fetchedBodies) {
 	}
 }
 
-func (c *Partition) gotSchedule(r scheduleRows) {
+func (c *Partition) gotTimers(r timerRows) {
 	if !c.ended() {
 		return
 	}
 	// After the horizon went back, a read returns rows again that have been taken from the index in the meantime:
 	// removed ones, whose deletion it may not have seen, and due ones, whose rows stay until they are leased.
-	index := c.scheduleOf(r.after)
+	index := c.timersOf(r.after)
 	readFrom := index.readFrom
-	index.got(r, c.batches, func(k scheduleKey) bool {
+	index.got(r, c.batches, func(k timerKey) bool {
 		// A read that began when the deletion was durable does not return the row, unless it was written again since.
 		if number, gone := c.removedScheduled[k]; gone && number > readFrom {
 			return true
@@ -162,16 +162,16 @@ func (c *Partition) gotSchedule(r scheduleRows) {
 	}
 }
 
-// scheduleOf returns the index that has a time of the schedule; see rows.OwnTime.
-func (c *Partition) scheduleOf(at int64) *scheduleIndex {
+// timersOf returns the index for the clock that a time is on; see rows.OwnTime.
+func (c *Partition) timersOf(at int64) *timerIndex {
 	if at < 0 {
 		return &c.pauses
 	}
 	return &c.delays
 }
 
-// scheduleNow returns the present as a time in the schedule, on the clock of an index.
-func (c *Partition) scheduleNow(s *scheduleIndex) int64 {
+// timerNow returns the present on the clock of an index.
+func (c *Partition) timerNow(s *timerIndex) int64 {
 	if s == &c.pauses {
 		return c.time() + rows.OwnTime
 	}

@@ -27,18 +27,18 @@ func (q *Queues) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1
 		return nil, err
 	}
 	note := depend.Note{Verb: depend.Close, To: rows.Address{Queue: req.GetQueue(), ID: id}, ToKey: req.GetKey(), Size: req.GetSize()}
-	replies, err := q.Link(ctx, req.GetNamespace(), []depend.Note{note})
+	replies, err := q.ApplyNotes(ctx, req.GetNamespace(), []depend.Note{note})
 	if err != nil {
 		return nil, err
 	}
 	if replies[0].Verdict != depend.Accepted {
-		return nil, LinkError(&replies[0])
+		return nil, DependencyError(&replies[0])
 	}
 	return &v1.CloseBatchResponse{}, nil
 }
 
-// LinkError explains a reply that is a refusal.
-func LinkError(r *depend.Reply) error {
+// DependencyError explains a reply that is a refusal.
+func DependencyError(r *depend.Reply) error {
 	refuse := func(code codes.Code, why, format string, args ...any) error {
 		return reason.New(code, why, map[string]string{"queue": r.Task.Queue, "task": r.Task.ID.String()}, format, args...)
 	}
@@ -70,8 +70,8 @@ func LinkError(r *depend.Reply) error {
 	}
 }
 
-// Link finds the tasks that notes are for, and applies the notes. There is a reply for each, even with an error.
-func (q *Queues) Link(ctx context.Context, namespace string, notes []depend.Note) ([]depend.Reply, error) {
+// ApplyNotes finds the tasks that notes are for, and applies the notes. There is a reply for each, even with an error.
+func (q *Queues) ApplyNotes(ctx context.Context, namespace string, notes []depend.Note) ([]depend.Reply, error) {
 	replies := make([]depend.Reply, len(notes))
 	for i := range notes {
 		replies[i].Task = notes[i].To

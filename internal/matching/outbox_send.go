@@ -23,13 +23,13 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// The source's side of package delivery; inbox.go has the destination's.
+// The source's side of package delivery; outbox_receive.go has the destination's.
 
 // deliveryTime bounds a call to a destination, and with it how long one that hangs can occupy a page. See also patient.
 const deliveryTime = 5 * time.Second
 
-// courier empties one lane of an outbox.
-type courier struct {
+// outboxRelay empties one lane of an outbox.
+type outboxRelay struct {
 	*runner
 	lane   rows.OutboxLane
 	sender *delivery.Sender // nil until the stored ticket has been read
@@ -39,7 +39,7 @@ type courier struct {
 // patient returns the context for work on messages, and allows more time the longer the last such work took. A retry
 // starts over, and only an answer can say that a task belongs elsewhere. So with a fixed limit, a slow destination would
 // block its lane for good.
-func (c *courier) patient(ctx context.Context) (_ context.Context, done func()) {
+func (c *outboxRelay) patient(ctx context.Context) (_ context.Context, done func()) {
 	start, limit := time.Now(), deliveryTime+c.extra
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	return ctx, func() {
@@ -48,7 +48,7 @@ func (c *courier) patient(ctx context.Context) (_ context.Context, done func()) 
 	}
 }
 
-func (c *courier) round(ctx context.Context, from *uint64) (idle bool, err error) {
+func (c *outboxRelay) round(ctx context.Context, from *uint64) (idle bool, err error) {
 	if err := c.resume(ctx); err != nil {
 		return false, err
 	}
@@ -83,7 +83,7 @@ func (c *courier) round(ctx context.Context, from *uint64) (idle bool, err error
 }
 
 // resume finishes a delivery whose outcome is unknown. Until then, no message may leave the lane in any other way.
-func (c *courier) resume(ctx context.Context) error {
+func (c *outboxRelay) resume(ctx context.Context) error {
 	if c.sender == nil {
 		lanes, err := viewOwned(ctx, c.engine, c.runner, func(v *storage.View) ([]rows.StoredLane, error) { return rows.Lanes(v, c.uid) })
 		if err != nil {
@@ -103,7 +103,7 @@ func (c *courier) resume(ctx context.Context) error {
 	return c.deliver(ctx, &v1.DeliverMessagesRequest{}, nil)
 }
 
-func (c *courier) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
+func (c *outboxRelay) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
 	var done func()
 	if len(req.GetMessages()) > 0 {
 		ctx, done = c.patient(ctx)
@@ -121,7 +121,7 @@ func (c *courier) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1
 }
 
 // send delivers the first messages of the lane with a new ticket.
-func (c *courier) send(ctx context.Context, page []rows.Message) error {
+func (c *outboxRelay) send(ctx context.Context, page []rows.Message) error {
 	if i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Kind == rows.MessageCancel }); i == 0 {
 		return c.cancel(ctx, page)
 	} else if i > 0 {
@@ -147,7 +147,7 @@ func (c *courier) send(ctx context.Context, page []rows.Message) error {
 }
 
 // deliver presents the stored ticket, and acts on the answer.
-func (c *courier) deliver(ctx context.Context, req *v1.DeliverMessagesRequest, page []rows.Message) error {
+func (c *outboxRelay) deliver(ctx context.Context, req *v1.DeliverMessagesRequest, page []rows.Message) error {
 	req.Ticket = uint64(c.sender.Ticket)
 	resp, err := c.call(ctx, req)
 	if err != nil {
@@ -174,7 +174,7 @@ func (c *courier) deliver(ctx context.Context, req *v1.DeliverMessagesRequest, p
 }
 
 // refused decides what becomes of a task that was not added. It returns an error if the task has to wait.
-func (c *courier) refused(u *partition.UpdateLane, m rows.Message, r *v1.DeliverMessagesResponse_Refusal) error {
+func (c *outboxRelay) refused(u *partition.UpdateLane, m rows.Message, r *v1.DeliverMessagesResponse_Refusal) error {
 	switch {
 	case r.Partition != nil:
 		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(r.GetPartition()), Message: m})
@@ -195,18 +195,18 @@ func (c *courier) refused(u *partition.UpdateLane, m rows.Message, r *v1.Deliver
 	return nil
 }
 
-func (c *courier) laneTo(number int32) rows.OutboxLane {
+func (c *outboxRelay) laneTo(number int32) rows.OutboxLane {
 	l := c.lane
 	l.Partition = number
 	return l
 }
 
-func (c *courier) update(u *partition.UpdateLane) error {
+func (c *outboxRelay) update(u *partition.UpdateLane) error {
 	u.Lane = c.lane
 	return c.request(u)
 }
 
-func (c *courier) discard(u *partition.UpdateLane, m rows.Message, why string) {
+func (c *outboxRelay) discard(u *partition.UpdateLane, m rows.Message, why string) {
 	u.Done = append(u.Done, m.Number)
 	c.engine.metrics.messages.WithLabelValues("dropped").Inc()
 	if m.Kind == rows.MessageAdd {
@@ -215,7 +215,7 @@ func (c *courier) discard(u *partition.UpdateLane, m rows.Message, why string) {
 }
 
 // sort puts tasks into the lanes of their homes.
-func (c *courier) sort(ctx context.Context, page []rows.Message) error {
+func (c *outboxRelay) sort(ctx context.Context, page []rows.Message) error {
 	q, err := c.engine.GetRow(ctx, c.id.Namespace, c.lane.Queue)
 	switch {
 	case reason.Of(err) == reason.QueueNotFound && c.lane.Queue != c.id.Queue:
@@ -242,7 +242,7 @@ func (c *courier) sort(ctx context.Context, page []rows.Message) error {
 }
 
 // turnBack handles messages whose destination does not exist.
-func (c *courier) turnBack(_ context.Context, page []rows.Message) error {
+func (c *outboxRelay) turnBack(_ context.Context, page []rows.Message) error {
 	u := &partition.UpdateLane{}
 	for _, m := range page {
 		var to rows.OutboxLane
@@ -262,7 +262,7 @@ func (c *courier) turnBack(_ context.Context, page []rows.Message) error {
 }
 
 // cancel carries out the cancellations at the start of a page. Repeating one does no harm, so they need no ticket.
-func (c *courier) cancel(ctx context.Context, page []rows.Message) (err error) {
+func (c *outboxRelay) cancel(ctx context.Context, page []rows.Message) (err error) {
 	ctx, stop := c.patient(ctx)
 	defer stop()
 	u := &partition.UpdateLane{}
@@ -281,7 +281,7 @@ func (c *courier) cancel(ctx context.Context, page []rows.Message) (err error) {
 	return c.update(u)
 }
 
-func (c *courier) cancelTask(ctx context.Context, m *rows.Message) error {
+func (c *outboxRelay) cancelTask(ctx context.Context, m *rows.Message) error {
 	spec, err := specOfMessage(m)
 	if err != nil {
 		return err

@@ -14,16 +14,16 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// The reads and calls for package depend. links_add.go has those of an add.
+// The reads and calls for package depend. dependencies_add.go has those of an add.
 
-// linker is a runner's part in dependencies.
-type linker struct {
+// dependencyState is a runner's part in dependencies.
+type dependencyState struct {
 	planning chan struct{} // full while a plan is under way
 	adding   sync.Map      // the tokens of the adds that are under way
 }
 
 // early reports whether a note may be for a task that is still being added.
-func (l *linker) early(n depend.Note) bool {
+func (l *dependencyState) early(n depend.Note) bool {
 	_, ok := l.adding.Load(n.Token)
 	return ok && n.Verb == depend.Report
 }
@@ -31,12 +31,12 @@ func (l *linker) early(n depend.Note) bool {
 // plan makes a plan from the partition's rows, and has it carried out. fn may run several times.
 func (o *runner) plan(ctx context.Context, fn func(depend.Site) (depend.Plan, error)) error {
 	select {
-	case o.links.planning <- struct{}{}:
-		defer func() { <-o.links.planning }()
+	case o.dependencies.planning <- struct{}{}:
+		defer func() { <-o.dependencies.planning }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	room, look := &partition.DescribeLinks{}, &partition.BeginLookup{}
+	room, look := &partition.DescribeWatches{}, &partition.BeginLookup{}
 	if err := o.request(room); err != nil {
 		return err
 	}
@@ -55,10 +55,10 @@ func (o *runner) plan(ctx context.Context, fn func(depend.Site) (depend.Plan, er
 		o.internal(partition.EndLookup{})
 		return o.engine.StoreError(err)
 	}
-	return o.request(&partition.Link{Look: look.Number, Plan: plan})
+	return o.request(&partition.ApplyPlan{Look: look.Number, Plan: plan})
 }
 
-// followUp is a round of the errand that acts on outcomes.
+// followUp is a round of the job that acts on outcomes.
 func (o *runner) followUp(ctx context.Context, from *uint64) (idle bool, err error) {
 	var next uint64
 	err = o.plan(ctx, func(s depend.Site) (plan depend.Plan, err error) {
@@ -82,7 +82,7 @@ func (o *runner) receiveNotes(ctx context.Context, all []incoming) error {
 		if err := rows.Decode(m.Body, &n); err != nil {
 			return err
 		}
-		if early[n.Token] = early[n.Token] || o.links.early(n); !early[n.Token] {
+		if early[n.Token] = early[n.Token] || o.dependencies.early(n); !early[n.Token] {
 			notes, receipts = append(notes, n), append(receipts, m.Receipt)
 		}
 	}
@@ -153,7 +153,7 @@ func (e *Engine) findIDs(ctx context.Context, at routing.Partition, ids []routin
 
 // answerNotes applies the notes that have no reply yet.
 func (o *runner) answerNotes(ctx context.Context, notes []depend.Note, replies []*depend.Reply) error {
-	if slices.ContainsFunc(notes, o.links.early) {
+	if slices.ContainsFunc(notes, o.dependencies.early) {
 		return errReceiving
 	}
 	for slices.Contains(replies, nil) {

@@ -15,7 +15,7 @@ import (
 )
 
 // Refusing adds at max_length. A partition counts its own tasks exactly, and reads the counts of the others from the
-// store, which loads none of them. trim.go has the limits that remove tasks.
+// store, which loads none of them. bounds_trim.go has the limits that remove tasks.
 
 const (
 	// censusLife is how long adds go by one reading of the counts.

@@ -150,13 +150,13 @@ func (o *Outcome) Key(uid uint64) (keyspace.Space, []byte) {
 // SeqEnd is the end of a scan over all sequence numbers.
 const SeqEnd = seqLimit
 
-// Links is what an owner has to know of these rows.
-type Links struct {
+// Dependencies is what an owner has to know of these rows.
+type Dependencies struct {
 	Watches  map[uint64]int // how many each task has, by its sequence number
 	Outcomes bool
 }
 
-func readLinks(v View, uid uint64) (l Links, err error) {
+func readDependencies(v View, uid uint64) (l Dependencies, err error) {
 	err = Each(v, uid, &Watch{}, &Watch{Seq: SeqEnd}, func(w *Watch) bool {
 		if l.Watches == nil {
 			l.Watches = map[uint64]int{}

@@ -78,8 +78,8 @@ func backlogPosition(key []byte) (p Position, ok bool) {
 	return Position{Priority: key[8], Pass: binary.BigEndian.Uint64(key[9:]), Seq: binary.BigEndian.Uint64(key[17:])}, true
 }
 
-// AppendScheduleKey appends the key of a task in the schedule. at is a time on one of two clocks; see OwnTime.
-func AppendScheduleKey(b []byte, uid uint64, at int64, seq uint64) []byte {
+// AppendTimerKey appends the key of a task in the timer index. at is a time on one of two clocks; see OwnTime.
+func AppendTimerKey(b []byte, uid uint64, at int64, seq uint64) []byte {
 	b = binary.BigEndian.AppendUint64(b, uid)
 	// Negative times sort last when unsigned, so each of the two clocks has a contiguous range of keys.
 	b = binary.BigEndian.AppendUint64(b, uint64(at))
@@ -99,7 +99,7 @@ func appendPassKey(b []byte, uid uint64, priority uint8, key string) []byte {
 	return append(b, key...)
 }
 
-// LastSeq returns the sequence number at the end of a key of the backlog, the schedule, or any space that is ordered
+// LastSeq returns the sequence number at the end of a key of the backlog, the timer index, or any space that is ordered
 // by sequence number.
 func LastSeq(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// The destination's side of package delivery; outbox.go has the source's.
+// The destination's side of package delivery; outbox_send.go has the source's.
 
 const (
 	// receiveTime bounds the work on the messages of one delivery.
@@ -33,16 +33,16 @@ const (
 // inbox has the tickets that a runner has issued.
 type inbox struct {
 	sync.Mutex
-	desk delivery.Desk
+	receiver delivery.Receiver
 }
 
-func (in *inbox) with(fn func(delivery.Desk)) {
+func (in *inbox) with(fn func(delivery.Receiver)) {
 	in.Lock()
 	defer in.Unlock()
-	if in.desk == nil {
-		in.desk = delivery.Desk{}
+	if in.receiver == nil {
+		in.receiver = delivery.Receiver{}
 	}
-	fn(in.desk)
+	fn(in.receiver)
 }
 
 // incoming is a message with the receipt that the partition has to store together with its effect.
@@ -67,7 +67,7 @@ func (e *Engine) DeliverMessages(ctx context.Context, req *v1.DeliverMessagesReq
 	err := e.retryUnloaded(ctx, id, false, func(o *runner) (err error) {
 		if req.GetTicket() == 0 {
 			resp.Ticket = max(rand.Uint64(), 1)
-			o.inbox.with(func(d delivery.Desk) { d.Issue(delivery.Ticket(resp.GetTicket())) })
+			o.inbox.with(func(d delivery.Receiver) { d.Issue(delivery.Ticket(resp.GetTicket())) })
 			return nil
 		}
 		if resp.Refusals, err = e.useTicket(ctx, o, req); err != nil {
@@ -99,7 +99,7 @@ func (e *Engine) DeliverMessages(ctx context.Context, req *v1.DeliverMessagesReq
 func (e *Engine) useTicket(ctx context.Context, o *runner, req *v1.DeliverMessagesRequest) ([]*refusal, error) {
 	ticket := delivery.Ticket(req.GetTicket())
 	var verdict delivery.Verdict
-	o.inbox.with(func(d delivery.Desk) { verdict = d.Present(ticket) })
+	o.inbox.with(func(d delivery.Receiver) { verdict = d.Present(ticket) })
 	switch verdict {
 	case delivery.Busy:
 		return nil, errReceiving
@@ -119,7 +119,7 @@ func (e *Engine) useTicket(ctx context.Context, o *runner, req *v1.DeliverMessag
 		if ctx.Err() != nil {
 			o.stop() // A request may still be waiting there. Only the next owner can tell what became of it.
 		}
-		o.inbox.with(func(d delivery.Desk) { d.Finish(ticket) })
+		o.inbox.with(func(d delivery.Receiver) { d.Finish(ticket) })
 		done <- err
 	})
 	select {
@@ -207,7 +207,7 @@ func (e *Engine) receiveTasks(ctx context.Context, o *runner, placement int64, a
 	return refusals, nil
 }
 
-// sweepReceipts is a round of the errand that deletes receipts. The destination finds out by itself which ones it
+// sweepReceipts is a round of the job that deletes receipts. The destination finds out by itself which ones it
 // may delete, since a source that is dropped could no longer tell it.
 func (o *runner) sweepReceipts(ctx context.Context, _ *uint64) (idle bool, err error) {
 	if !pace.Sleep(ctx, receiptPause) {

@@ -48,7 +48,7 @@ func (t *trimmer) rest(ctx context.Context) (idle bool, err error) {
 	return true, ctx.Err()
 }
 
-// byAge is a round of the errand that removes the tasks that have been dead for too long.
+// byAge is a round of the job that removes the tasks that have been dead for too long.
 func (t *trimmer) byAge(ctx context.Context, _ *uint64) (idle bool, err error) {
 	age := t.settings.Load().Bounds.DeadAge
 	if age == 0 {
@@ -62,7 +62,7 @@ func (t *trimmer) byAge(ctx context.Context, _ *uint64) (idle bool, err error) {
 	return t.rest(ctx)
 }
 
-// byCount is a round of the errand that removes the oldest tasks above a limit, in whichever partition they are.
+// byCount is a round of the job that removes the oldest tasks above a limit, in whichever partition they are.
 func (t *trimmer) byCount(ctx context.Context, _ *uint64) (idle bool, err error) {
 	bounds := t.settings.Load().Bounds
 	limit, page := bounds.DropAbove, int64(purgeChunk)
@@ -148,10 +148,10 @@ func (e *Engine) TrimPartition(ctx context.Context, req *v1.TrimPartitionRequest
 	})
 }
 
-// dropOverflow makes an add wait for the removal of what it has displaced, so that producers cannot outrun the errand.
+// dropOverflow makes an add wait for the removal of what it has displaced, so that producers cannot outrun the job.
 func (o *runner) dropOverflow(ctx context.Context) {
 	if limit := o.settings.Load().Bounds.DropAbove; limit > 0 {
-		// The add has succeeded either way, and the errand tries again.
+		// The add has succeeded either way, and the job tries again.
 		_ = (&trimmer{runner: o}).cut(ctx, bound.Cut{Keep: limit, Until: rows.Never})
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // These steps play the runner's part in dependencies:
 //
-//	link TASK [after=TASK,...] [members=N] [member-of=TASK]     adds a task
+//	depend TASK [after=TASK,...] [members=N] [member-of=TASK]   adds a task
 //	follow-up [rows=N]                                          one round, and the delivery of its notes
 //	damage waits                                                and has them repaired
 
@@ -25,7 +25,7 @@ func (s *script) plan(r *partitiontest.Runner, fn func(depend.Site) (depend.Plan
 		var err error
 		plan, err = fn(depend.Site{View: v, ID: r.ID, UID: r.UID, NextSeq: m.NextSeq})
 		require.NoError(s.t, err)
-		return &partition.Link{Look: look, Plan: plan}
+		return &partition.ApplyPlan{Look: look, Plan: plan}
 	}, nil)
 	s.Rest()
 	return plan
@@ -39,13 +39,13 @@ func (s *script) receive(r *partitiontest.Runner, notes []depend.Note) (answers 
 	return answers
 }
 
-func (s *script) link(r *partitiontest.Runner, name string, a arguments) {
+func (s *script) depend(r *partitiontest.Runner, name string, a arguments) {
 	ref := func(name string) depend.Ref {
 		return depend.Ref{Address: rows.Address{Queue: r.ID.Queue, ID: s.ids[name]}}
 	}
 	id := s.NewID()
 	s.ids[name], s.names[id.String()] = id, name
-	l := &depend.Links{Self: ref(name), Token: uint64(len(s.ids)), Now: r.Wall()}
+	l := &depend.Registration{Self: ref(name), Token: uint64(len(s.ids)), Now: r.Wall()}
 	l.Size = int64(a.number("members", 0))
 	for _, parent := range strings.Fields(strings.ReplaceAll(a.value["after"], ",", " ")) {
 		l.After = append(l.After, ref(parent))
@@ -63,9 +63,9 @@ func (s *script) link(r *partitiontest.Runner, name string, a arguments) {
 	if l.Waits() {
 		body.Ties = &rows.Ties{Flags: rows.TieWaits}
 	}
-	linking := &partition.Linking{Needs: l.Needs, Links: l}
-	r.Call(&partition.Add{Items: []partition.AddItem{{ID: id, AddedAt: r.Wall(), Body: body.Append(nil), Linking: linking}}}, func() {
-		if !linking.Stored {
+	deps := &partition.Dependencies{Needs: l.Needs, Registration: l}
+	r.Call(&partition.Add{Items: []partition.AddItem{{ID: id, AddedAt: r.Wall(), Body: body.Append(nil), Dependencies: deps}}}, func() {
+		if !deps.Stored {
 			s.say("refused")
 		}
 	})

@@ -20,7 +20,7 @@ type KeySetting struct {
 	Limit  *float64 // as it is, not multiplied by the weight; nil: KeyLimit applies
 }
 
-// rates are the limits of a partition. queue_limit.go has that of the whole queue.
+// rates are the limits of a partition. queue_rate.go has that of the whole queue.
 type rates struct {
 	Fairness
 	share   float64 // the partition's part of the limits of keys, above 0 and up to 1

@@ -11,33 +11,33 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// What a partition does without a caller: its errands, and being loaded for its alarm.
+// What a partition does without a caller: its jobs, and being loaded for its alarm.
 
 const (
-	// errandPause is the longest pause after a round of an errand has failed.
-	errandPause = 2 * time.Second
-	// stuckAfter is how long an errand fails before operators are told. A change of owner takes less.
+	// jobPause is the longest pause after a round of a background job has failed.
+	jobPause = 2 * time.Second
+	// stuckAfter is how long a background job fails before operators are told. A change of owner takes less.
 	stuckAfter = 30 * time.Second
-	// pagesAtOnce bounds how many errands of a node have a page of rows in memory.
+	// pagesAtOnce bounds how many jobs of a node have a page of rows in memory.
 	pagesAtOnce = 64
 	// pageRows and pageBytes bound such a page.
 	pageRows, pageBytes = 500, 1 << 20
 )
 
-// round does a part of an errand. It reads the rows from the sequence number *from on, which it may advance, and
+// round does a part of a background job. It reads the rows from the sequence number *from on, which it may advance, and
 // reports whether there were none.
 type round func(ctx context.Context, from *uint64) (idle bool, err error)
 
 // errLater ends a round that has to wait for something that is no fault.
 var errLater = errors.New("matching: not yet")
 
-func (o *runner) startErrand(errand partition.Errand) {
+func (o *runner) startJob(job partition.Job) {
 	var next round
-	switch errand.Kind {
+	switch job.Kind {
 	case partition.SendMessages:
-		next = (&courier{runner: o, lane: errand.Lane}).round
+		next = (&outboxRelay{runner: o, lane: job.Lane}).round
 	case partition.TrimWaiting, partition.TrimDead:
-		next = (&trimmer{runner: o, dead: errand.Kind == partition.TrimDead}).byCount
+		next = (&trimmer{runner: o, dead: job.Kind == partition.TrimDead}).byCount
 	case partition.ExpireDead:
 		next = (&trimmer{runner: o, dead: true}).byAge
 	case partition.SweepReceipts:
@@ -47,13 +47,13 @@ func (o *runner) startErrand(errand partition.Errand) {
 	case partition.FollowUp:
 		next = o.followUp
 	}
-	o.engine.background(func(context.Context) { o.runErrand(o.offers, errand, next) })
+	o.engine.background(func(context.Context) { o.runJob(o.offers, job, next) })
 }
 
-// runErrand runs rounds until there is nothing left to do, or the partition leaves memory.
-func (o *runner) runErrand(ctx context.Context, errand partition.Errand, next round) {
+// runJob runs rounds until there is nothing left to do, or the partition leaves memory.
+func (o *runner) runJob(ctx context.Context, job partition.Job, next round) {
 	e := o.engine
-	pause := pace.Jittered(firstRetry, errandPause)
+	pause := pace.Jittered(firstRetry, jobPause)
 	from, idle := uint64(partition.NoNews), false
 	succeeded, stuck := e.monotonic(), false
 	setStuck := func(now bool) {
@@ -66,7 +66,7 @@ func (o *runner) runErrand(ctx context.Context, errand partition.Errand, next ro
 	}
 	defer setStuck(false)
 	for {
-		in := &partition.CheckIn{Errand: errand, Idle: idle}
+		in := &partition.CheckIn{Job: job, Idle: idle}
 		if o.request(in) != nil || in.Ended {
 			return
 		}

@@ -6,21 +6,21 @@ import (
 	"sync"
 )
 
-// turnstile lets callers of one kind work at the same time, but never callers of different kinds. The kinds take turns. A
+// groupMutex lets callers of one kind work at the same time, but never callers of different kinds. The kinds take turns. A
 // plain lock would allow only one call per write of the store. The zero value is ready for use.
-type turnstile[K comparable] struct {
+type groupMutex[K comparable] struct {
 	mu     sync.Mutex
-	groups []*turnGroup[K] // The first one has its turn.
+	groups []*mutexGroup[K] // The first one has its turn.
 }
 
-type turnGroup[K comparable] struct {
+type mutexGroup[K comparable] struct {
 	kind    K
 	callers int
 	open    chan struct{}
 }
 
-// pass calls fn when it is the turn of its kind.
-func (t *turnstile[K]) pass(ctx context.Context, kind K, fn func() error) error {
+// do calls fn when it is the turn of its kind.
+func (t *groupMutex[K]) do(ctx context.Context, kind K, fn func() error) error {
 	g := t.join(kind)
 	defer t.leave(g)
 	select {
@@ -31,7 +31,7 @@ func (t *turnstile[K]) pass(ctx context.Context, kind K, fn func() error) error 
 	}
 }
 
-func (t *turnstile[K]) join(kind K) *turnGroup[K] {
+func (t *groupMutex[K]) join(kind K) *mutexGroup[K] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i, g := range t.groups {
@@ -41,14 +41,14 @@ func (t *turnstile[K]) join(kind K) *turnGroup[K] {
 			return g
 		}
 	}
-	g := &turnGroup[K]{kind, 1, make(chan struct{})}
+	g := &mutexGroup[K]{kind, 1, make(chan struct{})}
 	if t.groups = append(t.groups, g); len(t.groups) == 1 {
 		close(g.open)
 	}
 	return g
 }
 
-func (t *turnstile[K]) leave(g *turnGroup[K]) {
+func (t *groupMutex[K]) leave(g *mutexGroup[K]) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if g.callers--; g.callers > 0 {

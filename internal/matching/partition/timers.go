@@ -7,7 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// upcomingTask is a row of the schedule in memory, without the task's body.
+// upcomingTask is a row of the timer index in memory, without the task's body.
 type upcomingTask struct {
 	at    int64 // as in the row's key; see rows.OwnTime
 	seq   uint64
@@ -18,12 +18,12 @@ type upcomingTask struct {
 	rows.Scheduled
 }
 
-// scheduleIndex has the earliest rows of a part of the schedule. Those behind its horizon are only in the store.
+// timerIndex has the earliest timers of one of the two clocks. Those behind its horizon are only in the store.
 //
 // A read of the store sees only what was durable when it began. Rows behind the horizon whose batches were not are kept
 // in the overlay, and every read is completed from there. The window of fresh tasks works in the same way; see
 // window.go.
-type scheduleIndex struct {
+type timerIndex struct {
 	start int64 // the part begins here
 	heap  upcomingHeap
 	live  int // rows in the heap that are not gone
@@ -41,23 +41,23 @@ type scheduleIndex struct {
 	readAfter uint64
 }
 
-// init sets the horizon before the first row, so that everything has to be read, unless the schedule is known to be
+// init sets the horizon before the first row, so that everything has to be read, unless the timer index is known to be
 // empty.
-func (s *scheduleIndex) init(start int64, limit int, empty bool) {
+func (s *timerIndex) init(start int64, limit int, empty bool) {
 	s.start, s.horizonAt, s.limit, s.whole = start, start, limit, empty
 }
 
 // unread reports whether nothing has been read since the partition was loaded.
-func (s *scheduleIndex) unread() bool { return !s.whole && s.horizonAt == s.start }
+func (s *timerIndex) unread() bool { return !s.whole && s.horizonAt == s.start }
 
-// scheduleKey identifies a row of the schedule.
-type scheduleKey struct {
+// timerKey identifies a row of the timer index.
+type timerKey struct {
 	at  int64
 	seq uint64
 }
 
 // beyond reports whether a row is behind the horizon.
-func (s *scheduleIndex) beyond(at int64, seq uint64) bool {
+func (s *timerIndex) beyond(at int64, seq uint64) bool {
 	if s.whole {
 		return false
 	}
@@ -65,7 +65,7 @@ func (s *scheduleIndex) beyond(at int64, seq uint64) bool {
 }
 
 // add takes a row that the open batch writes.
-func (s *scheduleIndex) add(u *upcomingTask) {
+func (s *timerIndex) add(u *upcomingTask) {
 	if s.beyond(u.at, u.seq) {
 		s.overlay = append(s.overlay, u)
 		return
@@ -74,13 +74,13 @@ func (s *scheduleIndex) add(u *upcomingTask) {
 	s.shrink(u.batch)
 }
 
-func (s *scheduleIndex) push(u *upcomingTask) {
+func (s *timerIndex) push(u *upcomingTask) {
 	heap.Push(&s.heap, u)
 	s.live++
 }
 
 // shrink leaves the later half of the rows to the store if there are too many. batch is the newest one.
-func (s *scheduleIndex) shrink(batch uint64) {
+func (s *timerIndex) shrink(batch uint64) {
 	// A read under way continues from the present horizon, so that must not move. And the limit is exceeded by far
 	// before anything happens, so that the sorting below is rare.
 	if s.live <= 2*s.limit || s.reading {
@@ -109,7 +109,7 @@ func (s *scheduleIndex) shrink(batch uint64) {
 }
 
 // durable records that all batches up to number are durable. A read that begins from now on sees their rows.
-func (s *scheduleIndex) durable(number uint64) {
+func (s *timerIndex) durable(number uint64) {
 	s.durableTo = max(s.durableTo, number)
 	// A read that has already begun may not see them, and will need the overlay as it is.
 	if !s.reading {
@@ -118,14 +118,14 @@ func (s *scheduleIndex) durable(number uint64) {
 }
 
 // wantsRead reports whether the index should be filled from the store. idle says that every batch with rows is durable.
-func (s *scheduleIndex) wantsRead(idle bool) bool {
+func (s *timerIndex) wantsRead(idle bool) bool {
 	// readAfter may be a batch that was never written because it stayed empty. Without idle, the read could wait for it
 	// forever.
 	return !s.whole && !s.reading && s.live < s.limit/2 && (idle || s.readAfter <= s.durableTo)
 }
 
 // mayBeDue reports whether a row may be due, here or in the store.
-func (s *scheduleIndex) mayBeDue(now int64) bool {
+func (s *timerIndex) mayBeDue(now int64) bool {
 	if at, ok := s.first(); ok && at <= now {
 		return true
 	}
@@ -134,23 +134,23 @@ func (s *scheduleIndex) mayBeDue(now int64) bool {
 	return !s.whole && (s.reading || s.live == 0) && s.horizonAt <= now
 }
 
-// readSchedule asks for rows behind a key, in the part of the schedule that this key is in.
-type readSchedule struct {
+// readTimers asks for rows behind a key, in the part of the timer index that this key is in.
+type readTimers struct {
 	afterAt  int64
 	afterSeq uint64
 	limit    int
 }
 
-// scheduleRows answers readSchedule.
-type scheduleRows struct {
-	after int64 // readSchedule.afterAt
+// timerRows answers readTimers.
+type timerRows struct {
+	after int64 // readTimers.afterAt
 	rows  []*upcomingTask
 	whole bool // there are no more rows in this part
 }
 
 // got takes the result of a read. skip reports rows that must not come back from the store, and batch is the newest
 // one.
-func (s *scheduleIndex) got(r scheduleRows, batch uint64, skip func(scheduleKey) bool) {
+func (s *timerIndex) got(r timerRows, batch uint64, skip func(timerKey) bool) {
 	s.reading = false
 	seen := make(map[uint64]struct{}, len(r.rows))
 	// The horizon is how far the store was read. Rows that are skipped below move it as well. If they did not, and all
@@ -164,7 +164,7 @@ func (s *scheduleIndex) got(r scheduleRows, batch uint64, skip func(scheduleKey)
 	overlay := s.overlay
 	s.overlay = nil
 	for _, u := range r.rows {
-		if !skip(scheduleKey{u.at, u.seq}) {
+		if !skip(timerKey{u.at, u.seq}) {
 			s.push(u)
 			// A row that is skipped is not seen: its task may have a newer one in the overlay.
 			seen[u.seq] = struct{}{}
@@ -190,7 +190,7 @@ func (s *scheduleIndex) got(r scheduleRows, batch uint64, skip func(scheduleKey)
 }
 
 // first returns the earliest time in memory.
-func (s *scheduleIndex) first() (int64, bool) {
+func (s *timerIndex) first() (int64, bool) {
 	s.trim()
 	if len(s.heap) == 0 {
 		return 0, false
@@ -198,7 +198,7 @@ func (s *scheduleIndex) first() (int64, bool) {
 	return s.heap[0].at, true
 }
 
-func (s *scheduleIndex) trim() {
+func (s *timerIndex) trim() {
 	for len(s.heap) > 0 && s.heap[0].gone {
 		heap.Pop(&s.heap)
 	}
@@ -206,7 +206,7 @@ func (s *scheduleIndex) trim() {
 
 // popDue returns the earliest row if it is due. It must also be durable, because the task's body is read from the store
 // next.
-func (s *scheduleIndex) popDue(now int64) *upcomingTask {
+func (s *timerIndex) popDue(now int64) *upcomingTask {
 	s.trim()
 	if len(s.heap) == 0 || s.heap[0].at > now || s.heap[0].batch > s.durableTo {
 		return nil
@@ -216,7 +216,7 @@ func (s *scheduleIndex) popDue(now int64) *upcomingTask {
 }
 
 // remove takes the row of a task out of memory. It returns nil if it is not in the heap.
-func (s *scheduleIndex) remove(at int64, seq uint64) *upcomingTask {
+func (s *timerIndex) remove(at int64, seq uint64) *upcomingTask {
 	// Looking through all rows is good enough: they are bounded, and tasks that simply come due do not get here.
 	if !s.beyond(at, seq) {
 		for i, u := range s.heap {
@@ -239,7 +239,7 @@ func (s *scheduleIndex) remove(at int64, seq uint64) *upcomingTask {
 }
 
 // compareUpcoming is the order of the keys in the store. That compares times as unsigned numbers, but within one part
-// of the schedule all have the same sign.
+// of the timer index all have the same sign.
 func compareUpcoming(a, b *upcomingTask) int {
 	switch {
 	case a.at != b.at:
@@ -255,7 +255,7 @@ func compareUpcoming(a, b *upcomingTask) int {
 	return 0
 }
 
-// upcomingHeap has the rows of a part of the schedule, the earliest first.
+// upcomingHeap has the rows of a part of the timer index, the earliest first.
 type upcomingHeap = heapOf[*upcomingTask, byTime]
 
 type byTime struct{}

@@ -20,9 +20,9 @@ type Needs struct {
 	IgnoreFailures bool
 }
 
-// Links is one try to add a task with needs. The caller sends Watches and then Joins, and passes each reply to Learn. Then
+// Registration is one try to add a task with needs. The caller sends Watches and then Joins, and passes each reply to Learn. Then
 // the partition stores Rows with the task, or else it sends Undo.
-type Links struct {
+type Registration struct {
 	Needs
 	Self  Ref
 	Token uint64
@@ -44,7 +44,7 @@ type Links struct {
 func (n *Needs) Waits() bool { return len(n.After) > 0 || n.Size != 0 }
 
 // Watches returns the notes to the tasks in After.
-func (l *Links) Watches() (notes []Note) {
+func (l *Registration) Watches() (notes []Note) {
 	for _, p := range l.After {
 		notes = append(notes, Note{Verb: Watch, To: p.Address, ToKey: p.Key, From: l.Self.Address, Token: l.Token, IgnoreFailures: l.IgnoreFailures})
 	}
@@ -52,7 +52,7 @@ func (l *Links) Watches() (notes []Note) {
 }
 
 // Joins returns the note to the final task, if there is one. It needs the ranks of all parents.
-func (l *Links) Joins() []Note {
+func (l *Registration) Joins() []Note {
 	if l.Batch == nil || l.Refusal != nil {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (l *Links) Joins() []Note {
 }
 
 // Learn takes the reply to a note.
-func (l *Links) Learn(verb Verb, r Reply) {
+func (l *Registration) Learn(verb Verb, r Reply) {
 	switch {
 	case r.Verdict != Accepted:
 		l.Refusal = cmp.Or(l.Refusal, &r)
@@ -88,12 +88,12 @@ func (l *Links) Learn(verb Verb, r Reply) {
 }
 
 // Held reports whether the task has anything to wait for.
-func (l *Links) Held() bool { return len(l.edges) > 0 || l.Size != 0 }
+func (l *Registration) Held() bool { return len(l.edges) > 0 || l.Size != 0 }
 
 // rankRoom is how many batches within another one can wait for each other in a row.
 const rankRoom = 10_000
 
-func (l *Links) ownRank() int64 {
+func (l *Registration) ownRank() int64 {
 	switch {
 	case l.Size == 0:
 		return l.rank
@@ -105,7 +105,7 @@ func (l *Links) ownRank() int64 {
 }
 
 // Rows returns the rows to store with the task.
-func (l *Links) Rows(seq uint64) (out []rows.Row) {
+func (l *Registration) Rows(seq uint64) (out []rows.Row) {
 	if l.Waits() {
 		out = append(out, &rows.Wait{
 			Seq: seq, Token: l.Token, Rank: l.ownRank(), IgnoreFailures: l.IgnoreFailures,
@@ -122,7 +122,7 @@ func (l *Links) Rows(seq uint64) (out []rows.Row) {
 }
 
 // Undo returns the notes that take back what the try has done to other tasks.
-func (l *Links) Undo() (notes []Note) {
+func (l *Registration) Undo() (notes []Note) {
 	for _, p := range l.edges {
 		notes = append(notes, Note{Verb: Unwatch, To: p, Token: l.Token})
 	}

@@ -15,29 +15,30 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// Guests are the keys that a partition still holds although their home is now elsewhere; see package keyhome.
+// Strays are the keys that a partition still holds although their home is now elsewhere; see package keyhome.
+// FindKeysResponse lists them in its field guests.
 
 const (
-	// maxGuestList is the longest list of guests. While a partition has more, homes ask it about each add.
-	maxGuestList = 4096
-	// guestListPause is the time between two attempts to list guests for homes. Each may have to read all keys.
-	guestListPause = int64(10 * time.Second)
+	// maxStrayList is the longest list of strays. While a partition has more, homes ask it about each add.
+	maxStrayList = 4096
+	// strayListPause is the time between two attempts to list strays for homes. Each may have to read all keys.
+	strayListPause = int64(10 * time.Second)
 )
 
-type guests struct {
-	// door keeps a partition from saying that it does not hold a key between finding the key and storing its next task.
-	door turnstile[guestWork]
-	list atomic.Pointer[guestList] // the latest attempt
+type strays struct {
+	// lock keeps a partition from saying that it does not hold a key between finding the key and storing its next task.
+	lock groupMutex[strayWork]
+	list atomic.Pointer[strayList] // the latest attempt
 }
 
-type guestWork uint8
+type strayWork uint8
 
 const (
-	accepting guestWork = iota
+	accepting strayWork = iota
 	answering
 )
 
-type guestList struct {
+type strayList struct {
 	version  int64 // of the placement
 	at       int64 // monotonic clock
 	complete bool
@@ -47,9 +48,9 @@ type guestList struct {
 // FindKeys implements v1.MatchingServiceServer. The answer binds later owners too, like that of ConfirmPlacement.
 func (e *Engine) FindKeys(ctx context.Context, req *v1.FindKeysRequest) (*v1.FindKeysResponse, error) {
 	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
-	resp := &v1.FindKeysResponse{Listed: true} // A partition that nobody can write to has no guests.
+	resp := &v1.FindKeysResponse{Listed: true} // A partition that nobody can write to has no strays.
 	err := e.withWriter(ctx, id, func(o *runner) error {
-		return o.guests.door.pass(ctx, answering, func() error { return e.findKeys(ctx, o, req, resp) })
+		return o.strays.lock.do(ctx, answering, func() error { return e.findKeys(ctx, o, req, resp) })
 	})
 	if err == nil {
 		resp.HighestId, err = e.highestID(ctx, id)
@@ -65,13 +66,13 @@ func (e *Engine) findKeys(ctx context.Context, o *runner, req *v1.FindKeysReques
 		return err
 	}
 	p := o.homes.Load().keys
-	if p.Version != req.GetPlacement() { // Other keys are guests now.
+	if p.Version != req.GetPlacement() { // Other keys are strays now.
 		return queues.StaleCounts(o.partitionCounts(), o.id, "has replaced placement %d", req.GetPlacement())
 	}
 	held, err := viewOwned(ctx, e, o, func(v *storage.View) ([]string, error) { return heldKeys(v, o.uid, req.GetKeys()) })
-	list := &guestList{}
+	list := &strayList{}
 	if err == nil && req.GetList() {
-		list, err = e.listGuests(ctx, o, p, len(req.GetKeys()) == 0)
+		list, err = e.listStrays(ctx, o, p, len(req.GetKeys()) == 0)
 	}
 	if err != nil {
 		return e.StoreError(err)
@@ -80,29 +81,29 @@ func (e *Engine) findKeys(ctx context.Context, o *runner, req *v1.FindKeysReques
 	return nil
 }
 
-// listGuests returns the guests of a partition. Unless fresh is set, some may have left, or the list may be missing.
-func (e *Engine) listGuests(ctx context.Context, o *runner, p keyhome.Placement, fresh bool) (*guestList, error) {
-	now, last := e.monotonic(), o.guests.list.Load()
-	if !fresh && last != nil && last.version == p.Version && now-last.at < guestListPause {
+// listStrays returns the strays of a partition. Unless fresh is set, some may have left, or the list may be missing.
+func (e *Engine) listStrays(ctx context.Context, o *runner, p keyhome.Placement, fresh bool) (*strayList, error) {
+	now, last := e.monotonic(), o.strays.list.Load()
+	if !fresh && last != nil && last.version == p.Version && now-last.at < strayListPause {
 		return last, nil
 	}
 	// If this takes longer than its caller can wait, the next add must get by without it.
-	missing := &guestList{version: p.Version, at: now}
-	o.guests.list.Store(missing)
+	missing := &strayList{version: p.Version, at: now}
+	o.strays.list.Store(missing)
 	keys, err := viewOwned(ctx, e, o, func(v *storage.View) (map[string]bool, error) {
 		keys := map[string]bool{}
 		return keys, rows.Holdings(v, o.uid, func(key string) bool {
 			if p.Home(key) != o.id.Number {
 				keys[key] = true
 			}
-			return len(keys) <= maxGuestList
+			return len(keys) <= maxStrayList
 		})
 	})
-	if err != nil || len(keys) > maxGuestList {
+	if err != nil || len(keys) > maxStrayList {
 		return missing, err
 	}
-	list := &guestList{p.Version, now, true, slices.Collect(maps.Keys(keys))}
-	o.guests.list.Store(list)
+	list := &strayList{p.Version, now, true, slices.Collect(maps.Keys(keys))}
+	o.strays.list.Store(list)
 	return list, nil
 }
 

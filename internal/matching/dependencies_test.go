@@ -15,11 +15,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-// linkRig has the queues p and q. Parents are usually in p.
-type linkRig struct{ *mailRig }
+// dependencyRig has the queues p and q. Parents are usually in p.
+type dependencyRig struct{ *mailRig }
 
-func newLinkRig(t *testing.T) linkRig {
-	r := linkRig{newMailRig(t)}
+func newDependencyRig(t *testing.T) dependencyRig {
+	r := dependencyRig{newMailRig(t)}
 	r.set("p", &v1.QueueConfig{Partitions: 2})
 	r.set("q", &v1.QueueConfig{Partitions: 2, Ordered: true})
 	return r
@@ -46,7 +46,7 @@ func memberOf(final, s *v1.TaskSpec) *v1.TaskSpec {
 }
 
 // expect adds tasks, and checks the reason with which each is refused.
-func (r linkRig) expect(why, queue string, tasks ...*v1.TaskSpec) {
+func (r dependencyRig) expect(why, queue string, tasks ...*v1.TaskSpec) {
 	r.Helper()
 	for _, result := range r.add(queue, tasks...) {
 		require.Equal(r, why, result.GetError().GetReason(), result.GetError().GetMessage())
@@ -54,30 +54,30 @@ func (r linkRig) expect(why, queue string, tasks ...*v1.TaskSpec) {
 }
 
 // run completes the next task of a queue, which must be s.
-func (r linkRig) run(queue string, s *v1.TaskSpec) {
+func (r dependencyRig) run(queue string, s *v1.TaskSpec) {
 	r.Helper()
 	l := r.next(queue)
 	require.Equal(r, s.GetId(), l.GetId())
 	r.complete(queue, l)
 }
 
-func (r linkRig) cancel(queue string, s *v1.TaskSpec) {
+func (r dependencyRig) cancel(queue string, s *v1.TaskSpec) {
 	_, err := r.CancelTask(r.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: queue, Id: s.GetId()})
 	require.NoError(r, err)
 }
 
-func (r linkRig) deleteQueue(queue string) {
+func (r dependencyRig) deleteQueue(queue string) {
 	_, err := r.DeleteQueue(r.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: queue, Force: true})
 	require.NoError(r, err)
 }
 
-func (r linkRig) awaitDead(s *v1.TaskSpec) string {
+func (r dependencyRig) awaitDead(s *v1.TaskSpec) string {
 	r.Helper()
 	await.True(r, "the task is dead", func() bool { return r.get("q", s.GetId()).GetState() == v1.TaskState_TASK_STATE_DEAD })
 	return r.get("q", s.GetId()).GetLastError()
 }
 
-func (r linkRig) awaitNoRows(spaces ...storage.Space) {
+func (r dependencyRig) awaitNoRows(spaces ...storage.Space) {
 	r.Helper()
 	for _, space := range spaces {
 		for i, queue := range []string{"p", "p", "q", "q"} {
@@ -92,12 +92,12 @@ func (r linkRig) awaitNoRows(spaces ...storage.Space) {
 	}
 }
 
-func (r linkRig) awaitNoLinks() {
+func (r dependencyRig) awaitNoDependencies() {
 	r.awaitNoRows(rows.SpaceWaits, rows.SpaceWatches, rows.SpaceOutcomes)
 }
 
 func TestAfter_namesOnlyTasksThatExistOrComeEarlier(t *testing.T) {
-	r := newLinkRig(t)
+	r := newDependencyRig(t)
 	a := spec("")
 	b := specAfter("", a)
 	c := specAfter("", a, b)
@@ -115,37 +115,37 @@ func TestAfter_namesOnlyTasksThatExistOrComeEarlier(t *testing.T) {
 	late := specAfter("q", a, c)
 	r.expect("", "p", late)
 	r.run("p", late)
-	r.awaitNoLinks()
+	r.awaitNoDependencies()
 	r.deleteQueue("q")
 	require.True(t, r.add("p", late)[0].GetAlreadyAdded(), "a repetition needs no parents")
 }
 
 func TestAfter_everyFailureOfAParentReachesItsDependents(t *testing.T) {
 	for name, test := range map[string]struct {
-		fail func(linkRig, *v1.TaskSpec)
+		fail func(dependencyRig, *v1.TaskSpec)
 		want string
 	}{
-		"dead":      {func(r linkRig, _ *v1.TaskSpec) { r.killNext("p") }, "is dead"},
-		"cancelled": {func(r linkRig, s *v1.TaskSpec) { r.cancel("p", s) }, "was cancelled"},
-		"deleted":   {func(r linkRig, _ *v1.TaskSpec) { r.deleteQueue("p") }, "was deleted"},
-		"dead letter": {func(r linkRig, _ *v1.TaskSpec) {
+		"dead":      {func(r dependencyRig, _ *v1.TaskSpec) { r.killNext("p") }, "is dead"},
+		"cancelled": {func(r dependencyRig, s *v1.TaskSpec) { r.cancel("p", s) }, "was cancelled"},
+		"deleted":   {func(r dependencyRig, _ *v1.TaskSpec) { r.deleteQueue("p") }, "was deleted"},
+		"dead letter": {func(r dependencyRig, _ *v1.TaskSpec) {
 			r.set("dlq", &v1.QueueConfig{})
 			r.set("p", &v1.QueueConfig{Partitions: 2, DeadLetterQueue: "dlq"})
 			r.killNext("p")
 			r.next("dlq")
 		}, "is dead"},
-		"purged": {func(r linkRig, _ *v1.TaskSpec) {
+		"purged": {func(r dependencyRig, _ *v1.TaskSpec) {
 			_, err := r.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "p"})
 			require.NoError(r, err)
 		}, "was cancelled"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newLinkRig(t)
+			r := newDependencyRig(t)
 			final := finalSpec(1)
 			parent := memberOf(final, spec(""))
 			r.expect("", "q", final)
 			r.expect("", "p", parent)
-			check := func(then func(linkRig, *v1.TaskSpec), want string) {
+			check := func(then func(dependencyRig, *v1.TaskSpec), want string) {
 				child, tolerant := specAfter("p", parent), specAfter("p", parent)
 				grandchild := specAfter("", child)
 				tolerant.IgnoreFailedDependencies = true
@@ -158,14 +158,14 @@ func TestAfter_everyFailureOfAParentReachesItsDependents(t *testing.T) {
 			check(test.fail, test.want)
 			r.awaitDead(final)
 			if name != "deleted" {
-				check(func(linkRig, *v1.TaskSpec) {}, parent.GetId()) // It has failed already.
+				check(func(dependencyRig, *v1.TaskSpec) {}, parent.GetId()) // It has failed already.
 			}
 		})
 	}
 }
 
 func TestAfter_aParentThatExpiresNeedsNoPollToTell(t *testing.T) {
-	r := newLinkRig(t)
+	r := newDependencyRig(t)
 	parent := finalSpec(-1)
 	parent.TimeToLive = durationpb.New(50 * time.Millisecond)
 	child := specAfter("", parent)
@@ -174,7 +174,7 @@ func TestAfter_aParentThatExpiresNeedsNoPollToTell(t *testing.T) {
 }
 
 func TestAfter_aParentMayEndBeforeItsDependentIsStored(t *testing.T) {
-	r := newLinkRig(t)
+	r := newDependencyRig(t)
 	parent := spec("")
 	r.expect("", "p", parent)
 	deliveries := make(chan struct{}, 2)
@@ -194,7 +194,7 @@ func TestAfter_aParentMayEndBeforeItsDependentIsStored(t *testing.T) {
 }
 
 func TestAfter_aCompletionOutlivesTheDeletionOfItsQueue(t *testing.T) {
-	r := newLinkRig(t)
+	r := newDependencyRig(t)
 	parent := spec("")
 	child := specAfter("p", parent)
 	r.expect("", "p", parent)
@@ -206,7 +206,7 @@ func TestAfter_aCompletionOutlivesTheDeletionOfItsQueue(t *testing.T) {
 }
 
 func TestAfter_dependentsThatGoOrNeverCameLeaveNoRows(t *testing.T) {
-	r := newLinkRig(t)
+	r := newDependencyRig(t)
 	parent, final := spec(""), finalSpec(-1)
 	first, merged := specAfter("p", parent), specAfter("p", parent)
 	first.Unique, merged.Unique = &v1.Unique{Value: "v"}, &v1.Unique{Value: "v", Mode: v1.Unique_MODE_REPLACE}
@@ -219,14 +219,14 @@ func TestAfter_dependentsThatGoOrNeverCameLeaveNoRows(t *testing.T) {
 	for _, s := range []*v1.TaskSpec{both, first, final} {
 		r.cancel("q", s)
 	}
-	r.awaitNoLinks()
+	r.awaitNoDependencies()
 	r.expect("", "q", specAfter("p", parent))
 	r.deleteQueue("q")
-	r.awaitNoLinks()
+	r.awaitNoDependencies()
 }
 
 func TestAfter_isLimitedPerPartition(t *testing.T) {
-	r := linkRig{&mailRig{fixture: newFixture(t, newStore(t, ""), func(o *Options) { o.Limits.Watches = 1 })}}
+	r := dependencyRig{&mailRig{fixture: newFixture(t, newStore(t, ""), func(o *Options) { o.Limits.Watches = 1 })}}
 	final := finalSpec(1)
 	r.expect("", "q", final, specAfter("", final))
 	r.expect(reason.TooManyDependents, "q", specAfter("", final), memberOf(final, spec("")))
@@ -235,7 +235,7 @@ func TestAfter_isLimitedPerPartition(t *testing.T) {
 }
 
 func TestBatch_countsEachMemberOnce(t *testing.T) {
-	r := newLinkRig(t)
+	r := newDependencyRig(t)
 	closeAt := func(s *v1.TaskSpec, size int64) string {
 		_, err := r.CloseBatch(r.ctx, &v1.CloseBatchRequest{Namespace: "default", Queue: "q", Id: s.GetId(), Size: size})
 		return reason.Of(err)
@@ -261,11 +261,11 @@ func TestBatch_countsEachMemberOnce(t *testing.T) {
 	r.expect("", "q", empty)
 	require.Empty(t, closeAt(empty, 0))
 	r.run("q", empty)
-	r.awaitNoLinks()
+	r.awaitNoDependencies()
 }
 
 func TestBatch_sizeCanBeLoweredToItsMembers(t *testing.T) {
-	r := newLinkRig(t)
+	r := newDependencyRig(t)
 	final := finalSpec(5000)
 	member := memberOf(final, spec(""))
 	r.expect("", "q", final)
@@ -282,7 +282,7 @@ func TestBatch_sizeCanBeLoweredToItsMembers(t *testing.T) {
 }
 
 func TestBatch_refusesMembersThatCouldNeverRun(t *testing.T) {
-	r := newLinkRig(t)
+	r := newDependencyRig(t)
 	first, second := finalSpec(-1), finalSpec(-1)
 	inner, follower := memberOf(second, finalSpec(-1)), specAfter("", first)
 	inGroup := memberOf(first, spec(""))

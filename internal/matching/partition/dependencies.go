@@ -23,19 +23,19 @@ func (w *watches) add(seq uint64, n int) {
 	}
 }
 
-func (c *Partition) loadLinks(l rows.Links) {
+func (c *Partition) loadDependencies(l rows.Dependencies) {
 	c.watches.bySeq = l.Watches
 	for _, n := range l.Watches {
 		c.watches.total += n
 	}
 	if l.Outcomes {
-		c.needErrand(Errand{Kind: FollowUp}, 0)
+		c.needJob(Job{Kind: FollowUp}, 0)
 	}
 }
 
-// linksDueAt returns when a parent may fail by itself, through its time to live or its last lease. Its dependents must
+// dependenciesDueAt returns when a parent may fail by itself, through its time to live or its last lease. Its dependents must
 // learn of that even if nobody calls this partition.
-func (c *Partition) linksDueAt() int64 {
+func (c *Partition) dependenciesDueAt() int64 {
 	switch {
 	case c.watches.total == 0:
 		return rows.Never
@@ -45,38 +45,38 @@ func (c *Partition) linksDueAt() int64 {
 	return c.expiry.at
 }
 
-// Linking belongs to an item that names other tasks, or begins a batch.
-type Linking struct {
+// Dependencies belongs to an item that names other tasks, or begins a batch.
+type Dependencies struct {
 	Needs depend.Needs
-	// Wanted is set by the partition once the id has turned out to be new. The caller then makes Links, and sends the
+	// Wanted is set by the partition once the id has turned out to be new. The caller then makes a Registration, and sends the
 	// Add again. So a repeated add succeeds even if its parents have been forgotten, or its batch is full.
-	Wanted bool
-	Links  *depend.Links
-	Stored bool // result: the task was added with these links
+	Wanted       bool
+	Registration *depend.Registration
+	Stored       bool // result: the task was added with this registration
 }
 
-// WantsLinks reports whether the partition has asked for the links of an item.
-func (a *Add) WantsLinks() bool {
+// WantsRegistration reports whether the partition has asked for the registration of an item.
+func (a *Add) WantsRegistration() bool {
 	for i := range a.Items {
-		if l := a.Items[i].Linking; l != nil && l.Wanted {
+		if l := a.Items[i].Dependencies; l != nil && l.Wanted {
 			return true
 		}
 	}
 	return false
 }
 
-// awaitsLinks reports whether an item has to go back to its caller for its links.
-func (it *AddItem) awaitsLinks(isNew bool) bool {
-	if it.Linking == nil {
+// awaitsRegistration reports whether an item has to go back to its caller for its registration.
+func (it *AddItem) awaitsRegistration(isNew bool) bool {
+	if it.Dependencies == nil {
 		return false
 	}
-	it.Linking.Wanted = isNew && it.Linking.Links == nil
-	return it.Linking.Wanted
+	it.Dependencies.Wanted = isNew && it.Dependencies.Registration == nil
+	return it.Dependencies.Wanted
 }
 
-// admitLinked decides the first state of an item from its links, and reports whether it may be added.
-func (c *Partition) admitLinked(it *AddItem) bool {
-	l := it.Linking.Links
+// admitDependent decides the first state of an item from its registration, and reports whether it may be added.
+func (c *Partition) admitDependent(it *AddItem) bool {
+	l := it.Dependencies.Registration
 	// A member stores a watch in its own partition, where no note has checked the limit.
 	if l.Refusal == nil && l.Batch != nil && c.crowded() {
 		l.Refusal = &depend.Reply{Verdict: depend.Crowded, Task: l.Self.Address}
@@ -90,15 +90,15 @@ func (c *Partition) admitLinked(it *AddItem) bool {
 
 func (c *Partition) crowded() bool { return c.watches.total >= c.limits.Watches }
 
-func (c *Partition) storeLinks(b *Batch, t taskRef, it *AddItem) {
-	if it.Linking == nil {
+func (c *Partition) storeDependencies(b *Batch, t taskRef, it *AddItem) {
+	if it.Dependencies == nil {
 		return
 	}
-	it.Linking.Stored = true
-	for _, r := range it.Linking.Links.Rows(t.seq) {
+	it.Dependencies.Stored = true
+	for _, r := range it.Dependencies.Registration.Rows(t.seq) {
 		b.Change(rows.Put(c.m.UID, r))
 	}
-	if it.Linking.Needs.Batch != nil {
+	if it.Dependencies.Needs.Batch != nil {
 		c.watches.add(t.seq, 1)
 	}
 }
@@ -110,29 +110,29 @@ func (c *Partition) failDependent(b *Batch, t taskRef, why string) {
 	c.putDead(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: why})
 }
 
-// noteFate writes one row, however many others the change concerns. An errand does the rest.
+// noteFate writes one row, however many others the change concerns. A background job does the rest.
 func (c *Partition) noteFate(b *Batch, t taskRef, fate rows.Fate) {
 	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.ties.Has(rows.TieWaits) {
 		b.Change(rows.Put(c.m.UID, &rows.Outcome{Number: c.m.NextSeq, Seq: t.seq, ID: t.id, Fate: fate}))
-		c.needErrand(Errand{Kind: FollowUp}, c.m.NextSeq)
+		c.needJob(Job{Kind: FollowUp}, c.m.NextSeq)
 		c.m.NextSeq++
 	}
 }
 
-// DescribeLinks asks whether the partition has reached Limits.Watches. It is answered at once.
-type DescribeLinks struct {
+// DescribeWatches asks whether the partition has reached Limits.Watches. It is answered at once.
+type DescribeWatches struct {
 	Request
 	Crowded bool // result
 }
 
-// Link carries out a plan that was made during a lookup.
-type Link struct {
+// ApplyPlan carries out a plan that was made during a lookup.
+type ApplyPlan struct {
 	Request
 	Look uint64 // BeginLookup.Number
 	Plan depend.Plan
 }
 
-func (c *Partition) link(l *Link) {
+func (c *Partition) applyPlan(l *ApplyPlan) {
 	defer c.endLookup()
 	// The rows are about to be read for the last time, so a new watch might never be reported.
 	if c.dropped {

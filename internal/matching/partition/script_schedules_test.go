@@ -8,13 +8,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// cron creates or replaces a schedule, or deletes it if the step has no interval.
-func (s *script) cron(r *partitiontest.Runner, name string, every time.Duration) {
-	edit := &partition.EditCron{Name: name, Quota: -1, Edit: func(_ *rows.Cron, now int64) *rows.Cron {
+// schedule creates or replaces a schedule, or deletes it if the step has no interval.
+func (s *script) schedule(r *partitiontest.Runner, name string, every time.Duration) {
+	edit := &partition.EditSchedule{Name: name, Quota: -1, Edit: func(_ *rows.Schedule, now int64) *rows.Schedule {
 		if every == 0 {
 			return nil
 		}
-		return &rows.Cron{Name: name, Spec: []byte(every.String()), CronState: rows.CronState{Due: now + int64(every)}}
+		return &rows.Schedule{Name: name, Spec: []byte(every.String()), ScheduleState: rows.ScheduleState{Due: now + int64(every)}}
 	}}
 	r.Call(edit, func() {
 		if edit.Err != nil {
@@ -23,7 +23,7 @@ func (s *script) cron(r *partitiontest.Runner, name string, every time.Duration)
 	})
 }
 
-func roundText(round partition.FireCrons) string {
+func roundText(round partition.FireSchedules) string {
 	text := "to the runner, due:"
 	for _, c := range round.Due {
 		text += " " + c.Name

@@ -1,0 +1,99 @@
+package partition
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Job is background work that the runner does for as long as there are rows for it. It reads them from the store and acts
+// through requests, like any other caller, so the partition keeps none of them in memory and never waits for it.
+type Job struct {
+	Kind JobKind
+	Lane rows.OutboxLane // for SendMessages
+}
+
+// JobKind says what a background job does.
+type JobKind uint8
+
+// The kinds of jobs.
+const (
+	SendMessages  JobKind = iota // empties a lane of the outbox
+	SweepReceipts                // deletes the receipts that their sources no longer need
+	TrimWaiting                  // enforces Bounds.DropAbove
+	TrimDead                     // enforces Bounds.DeadCount
+	ExpireDead                   // enforces Bounds.DeadAge
+	MoveDead                     // moves dead tasks to the dead-letter queue
+	FollowUp                     // tells dependents and parents what has become of a task
+)
+
+// NoNews is the value of CheckIn.From when no row has been added.
+const NoNews = math.MaxUint64
+
+type jobs struct {
+	// running has, for each job, the lowest sequence number of a row that was added since it last checked in.
+	running map[Job]uint64
+	begun   []Job // in this turn
+}
+
+func (c *Partition) loadPendingWork(d rows.PendingWork) {
+	c.alarm.at = cmp.Or(d.Alarm, rows.Never)
+	// How far the last owner got is not stored, so each job starts from the first row.
+	for _, l := range d.Lanes {
+		c.needJob(Job{SendMessages, l.OutboxLane}, 0)
+	}
+	if d.Receipts {
+		c.needJob(Job{Kind: SweepReceipts}, 0)
+	}
+}
+
+// needJob notes a new row for a background job, and reports whether that begins the job.
+func (c *Partition) needJob(e Job, seq uint64) bool {
+	// Two goroutines would act on the same rows. The one that is running learns of this row when it checks in.
+	if low, ok := c.jobs.running[e]; ok {
+		c.jobs.running[e] = min(low, seq)
+		return false
+	}
+	if c.jobs.running == nil {
+		c.jobs.running = map[Job]uint64{}
+	}
+	c.jobs.running[e] = seq
+	c.jobs.begun = append(c.jobs.begun, e)
+	return true
+}
+
+func (c *Partition) jobsDueAt() int64 {
+	// This keeps the partition in memory, and makes the next owner continue at once after a crash.
+	if len(c.jobs.running) > 0 {
+		return atOnce
+	}
+	return rows.Never
+}
+
+// CheckIn begins each round of a background job. When it is answered, a read sees all rows that were added before.
+type CheckIn struct {
+	Request
+	Job Job
+	// Idle says that the last round has found no rows.
+	Idle bool
+	// From is a result: no row that was added since the last CheckIn has a lower sequence number. It spares reads the
+	// tombstones of earlier rows.
+	From  uint64
+	Ended bool // result
+}
+
+func (c *Partition) checkIn(r *CheckIn) {
+	b := c.open()
+	r.From, c.jobs.running[r.Job] = c.jobs.running[r.Job], NoNews
+	// Only the partition can end a background job. A row may have been added after the read that found none, and nothing else
+	// would pick it up.
+	if r.Ended = r.Idle && r.From == NoNews; r.Ended {
+		delete(c.jobs.running, r.Job)
+		if r.Job.Kind == SendMessages {
+			// The row of a lane is what makes a new owner start sending, so it lasts exactly as long as the job.
+			b.DeleteLane(c.m.UID, r.Job.Lane)
+		}
+	}
+	c.answerOnceDurable(r)
+}
