@@ -180,12 +180,13 @@ func (b *Balancer) NodeStats() []NodeStats {
 	out := make([]NodeStats, len(nodes))
 	for i, n := range nodes {
 		n.mu.Lock()
-		h := n.health
+		// The copy points to a verdict that the node's replicas go on changing, so that is read under the lock too.
+		h, ejected := n.health, n.health.life != alive
 		n.mu.Unlock()
 		out[i] = NodeStats{
 			Address: n.endpoint.Address, Replica: n.endpoint.Replica, Weight: weights[i], Status: n.Status(), Outstanding: n.Load(),
 			Latency: n.latency(now, b.tau), Failing: n.failures(now, b.tau), InAperture: inAperture(n),
-			Ejected: h.life != alive, Silent: h.silent, OnProbation: n.onProbation(), FailedConnects: h.failedConnects,
+			Ejected: ejected, Silent: h.silent, OnProbation: n.onProbation(), FailedConnects: h.failedConnects,
 		}
 		if h.failedConnects > 0 {
 			out[i].UnreachableFor = max(now-h.unreachableSince, 0)
