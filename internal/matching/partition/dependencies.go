@@ -164,6 +164,7 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 			c.endStoredIn(b, t, rows.EndingPurged)
 		} else if e.Failure != "" {
 			c.leaveState(b, t)
+			c.forgetFailures(b, t)
 			c.countBytes(-t.ErrorSize)
 			c.failDependent(b, refOf(t), e.Failure)
 		}

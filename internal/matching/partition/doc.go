@@ -82,7 +82,7 @@
 //
 // match.go grants leases, and settle.go extends, ends and expires them; leases.go is only their index in memory.
 // lease_takeover.go decides how long they last after a change of owner.
-// retry_delay.go computes the delay before a failed task is retried.
+// retry_delay.go computes the delay before a failed task is retried, and attempts.go keeps the history of its failures.
 //
 // Fresh tasks are the backlog: they have had no attempt yet, and no row beside their body. A scheduled task keeps its
 // row until it is leased, so "due" exists only in memory.

@@ -122,3 +122,9 @@ func TimersRead(result any, seq uint64) bool {
 	r, ok := result.(timerRows)
 	return ok && slices.ContainsFunc(r.rows, func(u *upcomingTask) bool { return u.seq == seq })
 }
+
+// LeasedKind returns the kind of the leased task seq, as its lease has it.
+func (c *Partition) LeasedKind(seq uint64) string { return c.leases.bySeq[seq].taskKind() }
+
+// InternKind is how a lease gets the kind of its task.
+var InternKind = internKind

@@ -2,6 +2,8 @@ package partition
 
 import (
 	"container/heap"
+	"unique"
+	"unsafe"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -13,8 +15,29 @@ type heldLease struct {
 	// ends is when the task is taken back, on the partition's clock: at the deadline, or up to leaseGrace later if the
 	// partition was loaded during the lease.
 	ends int64
+	// kind is that of the task. It is not stored, so it is zero for a lease of a previous owner.
+	kind unique.Handle[string]
 	rows.Lease
 }
+
+// internKind returns the kind of a task's body. All leases share one copy of each kind, so this allocates only for a kind
+// that no lease has had lately.
+func internKind(body []byte) unique.Handle[string] {
+	// Make copies what it keeps, so the string does not outlive the call.
+	kind := rows.BodyKind(body)
+	return unique.Make(unsafe.String(unsafe.SliceData(kind), len(kind)))
+}
+
+// taskKind returns the kind of the leased task, or "" if a previous owner has granted the lease.
+func (l *heldLease) taskKind() string {
+	if l.kind == (unique.Handle[string]{}) {
+		return ""
+	}
+	return l.kind.Value()
+}
+
+// ranFor returns how long ago a lease was granted, in nanoseconds. Extensions and changes of owner do not affect it.
+func (c *Partition) ranFor(l *heldLease) int64 { return max(c.time()-l.StartedAt, 0) }
 
 // leaseTable has all leases of a partition, by sequence number for the workers' tokens, and by when they end.
 type leaseTable struct {

@@ -143,7 +143,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 		c.stats.countPriority(c.now, t.queue.priority, StatSyncMatched, 1)
 	}
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
-	l := &heldLease{seq: t.seq, Lease: rows.Lease{
+	l := &heldLease{seq: t.seq, kind: internKind(t.body), Lease: rows.Lease{
 		Attempt: min(t.attempt, math.MaxInt32-1) + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
 		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties,
 	}}
@@ -164,7 +164,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 		d = c.queue.LeaseTime
 	}
 	// A random nonce keeps workers from guessing the tokens of others, and an old token from matching a later lease.
-	l.Nonce, l.Duration, l.Deadline = c.rng.Uint64(), int64(d), c.time()+int64(d)
+	l.Nonce, l.StartedAt, l.Duration, l.Deadline = c.rng.Uint64(), c.time(), int64(d), c.time()+int64(d)
 	// There is no grace: this partition has measured the whole lease itself. See loadLeases.
 	l.ends = l.Deadline
 	b.PutRow(rows.SpaceLeases, c.m.UID, t.seq, &l.Lease)

@@ -20,7 +20,7 @@ func (c *Partition) move(m *Move) {
 		}
 		b := c.open()
 		c.leaveState(b, t)
-		c.forgetLate(b, t)
+		c.forgetFailures(b, t)
 		c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, rows.EndingMoved)
 		c.post(b, rows.TaskLane(m.Queue), &rows.Message{Kind: rows.MessageMove, ID: t.ID, Body: m.Specs[i]})
 		m.Moved++

@@ -109,7 +109,7 @@ func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) { c.endStored
 // endStoredIn is endStored as a part of a larger change.
 func (c *Partition) endStoredIn(b *Batch, t *rows.StoredTask, how rows.Ending) {
 	c.leaveState(b, t)
-	c.forgetLate(b, t)
+	c.forgetFailures(b, t)
 	c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)
 }
 
@@ -143,7 +143,7 @@ func (c *Partition) redrive(r *Redrive) {
 		}
 		b := c.open()
 		c.leaveState(b, t)
-		c.forgetLate(b, t)
+		c.forgetFailures(b, t)
 		c.countBytes(-t.ErrorSize)
 		if t.Ties.Has(rows.TieWaits) {
 			// Only the store knows whether it still has parents. If it has none, its outcome releases it.

@@ -127,6 +127,7 @@ func (c *Partition) moveBody(b *Batch, l *heldLease) {
 func (c *Partition) complete(l *heldLease) {
 	b := c.open()
 	c.endLease(b, l)
+	b.DeleteAttempts(c.m.UID, l.seq, l.Attempt-1)
 	c.erase(b, l.ref(), l.AddedAt, l.Loc, int(l.Size)+len(l.LastError), rows.EndingNone)
 }
 
@@ -138,6 +139,7 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 	}
 	b := c.open()
 	c.endLease(b, l)
+	c.noteAttempt(b, l, text, false)
 	if it.NotRetryable || lastAttempt(l.Attempt, c.maxAttempts(l)) {
 		c.markDead(b, l, text)
 		it.Dead = true
@@ -232,6 +234,7 @@ func (c *Partition) expireLeases() {
 		b := c.open()
 		c.endLease(b, l)
 		b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
+		c.noteAttempt(b, l, text, true)
 		c.stats.count(c.now, StatLeaseExpired, 1)
 		// The attempt counts. Otherwise a task that crashes its workers would do so indefinitely.
 		if lastAttempt(l.Attempt, c.maxAttempts(l)) {

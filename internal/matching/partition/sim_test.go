@@ -249,6 +249,8 @@ func (s *sim) drain() {
 				want = r.Observe().Counts.Dead
 			case rows.SpaceLate:
 				want = diedOfExpiry(s.Store, r.UID)
+			case rows.SpaceAttempts:
+				want = attemptsOfDead(s.Store, r.UID)
 			case rows.SpaceClock:
 				continue
 			case rows.SpacePasses:

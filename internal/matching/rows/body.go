@@ -192,6 +192,35 @@ func BodyExpiresAt(b []byte) int64 {
 	return int64(binary.BigEndian.Uint64(b[26:]))
 }
 
+// BodyKind reads the kind of a stored body without allocating. The result aliases b, and is empty if b is damaged.
+func BodyKind(b []byte) []byte {
+	r := Reader{Rest: b}
+	r.Bytes(shareAt(b))
+	// The kind comes after all fields whose length varies, so each of those that are there has to be skipped.
+	if b[0] >= formatV2 {
+		r.Bytes(1 + 4)
+		r.Bytes(int(r.Byte()))
+	}
+	if b[0] == formatV3 {
+		r.Bytes(8 + 1)
+		r.Bytes(int(r.Byte()))
+		r.strBytes()
+		r.uvarint()
+	}
+	if b[1]&BodyMaxAttempts != 0 {
+		r.uvarint()
+	}
+	if b[1]&BodyLeaseTime != 0 {
+		r.uvarint()
+	}
+	if b[1]&BodyRetry != 0 {
+		r.uvarint()
+		r.uvarint()
+		r.Bytes(8 + 8)
+	}
+	return r.strBytes()
+}
+
 // Decode replaces t by the stored body b. The payload aliases b.
 func (t *Body) Decode(b []byte) error {
 	*t = Body{}

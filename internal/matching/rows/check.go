@@ -92,6 +92,7 @@ var steps = []struct {
 	{"dead", SpaceDead, (*checker).state},
 	{"held", SpaceHeld, (*checker).state},
 	{"late", SpaceLate, (*checker).late},
+	{"attempts", SpaceAttempts, (*checker).attempt},
 	{"ids", SpaceIDs, (*checker).id},
 	{"claims", SpaceClaims, (*checker).claim},
 	{"lapses", SpaceLapses, (*checker).lapse},

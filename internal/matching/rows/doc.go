@@ -9,6 +9,7 @@
 //	deferred  uid seq                     body of a task that was delayed or held, or that outlived its first lease
 //	leases    uid seq                     lease: attempt, deadline, nonce, worker
 //	late      uid seq                     the nonce of a task's last lease, if that has expired
+//	attempts  uid seq slot                one of the last attempts that ended badly: times, worker, error
 //	timers    uid time seq                a task that waits for a time: attempt, last error
 //	when      uid seq                     the time under which the task is in timers
 //	dead      uid seq                     a dead task: attempts, error, time of death

@@ -25,6 +25,9 @@ type StoredTask struct {
 	Size    int // of the body, in bytes
 	// ErrorSize is the size of the last error, in bytes.
 	ErrorSize int
+	// Attempt is the current attempt of a leased task, or the number of past ones. Without it, the task's history would
+	// outlive the task.
+	Attempt int32
 	// Key is the fairness key. It is set for fresh tasks only, which memory keeps by key.
 	Key   string
 	State storedState
@@ -55,9 +58,9 @@ type Found struct {
 	Gone      bool   // the task has ended, and only its id is left
 	Ended     Ending // how it ended, if it is gone
 	Body      Body
-	Attempt   int32 // the current attempt of a leased task, or the number of past ones
 	LastError string
 	Deadline  int64 // of the lease, on the partition's clock, in nanoseconds
+	StartedAt int64 // of the lease, on the same clock
 	Identity  string
 	DeadAt    int64 // unix nanoseconds
 }
@@ -137,6 +140,7 @@ func (f *Found) findState(v View, uid uint64) error {
 			return err
 		}
 		f.State, f.Attempt, f.Deadline, f.Identity, f.LastError = StoredLeased, l.Attempt, l.Deadline, l.Identity, l.LastError
+		f.StartedAt = l.StartedAt
 		return nil
 	}
 	if value, ok, err := v.Get(SpaceWhen, key); err != nil {

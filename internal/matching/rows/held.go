@@ -56,7 +56,7 @@ func waitingHeld(v View, uid, before uint64, limit int, tasks []StoredTask) ([]S
 			_, bad = t.readBody(v, uid)
 		}
 		// The error counts towards the partition's bytes, so whoever removes the task has to subtract it.
-		t.ErrorSize = len(t.Held.LastError)
+		t.ErrorSize, t.Attempt = len(t.Held.LastError), t.Held.Attempt
 		tasks = append(tasks, t)
 		return bad == nil && len(tasks) < limit
 	})

@@ -180,7 +180,7 @@ func (l *lineReader) readBodies() error {
 		t := &l.tasks[l.done]
 		// Any other task only blocks the line or is skipped, and neither takes its body.
 		if t.Held.Reasons == HeldByKey {
-			t.State, t.Loc, t.ErrorSize = StoredHeld, deferred, len(t.Held.LastError)
+			t.State, t.Loc, t.ErrorSize, t.Attempt = StoredHeld, deferred, len(t.Held.LastError), t.Held.Attempt
 			body, err := t.readBody(l.v, l.uid)
 			if err != nil {
 				return err

@@ -79,14 +79,17 @@ func (r *Reader) varint() int64 {
 	return v
 }
 
-func (r *Reader) str() string {
+func (r *Reader) str() string { return string(r.strBytes()) }
+
+// strBytes is str without the copy.
+func (r *Reader) strBytes() []byte {
 	n := r.uvarint()
 	// This must be checked before the conversion. Where int has 32 bits, a huge length could become one that fits.
 	if n > uint64(len(r.Rest)) {
 		r.Bad = true
-		return ""
+		return nil
 	}
-	return string(r.Bytes(int(n)))
+	return r.Bytes(int(n))
 }
 
 // end returns an error if the row was too short, or if bytes are left over: then it is not what its version promises,

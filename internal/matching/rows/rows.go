@@ -36,6 +36,7 @@ const (
 	SpaceWaits     keyspace.Space = 0x38
 	SpaceWatches   keyspace.Space = 0x39
 	SpaceOutcomes  keyspace.Space = 0x3a
+	SpaceAttempts  keyspace.Space = 0x3e
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
@@ -46,6 +47,7 @@ var PartitionSpaces = []keyspace.Space{
 	SpaceOutbox, SpaceReceipts, SpaceAlarms,
 	SpaceSchedules, SpaceFires,
 	SpaceWaits, SpaceWatches, SpaceOutcomes,
+	SpaceAttempts,
 }
 
 // Every value that is more than a number starts with the version of its format. A row is written in the lowest
@@ -60,6 +62,8 @@ const (
 	formatV3 = 3
 	// formatV4 adds ties to a lease.
 	formatV4 = 4
+	// formatV5 puts the start of a lease whose deadline has moved in front of one of the other versions.
+	formatV5 = 5
 )
 
 // Priorities run from 1, which goes first, to MaxPriority. Arrays that are indexed by priority leave element 0

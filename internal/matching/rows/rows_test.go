@@ -21,6 +21,7 @@ func TestRows_come_back_as_they_were_written(t *testing.T) {
 		func(*Body) {}, func(b *Body) { b.RunAt = 0 }, func(b *Body) { b.ExpiresAt = 0 }, func(b *Body) { b.Headers = nil },
 		func(b *Body) { b.Retry, b.MaxAttempts, b.LeaseTime = nil, 0, 0 }, func(b *Body) { b.Payload = []byte{} },
 		func(b *Body) { b.Priority, b.Weight, b.FairKey = 5, 0.5, "tenant" }, func(b *Body) { b.FairKey, b.RunAt = "x", 0 },
+		func(b *Body) { b.Ties = &Ties{Key: "key", Unique: "value", Flags: TieWaits, Sequence: 3} },
 	} {
 		want, got := b, Body{}
 		change(&want)
@@ -29,6 +30,7 @@ func TestRows_come_back_as_they_were_written(t *testing.T) {
 		require.Equal(t, want, got)
 		require.Equal(t, want.ExpiresAt, BodyExpiresAt(row))
 		require.Equal(t, want.AddedAt, BodyAddedAt(row))
+		require.Equal(t, want.Kind, string(BodyKind(row)))
 		id, err := BodyID(row)
 		require.NoError(t, err)
 		require.Equal(t, want.ID, id)
@@ -41,6 +43,10 @@ func TestRows_come_back_as_they_were_written(t *testing.T) {
 	l := Lease{Attempt: 3, Deadline: 4, Duration: 5, ReadyAt: 6, Nonce: 7, ID: routing.TaskID{9}, AddedAt: 8, Loc: Location{Priority: 3, Pass: 12},
 		Identity: "w", LastError: "e", Policy: AttemptPolicy{2, &RetryPolicy{1, 2, 3, 4}}}
 	var l2 Lease
+	require.NoError(t, l2.decode(l.Append(nil)))
+	require.Equal(t, l, l2)
+	l.StartedAt = l.Deadline - l.Duration
+	require.EqualValues(t, formatV3, l.Append(nil)[0], "a lease that was never extended needs no bytes for its start")
 	require.NoError(t, l2.decode(l.Append(nil)))
 	require.Equal(t, l, l2)
 
@@ -96,6 +102,7 @@ func FuzzRows(f *testing.F) {
 	f.Fuzz(func(t *testing.T, row []byte) {
 		var b Body
 		if b.Decode(row) == nil {
+			require.Equal(t, b.Kind, string(BodyKind(row)))
 			var again Body
 			if err := again.Decode(b.Append(nil)); err != nil {
 				t.Fatal(err)

@@ -155,8 +155,8 @@ func findDead(v View, uid, seq uint64) (f Found, ok bool, err error) {
 
 // task reads the rest of a dead task.
 func (d *DeadRow) task(v View, uid, seq uint64) (Found, error) {
-	f := Found{StoredTask: StoredTask{Seq: seq, Loc: d.Loc, State: StoredDead, ErrorSize: len(d.LastError)},
-		Attempt: d.Attempt, LastError: d.LastError, DeadAt: d.DeadAt}
+	f := Found{StoredTask: StoredTask{Seq: seq, Loc: d.Loc, State: StoredDead, ErrorSize: len(d.LastError), Attempt: d.Attempt},
+		LastError: d.LastError, DeadAt: d.DeadAt}
 	ok, err := f.fillBody(v, uid)
 	if err == nil && !ok {
 		// Both rows are deleted in one batch and read from one snapshot, so this cannot be a race.
@@ -240,7 +240,7 @@ func waitingScheduled(v View, uid, before uint64, limit int, tasks []StoredTask)
 		}
 		// Removing a task also changes the row of its id, but the timer index knows tasks only by sequence number. The id
 		// is in the body.
-		t.Loc, t.ErrorSize, t.Admitted = s.Loc, len(s.LastError), s.Admitted
+		t.Loc, t.ErrorSize, t.Attempt, t.Admitted = s.Loc, len(s.LastError), s.Attempt, s.Admitted
 		if _, bad = t.readBody(v, uid); bad != nil {
 			return false
 		}

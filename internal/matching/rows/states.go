@@ -19,6 +19,8 @@ type Lease struct {
 	Deadline int64
 	// Duration is the length of the lease in nanoseconds. An extension that names no duration repeats it.
 	Duration int64
+	// StartedAt is when the lease was granted, on the same clock as Deadline.
+	StartedAt int64
 	// ReadyAt is when the task became ready, in unix nanoseconds. A released task returns to this place in the order.
 	ReadyAt int64
 	// Nonce distinguishes this lease from all others of the partition. It is part of the worker's lease token.
@@ -65,6 +67,10 @@ func (p *AttemptPolicy) read(r *Reader) {
 
 // Append appends the stored form of l.
 func (l *Lease) Append(b []byte) []byte {
+	// The start follows from the deadline until that is moved, so most leases need no bytes for it.
+	if moved := l.Deadline - l.Duration - l.StartedAt; moved != 0 {
+		b = binary.AppendVarint(append(b, formatV5), moved)
+	}
 	if l.Ties == nil {
 		b = append(b, formatV3)
 	} else {
@@ -90,6 +96,10 @@ func (l *Lease) decode(b []byte) error {
 	*l = Lease{}
 	r := Reader{Rest: b}
 	version := r.Byte()
+	var moved int64
+	if version == formatV5 {
+		moved, version = r.varint(), r.Byte()
+	}
 	if version < FormatV1 || version > formatV4 {
 		return Corrupt("lease")
 	}
@@ -110,6 +120,7 @@ func (l *Lease) decode(b []byte) error {
 	l.ReadyAt = int64(r.U64())
 	l.Nonce = r.U64()
 	l.Duration = int64(r.uvarint())
+	l.StartedAt = l.Deadline - l.Duration - moved
 	l.Attempt = int32(r.uvarint())
 	l.Policy.read(&r)
 	l.Identity = r.str()

@@ -1,0 +1,134 @@
+package rows
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
+)
+
+// The history of a task has a row for each of its last attempts that ended badly. The rows form a ring: attempt n is in
+// slot n % KeptAttempts. So a failure is one write without a read, and the number of attempts in a task's state says
+// which rows it has. A redrive resets that number, and therefore deletes them.
+
+const (
+	// KeptAttempts is how many attempts of a task are kept. It is part of the format, because it decides the slots.
+	KeptAttempts = 10
+	// MaxAttemptError bounds the error in a row of the history, in bytes. The task's state has the last error in full.
+	MaxAttemptError = 512
+)
+
+// Attempt is a row of the space attempts.
+type Attempt struct {
+	Number             int32 // from 1 on
+	StartedAt, EndedAt int64 // unix nanoseconds
+	Expired            bool  // the lease ran out; otherwise the worker reported the failure
+	Worker             string
+	Error              string // see ShortError
+}
+
+// Fields implements Record.
+func (a *Attempt) Fields() []any {
+	return []any{&a.Number, &a.StartedAt, &a.EndedAt, &a.Expired, &a.Worker, &a.Error}
+}
+
+// ShortError cuts a text to MaxAttemptError bytes. It takes out the middle, because some languages put the message
+// before the stack trace and others after it.
+func ShortError(text string) string {
+	const gap, tail = " […] ", MaxAttemptError * 3 / 8
+	if len(text) <= MaxAttemptError {
+		return text
+	}
+	// Either cut may fall within a character.
+	return strings.ToValidUTF8(text[:MaxAttemptError-len(gap)-tail]+gap+text[len(text)-tail:], "")
+}
+
+func appendAttemptKey(b []byte, uid, seq uint64, number int32) []byte {
+	return append(appendSeqKey(b, uid, seq), byte(number%KeptAttempts))
+}
+
+// PutAttempt adds an attempt to the history of task seq, in place of the oldest if that is full.
+func (b *Batch) PutAttempt(uid, seq uint64, a *Attempt) {
+	k := b.Op(OpPut, SpaceAttempts)
+	b.Args = appendAttemptKey(b.Args, uid, seq, a.Number)
+	b.EndKey(k)
+	v := b.BeginValue()
+	b.Args = appendFields(append(b.Args, FormatV1), a)
+	b.EndValue(v)
+}
+
+// DeleteAttempts deletes the history of task seq, of which so many attempts have ended. For 0 it does nothing.
+func (b *Batch) DeleteAttempts(uid, seq uint64, ended int32) {
+	// One range would be shorter in the log, but ranges that are deleted by the thousand slow down all reads.
+	for n := range min(ended, KeptAttempts) {
+		k := b.Op(opDelete, SpaceAttempts)
+		b.Args = appendAttemptKey(b.Args, uid, seq, n+1)
+		b.EndKey(k)
+	}
+}
+
+// EndedAttempts returns how many attempts of the task have ended badly since it was added or redriven.
+func (t *StoredTask) EndedAttempts() int32 {
+	if t.State == StoredLeased {
+		return t.Attempt - 1
+	}
+	return t.Attempt
+}
+
+// Attempts returns the history of a task, the oldest attempt first. A task that came from another queue, or whose rows
+// were repaired, may lack some.
+func Attempts(v View, uid uint64, t *StoredTask) (all []Attempt, err error) {
+	if t.EndedAttempts() <= 0 {
+		return nil, nil
+	}
+	var bad error
+	err = v.Scan(SpaceAttempts, appendSeqKey(nil, uid, t.Seq), appendSeqKey(nil, uid, t.Seq+1), false, func(_, value []byte) bool {
+		var a Attempt
+		bad = Decode(value, &a)
+		all = append(all, a)
+		return bad == nil
+	})
+	slices.SortFunc(all, func(a, b Attempt) int { return cmp.Compare(a.Number, b.Number) })
+	return all, cmp.Or(err, bad)
+}
+
+// LastAttempt returns the newest row of a task's history. ok is false if there is none.
+func LastAttempt(v View, uid uint64, t *StoredTask) (a Attempt, ok bool, err error) {
+	if t.EndedAttempts() <= 0 {
+		return a, false, nil
+	}
+	value, ok, err := v.Get(SpaceAttempts, appendAttemptKey(nil, uid, t.Seq, t.EndedAttempts()))
+	if ok && err == nil {
+		err = Decode(value, &a)
+	}
+	return a, ok && err == nil, err
+}
+
+// attempt discards the rows that the end of their task would leave behind. A missing row is no finding, because nothing
+// depends on the history.
+func (c *checker) attempt(key, value []byte) {
+	var a Attempt
+	if len(key) != 17 || Decode(value, &a) != nil || a.Number < 1 || key[16] != byte(a.Number%KeptAttempts) {
+		c.discard("the row cannot be read")
+		return
+	}
+	// The state is read through the checker, so a task that an earlier remedy has set aside counts as it is now.
+	f := Found{StoredTask: StoredTask{Seq: binary.BigEndian.Uint64(key[8:])}}
+	if f.findState(remedied{c.view, c}, c.UID) != nil || a.Number > f.EndedAttempts() {
+		c.discard("the row belongs to no attempt of a task")
+	}
+}
+
+// remedied is a View whose single rows include the changes of a checker.
+type remedied struct {
+	View
+	c *checker
+}
+
+// Get implements View. The checker keeps the error.
+func (r remedied) Get(space keyspace.Space, key []byte) ([]byte, bool, error) {
+	value := r.c.get(space, key)
+	return value, value != nil, nil
+}
