@@ -146,6 +146,9 @@ func (f *Found) findState(v View, uid uint64) error {
 	if value, ok, err := v.Get(SpaceWhen, key); err != nil {
 		return err
 	} else if ok {
+		if len(value) != 8 {
+			return Corrupt("time of a timer")
+		}
 		// The row only has the time, which completes the key of the row that has the rest.
 		f.State, f.At = StoredScheduled, int64(binary.BigEndian.Uint64(value))
 		value, ok, err := v.Get(SpaceTimers, AppendTimerKey(nil, uid, f.At, f.Seq))
