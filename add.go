@@ -28,6 +28,13 @@ import (
 // Add copies the task, so the caller can reuse its memory as soon as Add
 // returns.
 func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, error) {
+	if c.opts.addMiddleware != nil {
+		return c.addWrapped(ctx, queue, task)
+	}
+	return c.add(ctx, queue, &task)
+}
+
+func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, error) {
 	id := task.ID
 	if id == "" {
 		id = NewID()
@@ -38,7 +45,7 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 	}
 	call := newAddCall(1)
 	call.dependencies = len(task.After)
-	if call.encoded, err = appendTask(call.encoded, &task, id); err != nil {
+	if call.encoded, err = appendTask(call.encoded, task, id); err != nil {
 		call.recycle()
 		return AddResult{}, addError(ctx, queue, err)
 	}
@@ -55,7 +62,7 @@ func (c *Client) Add(ctx context.Context, queue string, task Task) (AddResult, e
 			err = call.outcomes[0].err
 		}
 		if err == nil {
-			result := call.outcomes[0].result(queue, &task, id, try)
+			result := call.outcomes[0].result(queue, task, id, try)
 			call.recycle()
 			return result, nil
 		}

@@ -31,6 +31,13 @@ func (c *Client) AddMany(ctx context.Context, queue string, tasks []Task) ([]Add
 	if len(tasks) == 0 {
 		return nil, nil
 	}
+	if c.opts.addMiddleware != nil {
+		return c.wrapAdd(c.addMany)(ctx, queue, tasks)
+	}
+	return c.addMany(ctx, queue, tasks)
+}
+
+func (c *Client) addMany(ctx context.Context, queue string, tasks []Task) ([]AddResult, error) {
 	a, err := c.adder(queue)
 	if err != nil {
 		return nil, err

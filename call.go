@@ -87,6 +87,12 @@ func (c *Client) AddSticky(ctx context.Context, queue, worker string, tasks ...T
 	if worker == "" {
 		return nil, errors.New("switchyard: the name of the worker is empty; a sticky queue belongs to a worker")
 	}
+	return c.wrapAdd(func(ctx context.Context, queue string, tasks []Task) ([]AddResult, error) {
+		return c.addSticky(ctx, queue, worker, tasks)
+	})(ctx, queue, tasks)
+}
+
+func (c *Client) addSticky(ctx context.Context, queue, worker string, tasks []Task) ([]AddResult, error) {
 	request := &v1.AddTasksRequest{Namespace: c.opts.namespace, Queue: queue, StickyWorker: worker}
 	for i := range tasks {
 		id := tasks[i].ID

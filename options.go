@@ -71,7 +71,8 @@ type dialOptions struct {
 	observe    func(operation string) retry.Observer
 	grpc       []grpc.DialOption
 
-	failOnOutage bool
+	failOnOutage  bool
+	addMiddleware []AddMiddleware
 }
 
 func defaultDialOptions() dialOptions {

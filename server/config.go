@@ -80,6 +80,8 @@ type Config struct {
 	Pprof bool `yaml:"pprof"`
 	// Log has the settings of the log.
 	Log LogConfig `yaml:"log"`
+	// Tracing has the settings of OpenTelemetry tracing.
+	Tracing TracingConfig `yaml:"tracing"`
 	// Matching has the limits of task queues.
 	Matching MatchingConfig `yaml:"matching"`
 	// Storage has the settings of the storage engine.
@@ -244,7 +246,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("roles: %q is not a role; use frontend, matching and storage", r)
 		}
 	}
-	if err := cmp.Or(c.Admin.validate(), c.validateAccess(), c.validateCluster()); err != nil {
+	if err := cmp.Or(c.Admin.validate(), c.validateAccess(), c.validateCluster(), c.Tracing.validate()); err != nil {
 		return err
 	}
 	if t := c.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "") {

@@ -85,7 +85,7 @@ type member struct {
 }
 
 // openMember opens the parts of a node of a cluster. It does not wait for the cluster.
-func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
+func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
 	security, err := newTransport(c.Cluster.TLS, c.Roles, logger)
@@ -148,7 +148,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 		return nil, err
 	}
 	link.Attach(n.router)
-	if err := n.openQueues(security, reg); err != nil {
+	if err := n.openQueues(security, reg, spans); err != nil {
 		return nil, err
 	}
 	n.cluster, err = admin.New(admin.Options{
@@ -296,7 +296,7 @@ func (n *member) join(ctx context.Context, security transport, reg prometheus.Re
 }
 
 // openQueues opens what stands behind the frontend, and this node's partitions.
-func (n *member) openQueues(security transport, reg prometheus.Registerer) (err error) {
+func (n *member) openQueues(security transport, reg prometheus.Registerer, spans *spans) (err error) {
 	batch, err := n.config.Matching.Spread.gradual()
 	if err != nil {
 		return err
@@ -316,7 +316,7 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer) (err 
 	}
 	o := matchingOptions(n.config, n.logger, reg)
 	o.Router, o.Peers, o.Owns, o.Quota = n.router, n.peers, n.peers.Owns, n.quotas.QueueQuota
-	o.AdmitTasks = n.quotas.AdmitTasks
+	o.AdmitTasks, o.OnDispatch = n.quotas.AdmitTasks, spans.onDispatch()
 	if !n.config.has(RoleMatching) {
 		q, err := queues.New(queues.Options{
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,

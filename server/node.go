@@ -44,20 +44,20 @@ type node struct {
 }
 
 // openNode opens what the node runs.
-func openNode(c Config, logger *slog.Logger, reg prometheus.Registerer, register []func(*store.Functions)) (core, error) {
+func openNode(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, register []func(*store.Functions)) (core, error) {
 	quotas := namespaces.New(logger)
 	if err := reg.Register(quotas); err != nil {
 		return nil, fmt.Errorf("metrics of the namespaces: %w", err)
 	}
 	functions := functions(quotas, register)
 	if c.clustered() {
-		return openMember(c, logger, reg, functions, quotas)
+		return openMember(c, logger, reg, spans, functions, quotas)
 	}
-	return openSingle(c, logger, reg, functions, quotas)
+	return openSingle(c, logger, reg, spans, functions, quotas)
 }
 
 // openSingle opens the store, or makes it, and starts the queues over it.
-func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
+func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
 	store, err := storage.Open(ctx, storage.Options{
@@ -87,7 +87,7 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, functi
 	}
 	o := matchingOptions(c, logger, reg)
 	o.Router, o.Quota = r, quotas.QueueQuota
-	o.AdmitTasks = quotas.AdmitTasks
+	o.AdmitTasks, o.OnDispatch = quotas.AdmitTasks, spans.onDispatch()
 	o.Partitions = max(o.Partitions, 1)
 	queues, err := matching.New(o)
 	if err != nil {

@@ -74,6 +74,7 @@ type Server struct {
 	http     *http.Server
 	tls      *tls.Config // nil when clients' connections are not encrypted
 	registry prometheus.Registerer
+	spans    *spans // nil without tracing
 
 	listeners []*listener // the public one, then the admin one if it is separate
 
@@ -96,13 +97,13 @@ type Server struct {
 // register, if not nil, adds your own functions to the store; see package
 // store. All nodes of a cluster must have the same functions.
 func New(config Config, logger *slog.Logger, register ...func(*store.Functions)) (*Server, error) {
-	return newServer(config, logger, func(c Config, l *slog.Logger, reg prometheus.Registerer) (core, error) {
-		return openNode(c, l, reg, register)
+	return newServer(config, logger, func(c Config, l *slog.Logger, reg prometheus.Registerer, spans *spans) (core, error) {
+		return openNode(c, l, reg, spans, register)
 	})
 }
 
 // opener makes the core of a node. Its metrics go to the registerer.
-type opener func(Config, *slog.Logger, prometheus.Registerer) (core, error)
+type opener func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error)
 
 func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err error) {
 	if err := config.Validate(); err != nil {
@@ -128,7 +129,16 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 			closeAll(listeners)
 		}
 	}()
-	node, err := open(config, logger, registry)
+	spans, err := openSpans(config, logger)
+	if err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
+	defer func() {
+		if err != nil {
+			spans.close()
+		}
+	}()
+	node, err := open(config, logger, registry, spans)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -146,7 +156,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		listeners = append(listeners, newListener(admin, config, true))
 	}
 	s := &Server{
-		config: config, logger: logger, core: node, listeners: listeners, tls: secure, registry: registry,
+		config: config, logger: logger, core: node, listeners: listeners, tls: secure, registry: registry, spans: spans,
 		health: health.NewServer(), failedStopLimit: failedStopLimit,
 	}
 	s.current.Store(&config)
@@ -167,6 +177,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		front.Namespaces = quotas
 		front.Backend = quotas.Enforce(node, func(ctx context.Context) context.Context { return originOf(ctx).life })
 	}
+	front.Backend = spans.around(front.Backend)
 	s.frontend, err = frontend.New(front)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -214,6 +225,7 @@ func (s *Server) Close() error {
 	if s.started.Swap(true) {
 		return nil
 	}
+	defer s.spans.close()
 	return errors.Join(closeAll(s.listeners), stopCore(s.core, s.config.ShutdownTimeout))
 }
 
@@ -380,6 +392,7 @@ func (s *Server) shutdown(ports []*port.Port, ended <-chan error, running int, t
 		<-ended
 	}
 	err = errors.Join(err, stopCore(s.core, timeout))
+	s.spans.close()
 	s.logger.Info("stopped", "took", time.Since(begin).Round(time.Millisecond))
 	return err
 }

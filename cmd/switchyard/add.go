@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/bulkadd"
+	"github.com/switchyard-dev/switchyard/tracing"
 )
 
 const (
@@ -57,7 +58,9 @@ For a single task the command prints its ID. Many tasks are sent in batches, and
 a summary is printed at the end. Several batches are in flight at a time; use
 --in-flight 1 to keep the order, which is the default with --key or --unique. An
 empty line becomes a task with an empty payload, but empty file names are
-skipped. Ctrl-C stops after the batches in flight.`,
+skipped. Ctrl-C stops after the batches in flight.
+
+If TRACEPARENT is set, the tasks continue that trace.`,
 		Example: `  switchyard add mails '{"to":"ann@example.com"}' --kind welcome --header tenant=acme
   switchyard add reports monthly --delay 2h --max-attempts 3
   switchyard add ledger 'pay 20' --key account-7
@@ -79,9 +82,15 @@ skipped. Ctrl-C stops after the batches in flight.`,
 			if err != nil {
 				return usageOf(c, err)
 			}
+			traced, flush, err := a.startTracing("switchyard-add", a.stderr)
+			if err != nil {
+				return err
+			}
+			defer flush()
+			ctx, withTrace := a.inheritTrace(c.Context()), switchyard.WithAddMiddleware(tracing.Producer(traced))
 			if src == nil {
 				task.Payload = []byte(payloads[0])
-				return a.addOne(c.Context(), queue, task)
+				return a.addOne(ctx, queue, task, withTrace)
 			}
 			if f.id != "" {
 				return usageOf(c, errors.New("--id is for a single task"))
@@ -89,7 +98,7 @@ skipped. Ctrl-C stops after the batches in flight.`,
 			if (f.key != "" || f.unique.value != "") && !c.Flags().Changed("in-flight") {
 				f.inFlight = 1
 			}
-			return a.addStream(c.Context(), queue, task, src, f)
+			return a.addStream(ctx, queue, task, src, f, withTrace)
 		},
 	}
 	fs := c.Flags()
@@ -209,8 +218,8 @@ type addedView struct {
 	Sequence uint64 `json:"sequence,omitempty,string"`
 }
 
-func (a *app) addOne(parent context.Context, queue string, task switchyard.Task) error {
-	client, err := a.dial(switchyard.WithFailOnOutage())
+func (a *app) addOne(parent context.Context, queue string, task switchyard.Task, withTrace switchyard.DialOption) error {
+	client, err := a.dial(withTrace, switchyard.WithFailOnOutage())
 	if err != nil {
 		return err
 	}
@@ -250,8 +259,8 @@ type addSummaryView struct {
 }
 
 // addStream adds a task like the given one for every item of the stream.
-func (a *app) addStream(parent context.Context, queue string, task switchyard.Task, src bulkadd.Source, f *addFlags) error {
-	client, err := a.dial(switchyard.WithFailOnOutage(), switchyard.WithAddBatching(switchyard.AddBatching{MaxTasks: f.batch, MaxRequests: f.inFlight}))
+func (a *app) addStream(parent context.Context, queue string, task switchyard.Task, src bulkadd.Source, f *addFlags, withTrace switchyard.DialOption) error {
+	client, err := a.dial(withTrace, switchyard.WithFailOnOutage(), switchyard.WithAddBatching(switchyard.AddBatching{MaxTasks: f.batch, MaxRequests: f.inFlight}))
 	if err != nil {
 		return err
 	}

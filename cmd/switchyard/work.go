@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/tracing"
 )
 
 // maxConcurrency bounds the commands that run at once.
@@ -40,7 +41,8 @@ input and gets these environment variables: SWITCHYARD_TASK_ID,
 SWITCHYARD_TASK_KIND, SWITCHYARD_TASK_KEY, SWITCHYARD_TASK_ATTEMPT,
 SWITCHYARD_TASK_MAX_ATTEMPTS, SWITCHYARD_QUEUE, SWITCHYARD_NAMESPACE,
 SWITCHYARD_ADDRESS, SWITCHYARD_HEADER_NAME for each header, and
-SWITCHYARD_HEADERS with all headers as JSON.
+SWITCHYARD_HEADERS with all headers as JSON. If the task is part of a trace,
+TRACEPARENT continues it.
 
 If CMD exits with 0, the task is completed. With %d (EX_DATAERR, see
 --dead-exit-code) the task becomes dead immediately. With any other code it is
@@ -152,10 +154,16 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 		Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.address, "SWITCHYARD_PROFILE="+a.profile),
 		Stderr: p.relay(a.stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
 	}
+	traced, flush, err := a.startTracing("switchyard-work", p.beside(a.stderr))
+	if err != nil {
+		return err
+	}
+	defer flush()
 	worker := switchyard.NewWorker(client, queue, h, switchyard.WorkerOptions{
 		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey,
 		StopTimeout:   max(f.stopTimeout, 1), // 0 would be the default
 		CancelTimeout: taskcmd.DefaultKillDelay + 5*time.Second,
+		Middleware:    []switchyard.Middleware{tracing.Worker(traced)},
 		OnError:       h.onError(p.beside(a.stderr)),
 		Logger:        slog.New(withoutAttempts{slog.NewTextHandler(p.beside(a.stderr), &slog.HandlerOptions{Level: slog.LevelWarn})}),
 	})

@@ -106,6 +106,7 @@ func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) er
 	err := h.runner.Run(ctx, taskcmd.Task{
 		ID: job.ID, Kind: job.Kind, Queue: job.Queue, Namespace: h.namespace, Key: job.Key,
 		Attempt: job.Attempt, MaxAttempts: job.MaxAttempts, Headers: job.Headers, Payload: job.Payload,
+		Env: traceEnvironment(ctx),
 	}, stdout)
 
 	var failure *taskcmd.Failure

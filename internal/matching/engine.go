@@ -34,6 +34,9 @@ type Options struct {
 	// MetricQueues is how many queues have metrics of their own; the others are
 	// summed up. Default 1000, negative for none.
 	MetricQueues int
+	// OnDispatch is called for each task that a partition of this node has leased, from the goroutine of the poll; nil
+	// for nothing. It must be quick.
+	OnDispatch func(Dispatch)
 	// AutoCreateQueues makes adding to, and polling, a queue that does not exist
 	// create it.
 	AutoCreateQueues bool

@@ -157,6 +157,16 @@ func (e *Engine) UndoPoll(namespace, queue string, tasks []*v1.LeasedTask, calls
 	e.decline(id, calls)
 }
 
+// Dispatch describes a task whose lease has just become durable.
+type Dispatch struct {
+	Partition routing.Partition
+	// Task is on its way to the worker, and must neither be changed nor kept.
+	Task   *v1.LeasedTask
+	Worker string
+	// ReadyAt is since when the task has waited for this attempt, and At is the present.
+	ReadyAt, At time.Time
+}
+
 // timedTask is a task with its times, in one piece of memory.
 type timedTask struct {
 	v1.LeasedTask
@@ -203,6 +213,10 @@ func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 		at := len(tokens)
 		tokens = routing.Token{Partition: o.id.Number, UID: o.uid, Seq: g.Seq, Nonce: g.Nonce, ID: b.ID, Sticky: o.id.Sticky}.Append(tokens)
 		t.LeaseToken = tokens[at:len(tokens):len(tokens)]
+		if tell := o.engine.options.OnDispatch; tell != nil {
+			// The task may have been added by a node whose clock is ahead.
+			tell(Dispatch{Partition: o.id, Task: t, Worker: p.Identity, ReadyAt: time.Unix(0, min(g.ReadyAt, now)), At: time.Unix(0, now)})
+		}
 	}
 	return resp, nil
 }

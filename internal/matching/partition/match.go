@@ -178,7 +178,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	b.granted += len(t.body)
 	c.grantedBytes += len(t.body)
 	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + l.Duration,
-		LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
+		ReadyAt: t.readyAt, LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
 }
 
 // leaveReady updates rows and counts for a task that is no longer ready.

@@ -36,6 +36,7 @@ type grant struct {
 	Nonce     uint64
 	Attempt   int32  // from 1 on
 	Deadline  int64  // monotonic clock, unix nanoseconds
+	ReadyAt   int64  // wall clock, unix nanoseconds
 	LastError string // of the previous attempt
 	Body      []byte // as stored; must not be changed
 

@@ -18,6 +18,9 @@ var Switchyard = Rules{
 		"internal/safejson": 0,
 		// Certificates from files, and an authority for a start.
 		"internal/certs": 0,
+		// What the spans of clients and nodes share, and their way to a collector.
+		"internal/spanattr":    0,
+		"internal/traceexport": 0,
 		// The part of the store's vocabulary that has no dependencies.
 		"internal/shard/keyspace": 0,
 
@@ -102,6 +105,8 @@ var Switchyard = Rules{
 		// The SDK stands high so that no server package can import it. What it
 		// may import itself is limited by Client below.
 		".": 6,
+		// OpenTelemetry for the SDK, which does not link it by itself.
+		"tracing": 6,
 
 		"cmd":      7,
 		"examples": 7,
@@ -112,6 +117,7 @@ var Switchyard = Rules{
 		"internal/test/history":  0,
 		"internal/test/grpctest": 0,
 		"internal/test/await":    0,
+		"internal/test/otlptest": 0,
 		// Clients that try to exhaust a node.
 		"internal/test/hostile": 1,
 		// Clients whose requests are recorded, for tests that judge histories.
@@ -174,6 +180,7 @@ var Switchyard = Rules{
 		"internal/namespaces":      {"internal/frontend"},
 		"internal/test/grpctest":   {"internal/certs"},
 		"internal/measure/loadgen": {"."},
+		"tracing":                  {"."},
 		"server":                   {"store", "internal/crud"},
 		"internal/crud":            {"store"},
 		"store/space":              {"store", "internal/crud"},

@@ -18,3 +18,15 @@ func TestPartition_dependsOnNeitherGRPCNorProtobuf(t *testing.T) {
 		}
 	}
 }
+
+func TestSDK_linksNoOpenTelemetry(t *testing.T) {
+	for pkg, unwanted := range map[string]string{"../../..": "go.opentelemetry.io/", "../../../tracing": "go.opentelemetry.io/otel/sdk"} {
+		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", pkg).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		if strings.Contains(string(out), unwanted) {
+			t.Errorf("%s depends on %s", pkg, unwanted)
+		}
+	}
+}

@@ -196,6 +196,8 @@ type Task struct {
 	Attempt, MaxAttempts       int
 	Headers                    map[string]string
 	Payload                    []byte
+	// Env has further variables, as NAME=VALUE. They override the runner's.
+	Env []string
 }
 
 // environment returns the variables of a task. Characters that a variable
@@ -211,6 +213,7 @@ func (t Task) environment() []string {
 		"SWITCHYARD_QUEUE=" + clean(t.Queue),
 		"SWITCHYARD_NAMESPACE=" + clean(t.Namespace),
 	}
+	env = append(env, t.Env...)
 	all, err := json.Marshal(t.Headers)
 	if err != nil || len(t.Headers) == 0 {
 		all = []byte("{}") // a map of texts has no error

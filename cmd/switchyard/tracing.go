@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
+
+	"github.com/switchyard-dev/switchyard/internal/traceexport"
+	"github.com/switchyard-dev/switchyard/tracing"
+)
+
+// tracingVariable names the collector of a command's own spans. It is also that of a node's setting tracing.endpoint.
+const tracingVariable = "SWITCHYARD_TRACING_ENDPOINT"
+
+// flushSpansTime is how long a command that is done tries to send its last spans.
+const flushSpansTime = 10 * time.Second
+
+// startTracing returns the options for package tracing, and a function that sends the remaining spans. Without a
+// collector no spans are recorded, but contexts are still passed on. Trouble with the collector is told to warnings.
+func (a *app) startTracing(service string, warnings io.Writer) (_ tracing.Options, flush func(), _ error) {
+	endpoint := a.getenv(tracingVariable)
+	if endpoint == "" {
+		return tracing.Options{TracerProvider: noop.NewTracerProvider()}, func() {}, nil
+	}
+	provider, err := traceexport.New(traceexport.Options{Endpoint: endpoint, Service: service, Failed: func(err error) {
+		fmt.Fprintf(warnings, "switchyard: cannot send spans: %s\n", printable(err.Error(), unlimited))
+	}})
+	if err != nil {
+		return tracing.Options{}, nil, &exitError{code: exitUsage, err: fmt.Errorf("%s: %w", tracingVariable, err)}
+	}
+	return tracing.Options{TracerProvider: provider}, func() { provider.Close(flushSpansTime) }, nil
+}
+
+// inheritTrace returns ctx with the span that TRACEPARENT and TRACESTATE name. Invalid values are ignored, as W3C Trace
+// Context demands.
+func (a *app) inheritTrace(ctx context.Context) context.Context {
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": a.getenv("TRACEPARENT"), "tracestate": a.getenv("TRACESTATE")})
+}
+
+// traceEnvironment returns the variables that make a program continue the span of ctx, or nil if there is none.
+func traceEnvironment(ctx context.Context) []string {
+	if !trace.SpanContextFromContext(ctx).IsValid() {
+		return nil
+	}
+	fields := propagation.MapCarrier{}
+	propagation.TraceContext{}.Inject(ctx, fields)
+	// An empty state is set too, or the program would inherit the worker's, which belongs to another trace.
+	return []string{"TRACEPARENT=" + fields["traceparent"], "TRACESTATE=" + fields["tracestate"]}
+}

@@ -1,0 +1,2 @@
+// Package spanattr has the names that the spans of producers, servers and workers share.
+package spanattr
