@@ -33,6 +33,15 @@ const OpenBatch = -1
 // entries than were requested.
 const PageBytes = 1 << 20
 
+// MaxScanLimit is the number of tasks that one call of ListTasks can look at.
+const MaxScanLimit = 1_000_000
+
+// MaxFilterEntries is the number of kinds, and of states, that a filter can have.
+const MaxFilterEntries = 100
+
+// MaxFilterErrorBytes is the maximum length of the text that a filter looks for in errors.
+const MaxFilterErrorBytes = 1024
+
 // DescribedPollers is how many pollers the partitions of a queue list together. Each has an equal share, and at least one.
 const DescribedPollers = 2000
 

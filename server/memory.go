@@ -116,6 +116,8 @@ func responseBytes(method string, l *api.Limits) int {
 	switch method {
 	case v1.TaskService_GetTask_FullMethodName:
 		return l.PayloadBytes
+	case v1.TaskService_ListTasks_FullMethodName:
+		return 2*(api.PageBytes+l.PayloadBytes) + fanOutBytes // as the store returns them, and decoded
 	case v1.QueueService_ListDeadTasks_FullMethodName, v1.QueueService_RedriveDeadTasks_FullMethodName:
 		return 2*api.PageBytes + l.PayloadBytes
 	case v1.ScheduleService_GetSchedule_FullMethodName, v1.ScheduleService_PauseSchedule_FullMethodName,

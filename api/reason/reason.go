@@ -114,8 +114,10 @@ const (
 	InvalidConcurrency = "INVALID_CONCURRENCY"
 	// InvalidRateLimit: negative or not a number.
 	InvalidRateLimit = "INVALID_RATE_LIMIT"
-	// InvalidLimit: negative.
+	// InvalidLimit: out of range.
 	InvalidLimit = "INVALID_LIMIT"
+	// InvalidFilter: a condition of a task filter is too large, out of range or unknown.
+	InvalidFilter = "INVALID_FILTER"
 	// InvalidSchedule: the name or the spec of a schedule is not valid.
 	InvalidSchedule = "INVALID_SCHEDULE"
 	// ScheduleNotFound: the queue has no schedule with this name.

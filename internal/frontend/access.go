@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -65,7 +66,7 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 	}
 	if need.Scope == access.ToCluster && id.Has(need.Right) ||
 		need.Scope == access.ToNamespace && id.MaySome(need.Right, namespace) || need.Scope == access.ToQueue && id.May(need.Right, namespace, queue) {
-		return id, mayMove(id, namespace, queue, req)
+		return id, cmp.Or(mayMove(id, namespace, queue, req), mayFilter(id, namespace, queue, req))
 	}
 	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": need.Right.String()},
 		"the %s %q does not have the right %q here", id.Credential, id.Name, need.Right)
@@ -111,6 +112,9 @@ func hide(id *access.Identity, req, resp any) {
 	case *v1.GetTaskResponse:
 		r := req.(*v1.GetTaskRequest)
 		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTask())
+	case *v1.ListTasksResponse:
+		r := req.(*v1.ListTasksRequest)
+		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTasks()...)
 	case *v1.ListDeadTasksResponse:
 		r := req.(*v1.ListDeadTasksRequest)
 		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTasks()...)

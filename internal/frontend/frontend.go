@@ -250,6 +250,10 @@ func serve[Req, Resp any](ctx context.Context, f *Frontend, m method, req *Req,
 	if m == mListQueues || m == mListSchedules {
 		ctx = access.WithViewer(ctx, c.identity)
 	}
+	if r, ok := any(req).(*v1.ListTasksRequest); ok && !c.identity.May(access.Payloads, r.Namespace, r.Queue) {
+		// Payloads that are hidden afterwards would still end the page early, which tells their sizes.
+		r.IncludePayloads = false
+	}
 	resp, err = backend(ctx, req)
 	if err == nil && c.identity != access.Everybody {
 		hide(c.identity, req, resp)

@@ -16,6 +16,7 @@ const (
 	mRescheduleTask
 	mCancelTask
 	mCloseBatch
+	mListTasks
 	mCreateQueue
 	mUpdateQueue
 	mDeleteQueue
@@ -46,6 +47,7 @@ const (
 var methodNames = [methodCount]string{
 	"AddTasks", "PollTasks", "CompleteTasks", "FailTasks", "ExtendLeases", "ReleaseTasks",
 	"PollCalls", "AnswerCalls", "GetTask", "RescheduleTask", "CancelTask", "CloseBatch",
+	"ListTasks",
 	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
 	"PutSchedule", "GetSchedule", "ListSchedules", "PauseSchedule", "ResumeSchedule", "RunSchedule", "DeleteSchedule",

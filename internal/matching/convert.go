@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/search"
 )
 
 // Between the protocol and what the partition and the rows have.
@@ -124,19 +125,6 @@ func tiesOf(s *v1.TaskSpec) *rows.Ties {
 	return t
 }
 
-// holdReasonProto returns the first gate that a held task has yet to pass.
-func holdReasonProto(h *rows.Held) v1.HoldReason {
-	switch {
-	case h.Reasons&rows.HeldByDependency != 0:
-		return v1.HoldReason_HOLD_REASON_DEPENDENCY
-	case h.Reasons&rows.HeldByRunAgain != 0:
-		return v1.HoldReason_HOLD_REASON_RUN_AGAIN
-	case h.Place.Priority == rows.GroupLane:
-		return v1.HoldReason_HOLD_REASON_GROUP
-	}
-	return v1.HoldReason_HOLD_REASON_KEY_CONCURRENCY
-}
-
 // retryOf converts a policy; what it leaves open stays zero, and jitter -1.
 func retryOf(r *v1.RetryPolicy) rows.RetryPolicy {
 	p := rows.RetryPolicy{Multiplier: r.GetMultiplier(), Jitter: -1}
@@ -157,67 +145,8 @@ func retryOf(r *v1.RetryPolicy) rows.RetryPolicy {
 
 // taskProto is the task as users see it.
 func taskProto(f *rows.Found, o *runner, now int64) *v1.Task {
-	t := queues.EndedTask(f, o.id)
-	if f.Gone {
-		return t
-	}
-	t.Kind, t.Payload, t.Headers = f.Body.Kind, f.Body.Payload, headerMap(f.Body.Headers)
-	t.Key, t.Unique, t.Sequence = f.Ties.GetKey(), f.Ties.GetUnique(), f.Ties.GetSequence()
-	t.PayloadFormat = formatProto(f.Body.Format)
-	t.Attempt, t.MaxAttempts, t.LastError = f.Attempt, f.Body.MaxAttempts, f.LastError
-	if t.MaxAttempts == 0 {
-		t.MaxAttempts = o.settings.Load().MaxAttempts
-	}
-	if !f.Started() {
-		t.ExpiresAt = queues.Timestamp(f.Body.ExpiresAt)
-	}
-	t.Priority, t.FairnessKey, t.FairnessWeight = rows.DefaultPriority, f.Body.FairKey, 1
-	if f.Body.Priority != 0 {
-		t.Priority = int32(f.Body.Priority)
-	}
-	if f.Body.Weight != 0 {
-		t.FairnessWeight = f.Body.Weight
-	}
-	drift := partition.Drift(now, o.engine.monotonic()+o.ahead)
-	switch f.State {
-	case rows.StoredFresh:
-		t.State = v1.TaskState_TASK_STATE_READY
-	case rows.StoredScheduled:
-		switch at := rows.WallTime(f.At, drift); {
-		case at <= now:
-			t.State = v1.TaskState_TASK_STATE_READY
-		case f.Attempt > 0:
-			t.State, t.RunAt = v1.TaskState_TASK_STATE_RETRYING, queues.Timestamp(at)
-		default:
-			t.State, t.RunAt = v1.TaskState_TASK_STATE_DELAYED, queues.Timestamp(at)
-		}
-	case rows.StoredLeased:
-		t.State, t.LeaseDeadline, t.WorkerIdentity = v1.TaskState_TASK_STATE_LEASED, queues.Timestamp(f.Deadline+drift), f.Identity
-	case rows.StoredHeld:
-		t.State, t.HeldBy = v1.TaskState_TASK_STATE_HELD, holdReasonProto(&f.Held)
-	case rows.StoredDead:
-		t.State, t.DeadAt = v1.TaskState_TASK_STATE_DEAD, queues.Timestamp(f.DeadAt)
-	}
-	return t
-}
-
-// formatProto returns nil for plain bytes, the usual case.
-func formatProto(f uint8) *v1.PayloadFormat {
-	if f == 0 {
-		return nil
-	}
-	return v1.PayloadFormat(f).Enum()
-}
-
-func headerMap(h []rows.Header) map[string]string {
-	if len(h) == 0 {
-		return nil
-	}
-	m := make(map[string]string, len(h))
-	for _, h := range h {
-		m[h.Key] = h.Value
-	}
-	return m
+	clock := search.Clock{Now: now, Drift: partition.Drift(now, o.engine.monotonic()+o.ahead)}
+	return queues.TaskProto(f, o.id, o.settings.Load().MaxAttempts, clock)
 }
 
 // describeProto is what a partition's description tells users.

@@ -126,10 +126,10 @@ func (o *runner) moveDead(ctx context.Context, from *uint64) (idle bool, err err
 func movedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	b := &f.Body
 	s := &v1.TaskSpec{
-		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
+		Kind: b.Kind, Payload: b.Payload, PayloadFormat: queues.FormatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
 		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts,
 	}
-	maps.Copy(s.Headers, headerMap(b.Headers))
+	maps.Copy(s.Headers, queues.HeaderMap(b.Headers))
 	s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
 	if delete(s.Headers, api.HeaderDeadLetter); deadLetter {
 		s.Headers[api.HeaderDeadLetter] = "true"

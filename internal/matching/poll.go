@@ -199,9 +199,9 @@ func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 		t := &tasks[i].LeasedTask
 		resp.Tasks[i] = t
 		t.Id = b.ID.String()
-		t.Kind, t.Payload, t.Headers = b.Kind, b.Payload, headerMap(b.Headers)
+		t.Kind, t.Payload, t.Headers = b.Kind, b.Payload, queues.HeaderMap(b.Headers)
 		t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
-		t.PayloadFormat = formatProto(b.Format)
+		t.PayloadFormat = queues.FormatProto(b.Format)
 		t.Attempt, t.MaxAttempts, t.LastError = g.Attempt, g.MaxAttempts, g.LastError
 		t.Priority, t.FairnessKey = rows.DefaultPriority, b.FairKey
 		if b.Priority != 0 {

@@ -2129,6 +2129,322 @@ func (x *GetTaskResponse) GetTask() *Task {
 	return nil
 }
 
+// TaskFilter selects tasks. A task must meet all conditions that are set. Of a task that has ended,
+// only the ID, the state and the time of the add are remembered, so it meets no other condition.
+type TaskFilter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Any of these states. Empty: READY, DELAYED, RETRYING, HELD, LEASED and DEAD.
+	States []TaskState `protobuf:"varint,1,rep,packed,name=states,proto3,enum=switchyard.v1.TaskState" json:"states,omitempty"`
+	// Any of these kinds; at most 100.
+	Kinds []string `protobuf:"bytes,2,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	// All of these headers, with these values. An empty value stands for any. Needs the right
+	// "payloads".
+	Headers map[string]string `protobuf:"bytes,3,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The task's key. In an ordered queue, this selects a group.
+	Key         string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	FairnessKey string `protobuf:"bytes,5,opt,name=fairness_key,json=fairnessKey,proto3" json:"fairness_key,omitempty"`
+	// Added at this time or later.
+	AddedAfter *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=added_after,json=addedAfter,proto3" json:"added_after,omitempty"`
+	// Added before this time.
+	AddedBefore *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=added_before,json=addedBefore,proto3" json:"added_before,omitempty"`
+	// Bounds of Task.attempt, both inclusive.
+	MinAttempts int32  `protobuf:"varint,8,opt,name=min_attempts,json=minAttempts,proto3" json:"min_attempts,omitempty"`
+	MaxAttempts *int32 `protobuf:"varint,9,opt,name=max_attempts,json=maxAttempts,proto3,oneof" json:"max_attempts,omitempty"`
+	// The last error contains this text, in upper or lower case; at most 1024 bytes.
+	ErrorContains string `protobuf:"bytes,10,opt,name=error_contains,json=errorContains,proto3" json:"error_contains,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskFilter) Reset() {
+	*x = TaskFilter{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskFilter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskFilter) ProtoMessage() {}
+
+func (x *TaskFilter) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
+func (*TaskFilter) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *TaskFilter) GetStates() []TaskState {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
+func (x *TaskFilter) GetKinds() []string {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+func (x *TaskFilter) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *TaskFilter) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *TaskFilter) GetFairnessKey() string {
+	if x != nil {
+		return x.FairnessKey
+	}
+	return ""
+}
+
+func (x *TaskFilter) GetAddedAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AddedAfter
+	}
+	return nil
+}
+
+func (x *TaskFilter) GetAddedBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AddedBefore
+	}
+	return nil
+}
+
+func (x *TaskFilter) GetMinAttempts() int32 {
+	if x != nil {
+		return x.MinAttempts
+	}
+	return 0
+}
+
+func (x *TaskFilter) GetMaxAttempts() int32 {
+	if x != nil && x.MaxAttempts != nil {
+		return *x.MaxAttempts
+	}
+	return 0
+}
+
+func (x *TaskFilter) GetErrorContains() string {
+	if x != nil {
+		return x.ErrorContains
+	}
+	return ""
+}
+
+type ListTasksRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Filter    *TaskFilter            `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
+	// Maximum number of tasks to return. 0 means 100; at most 1000.
+	PageSize int32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// A token from an earlier response. The queue, the filter and reverse must be the same as then.
+	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Lists in the opposite order, from the end. The usual order is partition by partition. Within
+	// one, ready tasks that no worker has had come first, by priority and fairness; then the others, in
+	// the order in which they were added; then those that have ended.
+	Reverse bool `protobuf:"varint,6,opt,name=reverse,proto3" json:"reverse,omitempty"`
+	// Returns the payloads too, if the caller has the right "payloads".
+	IncludePayloads bool `protobuf:"varint,7,opt,name=include_payloads,json=includePayloads,proto3" json:"include_payloads,omitempty"`
+	// Maximum number of tasks to look at. 0 means 1,000,000, which is also the most. The call also
+	// ends after about half a second.
+	ScanLimit     int32 `protobuf:"varint,8,opt,name=scan_limit,json=scanLimit,proto3" json:"scan_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTasksRequest) Reset() {
+	*x = ListTasksRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTasksRequest) ProtoMessage() {}
+
+func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
+func (*ListTasksRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ListTasksRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ListTasksRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ListTasksRequest) GetFilter() *TaskFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *ListTasksRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListTasksRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListTasksRequest) GetReverse() bool {
+	if x != nil {
+		return x.Reverse
+	}
+	return false
+}
+
+func (x *ListTasksRequest) GetIncludePayloads() bool {
+	if x != nil {
+		return x.IncludePayloads
+	}
+	return false
+}
+
+func (x *ListTasksRequest) GetScanLimit() int32 {
+	if x != nil {
+		return x.ScanLimit
+	}
+	return 0
+}
+
+type ListTasksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Without waiting_for, batch_members and blocked_by, which GetTask returns.
+	Tasks []*Task `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// Leads to the tasks after these. Empty at the end of the list.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Leads to the tasks before these. Empty at the start of the list.
+	PreviousPageToken string `protobuf:"bytes,3,opt,name=previous_page_token,json=previousPageToken,proto3" json:"previous_page_token,omitempty"`
+	// Number of tasks that this call has looked at, whether they match or not.
+	Scanned int64 `protobuf:"varint,4,opt,name=scanned,proto3" json:"scanned,omitempty"`
+	// The page is not full because the call reached its limit of tasks or time.
+	StoppedEarly  bool `protobuf:"varint,5,opt,name=stopped_early,json=stoppedEarly,proto3" json:"stopped_early,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTasksResponse) Reset() {
+	*x = ListTasksResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTasksResponse) ProtoMessage() {}
+
+func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
+func (*ListTasksResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ListTasksResponse) GetTasks() []*Task {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *ListTasksResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ListTasksResponse) GetPreviousPageToken() string {
+	if x != nil {
+		return x.PreviousPageToken
+	}
+	return ""
+}
+
+func (x *ListTasksResponse) GetScanned() int64 {
+	if x != nil {
+		return x.Scanned
+	}
+	return 0
+}
+
+func (x *ListTasksResponse) GetStoppedEarly() bool {
+	if x != nil {
+		return x.StoppedEarly
+	}
+	return false
+}
+
 type RescheduleTaskRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2145,7 +2461,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2473,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2486,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -2225,7 +2541,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2553,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2566,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -2273,7 +2589,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2285,7 +2601,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2298,7 +2614,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -2339,7 +2655,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2351,7 +2667,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2364,7 +2680,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -2389,7 +2705,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2717,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2730,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -2460,7 +2776,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2472,7 +2788,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2485,7 +2801,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 type AddTasksResponse_Result struct {
@@ -2505,7 +2821,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2517,7 +2833,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2900,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2596,7 +2912,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2969,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +2981,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2713,7 +3029,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2725,7 +3041,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +3081,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +3093,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3336,42 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\":\n" +
 	"\x0fGetTaskResponse\x12'\n" +
-	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\xd1\x01\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\x86\x04\n" +
+	"\n" +
+	"TaskFilter\x120\n" +
+	"\x06states\x18\x01 \x03(\x0e2\x18.switchyard.v1.TaskStateR\x06states\x12\x14\n" +
+	"\x05kinds\x18\x02 \x03(\tR\x05kinds\x12@\n" +
+	"\aheaders\x18\x03 \x03(\v2&.switchyard.v1.TaskFilter.HeadersEntryR\aheaders\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12!\n" +
+	"\ffairness_key\x18\x05 \x01(\tR\vfairnessKey\x12;\n" +
+	"\vadded_after\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"addedAfter\x12=\n" +
+	"\fadded_before\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\vaddedBefore\x12!\n" +
+	"\fmin_attempts\x18\b \x01(\x05R\vminAttempts\x12&\n" +
+	"\fmax_attempts\x18\t \x01(\x05H\x00R\vmaxAttempts\x88\x01\x01\x12%\n" +
+	"\x0eerror_contains\x18\n" +
+	" \x01(\tR\rerrorContains\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
+	"\r_max_attempts\"\x99\x02\n" +
+	"\x10ListTasksRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x121\n" +
+	"\x06filter\x18\x03 \x01(\v2\x19.switchyard.v1.TaskFilterR\x06filter\x12\x1b\n" +
+	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x18\n" +
+	"\areverse\x18\x06 \x01(\bR\areverse\x12)\n" +
+	"\x10include_payloads\x18\a \x01(\bR\x0fincludePayloads\x12\x1d\n" +
+	"\n" +
+	"scan_limit\x18\b \x01(\x05R\tscanLimit\"\xd5\x01\n" +
+	"\x11ListTasksResponse\x12)\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x13.switchyard.v1.TaskR\x05tasks\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12.\n" +
+	"\x13previous_page_token\x18\x03 \x01(\tR\x11previousPageToken\x12\x18\n" +
+	"\ascanned\x18\x04 \x01(\x03R\ascanned\x12#\n" +
+	"\rstopped_early\x18\x05 \x01(\bR\fstoppedEarly\"\xd1\x01\n" +
 	"\x15RescheduleTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -3067,7 +3418,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x1bHOLD_REASON_KEY_CONCURRENCY\x10\x01\x12\x15\n" +
 	"\x11HOLD_REASON_GROUP\x10\x02\x12\x1a\n" +
 	"\x16HOLD_REASON_DEPENDENCY\x10\x03\x12\x19\n" +
-	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xd7\x06\n" +
+	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xa7\a\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -3075,7 +3426,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\tFailTasks\x12\x1f.switchyard.v1.FailTasksRequest\x1a .switchyard.v1.FailTasksResponse\x12W\n" +
 	"\fExtendLeases\x12\".switchyard.v1.ExtendLeasesRequest\x1a#.switchyard.v1.ExtendLeasesResponse\x12W\n" +
 	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12H\n" +
-	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12]\n" +
+	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12N\n" +
+	"\tListTasks\x12\x1f.switchyard.v1.ListTasksRequest\x1a .switchyard.v1.ListTasksResponse\x12]\n" +
 	"\x0eRescheduleTask\x12$.switchyard.v1.RescheduleTaskRequest\x1a%.switchyard.v1.RescheduleTaskResponse\x12Q\n" +
 	"\n" +
 	"CancelTask\x12 .switchyard.v1.CancelTaskRequest\x1a!.switchyard.v1.CancelTaskResponse\x12Q\n" +
@@ -3095,7 +3447,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(TaskState)(0),                        // 1: switchyard.v1.TaskState
@@ -3123,106 +3475,118 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*Task)(nil),                          // 23: switchyard.v1.Task
 	(*GetTaskRequest)(nil),                // 24: switchyard.v1.GetTaskRequest
 	(*GetTaskResponse)(nil),               // 25: switchyard.v1.GetTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 26: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 27: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 28: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 29: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 30: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 31: switchyard.v1.CloseBatchResponse
-	nil,                                   // 32: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 33: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 34: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 35: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 36: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 37: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 38: switchyard.v1.ExtendLeasesResponse.Result
-	nil,                                   // 39: switchyard.v1.Task.HeadersEntry
-	(*durationpb.Duration)(nil),           // 40: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 41: google.protobuf.Timestamp
+	(*TaskFilter)(nil),                    // 26: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 27: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 28: switchyard.v1.ListTasksResponse
+	(*RescheduleTaskRequest)(nil),         // 29: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 30: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 31: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 32: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 33: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 34: switchyard.v1.CloseBatchResponse
+	nil,                                   // 35: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 36: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 37: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 38: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 39: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 40: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 41: switchyard.v1.ExtendLeasesResponse.Result
+	nil,                                   // 42: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 43: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 44: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 45: google.protobuf.Timestamp
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	40, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	40, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	32, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	41, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	40, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	44, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	44, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	35, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	45, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	44, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	4,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	40, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	44, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	40, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	44, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	7,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	6,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	6,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
 	3,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	40, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	40, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	40, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	40, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	44, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	44, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	44, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	44, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	5,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	33, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	40, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	40, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	34, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	41, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	41, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	36, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	44, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	44, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	37, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	45, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	45, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,  // 24: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
 	12, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	41, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	45, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
 	8,  // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
 	14, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	35, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	36, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	37, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	38, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	40, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	38, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	39, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	40, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	41, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	44, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
 	14, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	39, // 35: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	42, // 35: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	1,  // 36: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	41, // 37: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	41, // 38: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	41, // 39: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	41, // 40: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	41, // 41: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	45, // 37: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	45, // 38: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	45, // 39: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	45, // 40: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	45, // 41: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,  // 42: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	2,  // 43: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
 	23, // 44: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	41, // 45: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	40, // 46: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	1,  // 47: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	1,  // 48: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	8,  // 49: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	40, // 50: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 51: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	41, // 52: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	8,  // 53: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	40, // 54: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	41, // 55: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	8,  // 56: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	9,  // 57: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	11, // 58: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	15, // 59: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	17, // 60: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	19, // 61: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	21, // 62: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	24, // 63: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	26, // 64: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	28, // 65: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	30, // 66: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	10, // 67: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	13, // 68: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	16, // 69: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	18, // 70: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	20, // 71: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	22, // 72: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	25, // 73: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	27, // 74: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	29, // 75: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	31, // 76: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	67, // [67:77] is the sub-list for method output_type
-	57, // [57:67] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	1,  // 45: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	43, // 46: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	45, // 47: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	45, // 48: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	26, // 49: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	23, // 50: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	45, // 51: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	44, // 52: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	1,  // 53: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	1,  // 54: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	8,  // 55: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	44, // 56: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 57: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	45, // 58: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	8,  // 59: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	44, // 60: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	45, // 61: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	8,  // 62: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	9,  // 63: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	11, // 64: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	15, // 65: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	17, // 66: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	19, // 67: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	21, // 68: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	24, // 69: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	27, // 70: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	29, // 71: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	31, // 72: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	33, // 73: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	10, // 74: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	13, // 75: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	16, // 76: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	18, // 77: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	20, // 78: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	22, // 79: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	25, // 80: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	28, // 81: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	30, // 82: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	32, // 83: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	34, // 84: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	74, // [74:85] is the sub-list for method output_type
+	63, // [63:74] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -3234,13 +3598,14 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[8].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   36,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,7 @@ const (
 	TaskService_ExtendLeases_FullMethodName   = "/switchyard.v1.TaskService/ExtendLeases"
 	TaskService_ReleaseTasks_FullMethodName   = "/switchyard.v1.TaskService/ReleaseTasks"
 	TaskService_GetTask_FullMethodName        = "/switchyard.v1.TaskService/GetTask"
+	TaskService_ListTasks_FullMethodName      = "/switchyard.v1.TaskService/ListTasks"
 	TaskService_RescheduleTask_FullMethodName = "/switchyard.v1.TaskService/RescheduleTask"
 	TaskService_CancelTask_FullMethodName     = "/switchyard.v1.TaskService/CancelTask"
 	TaskService_CloseBatch_FullMethodName     = "/switchyard.v1.TaskService/CloseBatch"
@@ -60,6 +61,11 @@ type TaskServiceClient interface {
 	ReleaseTasks(ctx context.Context, in *ReleaseTasksRequest, opts ...grpc.CallOption) (*ReleaseTasksResponse, error)
 	// GetTask returns a task by its ID.
 	GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error)
+	// ListTasks returns the tasks of a queue that match a filter. One call looks at a limited number of
+	// tasks, so a page can be short or empty although more tasks match. The list ends when there is no
+	// next_page_token. It is not a snapshot: a task that changes its state between two pages can be
+	// listed twice or not at all.
+	ListTasks(ctx context.Context, in *ListTasksRequest, opts ...grpc.CallOption) (*ListTasksResponse, error)
 	// RescheduleTask changes when a waiting task can start. The task keeps its attempts and its place
 	// in its group, and still waits for its dependencies and its key.
 	RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error)
@@ -149,6 +155,16 @@ func (c *taskServiceClient) GetTask(ctx context.Context, in *GetTaskRequest, opt
 	return out, nil
 }
 
+func (c *taskServiceClient) ListTasks(ctx context.Context, in *ListTasksRequest, opts ...grpc.CallOption) (*ListTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListTasksResponse)
+	err := c.cc.Invoke(ctx, TaskService_ListTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *taskServiceClient) RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RescheduleTaskResponse)
@@ -208,6 +224,11 @@ type TaskServiceServer interface {
 	ReleaseTasks(context.Context, *ReleaseTasksRequest) (*ReleaseTasksResponse, error)
 	// GetTask returns a task by its ID.
 	GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error)
+	// ListTasks returns the tasks of a queue that match a filter. One call looks at a limited number of
+	// tasks, so a page can be short or empty although more tasks match. The list ends when there is no
+	// next_page_token. It is not a snapshot: a task that changes its state between two pages can be
+	// listed twice or not at all.
+	ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error)
 	// RescheduleTask changes when a waiting task can start. The task keeps its attempts and its place
 	// in its group, and still waits for its dependencies and its key.
 	RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error)
@@ -247,6 +268,9 @@ func (UnimplementedTaskServiceServer) ReleaseTasks(context.Context, *ReleaseTask
 }
 func (UnimplementedTaskServiceServer) GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTask not implemented")
+}
+func (UnimplementedTaskServiceServer) ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListTasks not implemented")
 }
 func (UnimplementedTaskServiceServer) RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RescheduleTask not implemented")
@@ -404,6 +428,24 @@ func _TaskService_GetTask_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_ListTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).ListTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_ListTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).ListTasks(ctx, req.(*ListTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_RescheduleTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RescheduleTaskRequest)
 	if err := dec(in); err != nil {
@@ -492,6 +534,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetTask",
 			Handler:    _TaskService_GetTask_Handler,
+		},
+		{
+			MethodName: "ListTasks",
+			Handler:    _TaskService_ListTasks_Handler,
 		},
 		{
 			MethodName: "RescheduleTask",

@@ -31,6 +31,7 @@ func RegisterFunctions(reg *storage.Registry) {
 	reg.RegisterVersioned(FnStickyUse, useSticky, KnownArgs)
 	reg.RegisterVersioned(FnStickyUseWithin, stickyRows.putWithin, KnownArgs)
 	reg.RegisterVersioned(FnStickyForget, forgetStickyRow, KnownArgs)
+	reg.RegisterRead(fnScan, scanRows)
 }
 
 // Queue rows. Arguments: version | hash 4 | key length 2 | key | row.

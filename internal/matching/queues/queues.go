@@ -57,6 +57,7 @@ type Queues struct {
 	partitions int
 	now        func() int64 // wall clock, unix nanoseconds
 	table      queueTable
+	searches   searchPacer
 
 	ownerRetrier, countsRetrier *retry.Retrier
 }

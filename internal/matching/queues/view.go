@@ -3,7 +3,6 @@ package queues
 import (
 	"context"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -73,20 +72,6 @@ func ViewMeta(v rows.View, id routing.Partition) (*rows.Meta, error) {
 	}
 	m := &rows.Meta{}
 	return m, m.Decode(row)
-}
-
-// EndedTask is a task as users see it after its end. For others, the state and more have to be added.
-func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
-	t := &v1.Task{Id: f.ID.String(), Namespace: id.Namespace, Queue: id.Queue, AddedAt: Timestamp(f.AddedAt), State: v1.TaskState_TASK_STATE_COMPLETED}
-	switch f.Ended {
-	case rows.EndingCancelled:
-		t.State = v1.TaskState_TASK_STATE_CANCELLED
-	case rows.EndingMoved:
-		t.State = v1.TaskState_TASK_STATE_MOVED
-	case rows.EndingExpired:
-		t.State = v1.TaskState_TASK_STATE_EXPIRED
-	}
-	return t
 }
 
 // A partition that the queue has given up leaves the ids of the tasks that ended there, for as long as ids are remembered

@@ -36,6 +36,13 @@ func readTime(v View, uid uint64) (n TimeNote, err error) {
 	return n, r.end("partition's time")
 }
 
+// TimeAt estimates the time of a partition's own clock when the wall clock shows wall, from its rows alone.
+func TimeAt(v View, uid uint64, wall int64) (int64, error) {
+	// The next owner would continue the clock in the same way, except that it has a monotonic clock too.
+	note, err := readTime(v, uid)
+	return note.At(wall, wall), err
+}
+
 // ClockError is the largest difference, in nanoseconds, that is expected between the clocks of healthy nodes.
 const ClockError = int64(5 * time.Second)
 

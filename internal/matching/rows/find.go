@@ -109,7 +109,6 @@ func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err erro
 	}
 	f.Key, f.Size, f.Ties = f.Body.FairKey, len(value), f.Body.Ties
 	err = f.findState(v, uid)
-	f.ErrorSize = len(f.LastError)
 	return f, true, err
 }
 
@@ -132,60 +131,57 @@ func GetBody(v View, uid uint64, loc *Location, seq uint64) (body []byte, ok boo
 // findState reads the row beside the task's body. There is at most one, so the order of the lookups does not matter.
 func (f *Found) findState(v View, uid uint64) error {
 	key := appendSeqKey(nil, uid, f.Seq)
-	if value, ok, err := v.Get(SpaceLeases, key); err != nil {
-		return err
-	} else if ok {
-		var l Lease
-		if err := l.decode(value); err != nil {
-			return err
+	for _, s := range [...]stateSpace{
+		{space: SpaceLeases, state: StoredLeased}, {space: SpaceWhen, state: StoredScheduled},
+		{space: SpaceDead, state: StoredDead}, {space: SpaceHeld, state: StoredHeld},
+	} {
+		value, ok, err := v.Get(s.space, key)
+		if err == nil && ok && s.state == StoredScheduled {
+			if len(value) != 8 {
+				return Corrupt("time of a timer")
+			}
+			// The row only has the time, which completes the key of the row that has the rest.
+			f.At = int64(binary.BigEndian.Uint64(value))
+			// Every batch writes and deletes the two rows together, and a view has the rows of one moment.
+			if value, ok, err = v.Get(SpaceTimers, AppendTimerKey(nil, uid, f.At, f.Seq)); err == nil && !ok {
+				err = Corrupt("timer without its row")
+			}
 		}
-		f.State, f.Attempt, f.Deadline, f.Identity, f.LastError = StoredLeased, l.Attempt, l.Deadline, l.Identity, l.LastError
-		f.StartedAt = l.StartedAt
-		return nil
-	}
-	if value, ok, err := v.Get(SpaceWhen, key); err != nil {
-		return err
-	} else if ok {
-		if len(value) != 8 {
-			return Corrupt("time of a timer")
-		}
-		// The row only has the time, which completes the key of the row that has the rest.
-		f.State, f.At = StoredScheduled, int64(binary.BigEndian.Uint64(value))
-		value, ok, err := v.Get(SpaceTimers, AppendTimerKey(nil, uid, f.At, f.Seq))
 		if err != nil {
 			return err
 		}
-		// Every batch writes and deletes the two rows together, and a view has the rows of one moment.
-		if !ok {
-			return Corrupt("timer without its row")
+		if ok {
+			return f.setState(s.state, value)
 		}
-		var s Scheduled
-		if err := s.Decode(value); err != nil {
-			return err
-		}
-		f.Attempt, f.LastError, f.Admitted = s.Attempt, s.LastError, s.Admitted
-		return nil
-	}
-	if value, ok, err := v.Get(SpaceDead, key); err != nil {
-		return err
-	} else if ok {
-		var d DeadRow
-		if err := d.decode(value); err != nil {
-			return err
-		}
-		f.State, f.Attempt, f.LastError, f.DeadAt = StoredDead, d.Attempt, d.LastError, d.DeadAt
-		return nil
-	}
-	if value, ok, err := v.Get(SpaceHeld, key); err != nil {
-		return err
-	} else if ok {
-		err := f.Held.decode(value)
-		f.State, f.Attempt, f.LastError = StoredHeld, f.Held.Attempt, f.Held.LastError
-		return err
 	}
 	// Having no row for the most frequent state keeps an add down to two rows, the body and the id.
 	f.State = StoredFresh
 	return nil
+}
+
+// setState takes over the row of a task's state. That of a scheduled task is its timer, and a fresh task has none.
+func (f *Found) setState(state storedState, value []byte) (err error) {
+	switch f.State = state; state {
+	case StoredLeased:
+		var l Lease
+		err = l.decode(value)
+		// Only a leased task can have its body in either space, so a walk needs the lease to find it.
+		f.Attempt, f.Deadline, f.Identity, f.LastError, f.Loc = l.Attempt, l.Deadline, l.Identity, l.LastError, l.Loc
+		f.StartedAt = l.StartedAt
+	case StoredScheduled:
+		var s Scheduled
+		err = s.Decode(value)
+		f.Attempt, f.LastError, f.Admitted = s.Attempt, s.LastError, s.Admitted
+	case StoredDead:
+		var d DeadRow
+		err = d.decode(value)
+		f.Attempt, f.LastError, f.DeadAt = d.Attempt, d.LastError, d.DeadAt
+	case StoredHeld:
+		err = f.Held.decode(value)
+		f.Attempt, f.LastError = f.Held.Attempt, f.Held.LastError
+	}
+	f.ErrorSize = len(f.LastError)
+	return err
 }
 
 // fillBody reads the body at f.Loc. ok is false if there is none.

@@ -1,0 +1,192 @@
+package queues
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// fnScan is the read function of the store that takes one step of a search.
+const fnScan = "matching.scan"
+
+// Scan asks for one step of a search in a partition.
+type Scan struct {
+	// Filter must have been checked by the frontend. Nil matches all tasks that have not ended.
+	Filter *v1.TaskFilter
+	// BeforeSeq leaves out tasks that were added after an earlier step, if it is the NextSeq of that step's page.
+	BeforeSeq uint64
+	From      rows.Cursor
+	Reverse   bool
+	// The page ends before a match for which it has no room: it has Tasks tasks, or at least Bytes bytes. So a step
+	// with no room at all finds out whether there is another match.
+	Tasks, Bytes int
+	// MaxScanned is how many tasks the step may look at. With 0, only search.StepEffort limits it.
+	MaxScanned int
+	Payloads   bool
+}
+
+// ScanPage is the result of a Scan.
+type ScanPage struct {
+	Tasks []rows.Found
+	rows.Progress
+	// Full says that the step has ended before a match.
+	Full bool
+	// Bytes is the size of the tasks, as Scan.Bytes counts it.
+	Bytes int
+	// NextSeq is the sequence number of the next task to be added, or 0 if the partition has no rows.
+	NextSeq uint64
+	// Clock is the moment at which the states of the tasks were judged.
+	Clock search.Clock
+}
+
+// ScanPartition takes one step of a search, which lasts a few milliseconds. It sees everything that was acknowledged
+// before. The step runs on the master of the partition's rows; the owner takes no part, and the partition is not loaded.
+// Unless the page is Done, the caller goes on from its Next, even if it has no tasks.
+func (q *Queues) ScanPartition(ctx context.Context, id routing.Partition, s Scan) (ScanPage, error) {
+	if q.router == nil {
+		return ScanPage{}, errNoStore
+	}
+	filter, err := proto.Marshal(s.Filter)
+	if err != nil {
+		return ScanPage{}, err
+	}
+	args := scanArgs{partition: id.Key(), filter: string(filter), from: string(s.From), now: q.now(), beforeSeq: s.BeforeSeq,
+		tasks: int64(s.Tasks), bytes: int64(s.Bytes), maxScanned: int64(s.MaxScanned), reverse: s.Reverse, payloads: s.Payloads}
+	answer, err := q.router.Call(ctx, q.BucketOf(id), router.CallMR, fnScan, rows.Encode(&args))
+	if err != nil {
+		return ScanPage{}, q.StoreError(err)
+	}
+	r := rows.Reader{Rest: answer}
+	var res scanResult
+	if err := rows.Decode(r.Bytes(int(r.U32())), &res); err != nil {
+		return ScanPage{}, q.StoreError(err)
+	}
+	page := ScanPage{Full: res.full, Bytes: len(r.Rest), NextSeq: res.nextSeq, Clock: search.Clock{Now: args.now, Drift: res.drift},
+		Progress: rows.Progress{Next: rows.Cursor(res.next), Done: res.done, Scanned: int(res.scanned), Effort: int(res.effort)}}
+	page.Tasks, err = rows.DecodeEntries(r.Rest)
+	return page, q.StoreError(err)
+}
+
+// scanArgs are the arguments of fnScan.
+type scanArgs struct {
+	partition, filter, from       string
+	now, tasks, bytes, maxScanned int64
+	beforeSeq                     uint64
+	reverse, payloads             bool
+}
+
+func (a *scanArgs) Fields() []any {
+	return []any{&a.partition, &a.filter, &a.from, &a.now, &a.tasks, &a.bytes, &a.maxScanned, &a.beforeSeq, &a.reverse, &a.payloads}
+}
+
+// scanResult is the first part of the result of fnScan: length 4 | scanResult | tasks.
+type scanResult struct {
+	next                   string
+	done, full             bool
+	scanned, effort, drift int64
+	nextSeq                uint64
+}
+
+func (r *scanResult) Fields() []any {
+	return []any{&r.next, &r.done, &r.full, &r.scanned, &r.effort, &r.drift, &r.nextSeq}
+}
+
+func (r *scanResult) with(tasks []byte) []byte {
+	head := rows.Encode(r)
+	b := binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(head)+len(tasks)), uint32(len(head)))
+	return append(append(b, head...), tasks...)
+}
+
+// scanRows is fnScan.
+func scanRows(v *storage.View, encoded []byte) ([]byte, error) {
+	var args scanArgs
+	var filter v1.TaskFilter
+	if err := errors.Join(rows.Decode(encoded, &args), proto.Unmarshal([]byte(args.filter), &filter)); err != nil {
+		return nil, err
+	}
+	// A condition that this program ignored would select too many tasks, which the caller may go on to remove.
+	if len(filter.ProtoReflect().GetUnknown()) > 0 {
+		return nil, errors.New("the filter has a condition that a storage node does not know; upgrade all nodes")
+	}
+	id, ok := routing.ParseKey(args.partition)
+	if !ok {
+		return nil, rows.Corrupt("partition of a search")
+	}
+	m, err := ViewMeta(v, id)
+	if err != nil || m == nil {
+		return (&scanResult{done: true}).with(nil), err
+	}
+	step := search.Step{Filter: FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned)}
+	step.Filter.BeforeSeq = args.beforeSeq
+	if step.Clock, err = ClockOf(v, m, args.now); err != nil {
+		return nil, err
+	}
+	res := scanResult{drift: step.Clock.Drift, nextSeq: m.NextSeq}
+	var tasks []byte
+	p, err := step.Run(v, m, func(e *rows.Entry) (_ bool, err error) {
+		if res.full = args.tasks <= 0 || int64(len(tasks)) >= args.bytes; !res.full {
+			args.tasks--
+			tasks, err = e.Append(tasks, args.payloads)
+		}
+		return !res.full, err
+	})
+	res.next, res.done, res.scanned, res.effort = string(p.Next), p.Done, int64(p.Scanned), int64(p.Effort)
+	return res.with(tasks), err
+}
+
+// ClockOf returns the clock of a partition at the time now, in unix nanoseconds, without asking its owner.
+func ClockOf(v rows.View, m *rows.Meta, now int64) (search.Clock, error) {
+	own, err := rows.TimeAt(v, m.UID, now)
+	return search.Clock{Now: now, Drift: partition.Drift(now, own)}, err
+}
+
+// FilterOf converts a filter that the frontend has checked.
+func FilterOf(p *v1.TaskFilter) search.Filter {
+	f := search.Filter{Kinds: p.GetKinds(), Key: p.GetKey(), FairKey: p.GetFairnessKey(), Error: strings.ToLower(p.GetErrorContains()),
+		AddedFrom: boundOf(p.GetAddedAfter()), AddedBefore: boundOf(p.GetAddedBefore()), AttemptsFrom: int64(p.GetMinAttempts())}
+	for _, s := range p.GetStates() {
+		f.States |= 1 << search.State(s)
+	}
+	for name, value := range p.GetHeaders() {
+		f.Headers = append(f.Headers, rows.Header{Key: name, Value: value})
+	}
+	if p != nil && p.MaxAttempts != nil {
+		f.AttemptsBelow = int64(p.GetMaxAttempts()) + 1
+	}
+	return f
+}
+
+// boundOf returns a time in unix nanoseconds. It is 0 only if there is none, and does not overflow for distant years.
+func boundOf(t *timestamppb.Timestamp) int64 {
+	if t == nil {
+		return 0
+	}
+	// Sub saturates, and no task is as old as the epoch.
+	return max(1, int64(t.AsTime().Sub(time.Unix(0, 0))))
+}
+
+// TaskPartitions returns all partitions in which a queue can have tasks or remember them: the numbered ones in their order,
+// those that it has given up included, and then its sticky queues by name.
+func (q *Queues) TaskPartitions(ctx context.Context, row *v1.StoredQueue) ([]routing.Partition, error) {
+	root := routing.Root(row.GetNamespace(), row.GetName())
+	var ids []routing.Partition
+	for n := range max(CountsOf(row).GetRead(), row.GetLeftPartitions()) {
+		ids = append(ids, root.Sibling(n))
+	}
+	sticky, err := q.StickyQueues(ctx, root, math.MaxInt64)
+	return append(ids, sticky...), err
+}

@@ -1,0 +1,113 @@
+package search
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Filter selects tasks. A task must meet all conditions that are set, so the zero value matches all that have not ended.
+// TaskFilter in the API describes the conditions.
+type Filter struct {
+	States States // 0: Present
+	Kinds  []string
+	// Headers must all be there. An empty value stands for any.
+	Headers      []rows.Header
+	Key, FairKey string
+	// The time of the add is in [AddedFrom, AddedBefore), in unix nanoseconds. 0 is no bound.
+	AddedFrom, AddedBefore int64
+	// The number of attempts is in [AttemptsFrom, AttemptsBelow). 0 is no bound.
+	AttemptsFrom, AttemptsBelow int64
+	// Error is a part of the last error. It must be in lower case.
+	Error string
+	// BeforeSeq leaves out tasks from this sequence number on, that is, those added after a search began. 0 is no bound.
+	BeforeSeq uint64
+}
+
+func (f *Filter) states() States { return cmp.Or(f.States, Present) }
+
+// needsPast reports whether only a task that has had an attempt or an error can match.
+func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.Error != "" }
+
+// needsTask reports whether the filter asks for something that is forgotten when a task ends.
+func (f *Filter) needsTask() bool {
+	return f.needsPast() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != ""
+}
+
+// sources returns where matches can be. This is what lets a search for failing tasks ignore a backlog of millions.
+func (f *Filter) sources() rows.Sources {
+	s := f.states()
+	return rows.Sources{
+		Fresh:     s.Has(Ready) && !f.needsPast(),
+		Scheduled: s.Has(Ready) || s.Has(Delayed) || s.Has(Retrying),
+		Leased:    s.Has(Leased),
+		Dead:      s.Has(Dead),
+		Held:      s.Has(Held),
+		Ended:     s&Ended != 0 && !f.needsTask(),
+	}
+}
+
+// match reports whether a task matches. If so, its state and its head have been read. It reads as few rows as it can.
+func (f *Filter) match(e *rows.Entry, c Clock) (bool, error) {
+	if f.BeforeSeq != 0 && e.Seq >= f.BeforeSeq {
+		return false, nil
+	}
+	if e.Gone {
+		return f.states().Has(StateOf(&e.Found, c)) && f.matchAdded(e.AddedAt), nil
+	}
+	// The state of a leased, held or dead task comes with the walk, and so does the body of a fresh one. Of a scheduled
+	// task, only the time does, but that tells whether it is due and whether a worker has had it.
+	stateFirst := e.State != rows.StoredFresh
+	if e.State == rows.StoredScheduled {
+		state := StateOf(&e.Found, c) // Retrying looks like Delayed until the attempts are read.
+		if !f.states().Has(state) && !(state == Delayed && e.Started() && f.states().Has(Retrying)) {
+			return false, nil
+		}
+		stateFirst = e.Started() || f.needsPast()
+	}
+	if stateFirst {
+		if ok, err := f.matchState(e, c); !ok {
+			return false, err
+		}
+	}
+	if ok, err := f.matchHead(e, c); !ok || stateFirst {
+		return ok, err
+	}
+	return f.matchState(e, c)
+}
+
+func (f *Filter) matchAdded(at int64) bool {
+	return (f.AddedFrom == 0 || at >= f.AddedFrom) && (f.AddedBefore == 0 || at < f.AddedBefore)
+}
+
+func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
+	if ok, err := e.ReadState(); !ok || err != nil {
+		return false, err
+	}
+	attempts := int64(e.Attempt)
+	return f.states().Has(StateOf(&e.Found, c)) &&
+		attempts >= f.AttemptsFrom && (f.AttemptsBelow == 0 || attempts < f.AttemptsBelow) &&
+		(f.Error == "" || strings.Contains(strings.ToLower(e.LastError), f.Error)), nil
+}
+
+func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
+	if err := e.ReadHead(); err != nil {
+		return false, err
+	}
+	h := &e.Head
+	// A partition that is not loaded still has the rows of tasks whose time to live is over. They will never run.
+	if h.ExpiresAt != 0 && h.ExpiresAt <= c.Now && !e.Started() {
+		return false, nil
+	}
+	for _, want := range f.Headers {
+		if value, ok := h.Header(want.Key); !ok || want.Value != "" && want.Value != string(value) {
+			return false, nil
+		}
+	}
+	return f.matchAdded(e.AddedAt) &&
+		(f.Key == "" || f.Key == string(h.Key)) &&
+		(f.FairKey == "" || f.FairKey == string(h.FairKey)) &&
+		(len(f.Kinds) == 0 || slices.ContainsFunc(f.Kinds, func(kind string) bool { return kind == string(h.Kind) })), nil
+}
