@@ -256,6 +256,14 @@ func TestAccess_listsShowOnlyWhatOneMaySee(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, payload, string(got.GetTask().GetPayload()))
 		require.Equal(t, payload != "", len(got.GetTask().GetHeaders()) > 0)
+
+		page, err := tasks.ListTasks(withKey(shortly(t), key), &v1.ListTasksRequest{Queue: "secret", IncludePayloads: true})
+		require.NoError(t, err)
+		require.Equal(t, payload, string(page.GetTasks()[0].GetPayload()))
+		require.Equal(t, payload != "", len(page.GetTasks()[0].GetHeaders()) > 0)
+		// Which tasks match would tell what their headers are.
+		_, err = tasks.ListTasks(withKey(shortly(t), key), &v1.ListTasksRequest{Queue: "secret", Filter: &v1.TaskFilter{Headers: map[string]string{"a": "b"}}})
+		require.Equal(t, payload == "", reason.Of(err) == reason.AccessDenied, "%v", err)
 	}
 	// Over HTTP, a payload that is left out must not leave its format behind: an empty text is no JSON.
 	added, err := tasks.AddTasks(withKey(shortly(t), admin), &v1.AddTasksRequest{Queue: "secret", Tasks: []*v1.TaskSpec{

@@ -16,11 +16,13 @@ import (
 func newTaskCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "task",
-		Short: "Show, reschedule or cancel a task",
-		Example: `  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
+		Short: "Find, show, reschedule or cancel tasks",
+		Example: `  switchyard task list thumbnails --state retrying
+  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
 	asGroup(c)
+	c.AddCommand(newTaskListCommand(a))
 	c.AddCommand(newTaskGetCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 	return c
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"

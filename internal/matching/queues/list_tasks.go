@@ -115,7 +115,11 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 				return nil, err
 			}
 			for i := range page.Tasks {
-				resp.Tasks = append(resp.Tasks, TaskProto(&page.Tasks[i], id, maxAttempts, page.Clock))
+				task := TaskProto(&page.Tasks[i], id, maxAttempts, page.Clock)
+				if !s.Payloads {
+					task.Payload, task.PayloadFormat = nil, nil // An empty payload is not valid in every format.
+				}
+				resp.Tasks = append(resp.Tasks, task)
 			}
 			resp.Scanned += int64(page.Scanned)
 			s.From, s.Tasks, s.Bytes, s.MaxScanned = page.Next, s.Tasks-len(page.Tasks), s.Bytes-page.Bytes, s.MaxScanned-page.Scanned

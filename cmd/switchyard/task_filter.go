@@ -1,0 +1,150 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// filterFlags are the flags that select tasks. All commands that take a filter share them.
+type filterFlags struct {
+	set *pflag.FlagSet
+
+	states, kinds, headers      []string
+	key, fairnessKey, errorText string
+	olderThan, newerThan        time.Duration
+	addedBefore, addedAfter     string
+	minAttempts, maxAttempts    int32
+}
+
+var (
+	presentStates = []string{"ready", "delayed", "retrying", "held", "leased", "dead"}
+	endedStates   = []string{"completed", "cancelled", "expired", "moved"}
+	// stateWords are the values of --state. The last two stand for several states.
+	stateWords = slices.Concat(presentStates, endedStates, []string{"ended", "all"})
+)
+
+// add adds the flags to a command.
+func (f *filterFlags) add(c *cobra.Command) {
+	fs := pflag.NewFlagSet("filter", pflag.ContinueOnError)
+	fs.StringSliceVar(&f.states, "state", nil, "only tasks in one of these `STATES`: "+strings.Join(stateWords, ", ")+" (default: all that have not ended)")
+	fs.StringArrayVar(&f.kinds, "kind", nil, "only tasks of this `KIND`; repeat it for several kinds")
+	fs.StringArrayVar(&f.headers, "header", nil, "only tasks with this header, as `NAME[=VALUE]`; repeat it to require several")
+	fs.StringVar(&f.key, "key", "", "only tasks with this `KEY`, which is their group in an ordered queue")
+	fs.StringVar(&f.fairnessKey, "fairness-key", "", "only tasks with this fairness `KEY`")
+	fs.DurationVar(&f.olderThan, "older-than", 0, "only tasks that were added more than this long ago")
+	fs.DurationVar(&f.newerThan, "newer-than", 0, "only tasks that were added at most this long ago")
+	fs.StringVar(&f.addedBefore, "added-before", "", "only tasks that were added before this `TIME` (RFC 3339)")
+	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks that were added at this `TIME` or later (RFC 3339)")
+	fs.Int32Var(&f.minAttempts, "min-attempts", 0, "only tasks that have had at least `N` attempts")
+	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks that have had at most `N` attempts")
+	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, in upper or lower case")
+	f.set = fs
+	c.Flags().AddFlagSet(fs)
+	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateWords, cobra.ShellCompDirectiveNoFileComp)) // fails only for a flag that is not there
+}
+
+// given reports whether any of the flags is set.
+func (f *filterFlags) given() (given bool) {
+	f.set.VisitAll(func(flag *pflag.Flag) { given = given || flag.Changed })
+	return given
+}
+
+// filter returns what the flags select, with ages counted back from now. Its errors are errors of usage.
+func (f *filterFlags) filter(now time.Time) (*v1.TaskFilter, error) {
+	// An empty value usually comes from a shell variable that is not set. It must not select all tasks.
+	var err error
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		empty := flag.Value.String() == ""
+		if list, ok := flag.Value.(pflag.SliceValue); ok {
+			empty = len(list.GetSlice()) == 0 || slices.Contains(list.GetSlice(), "")
+		}
+		if flag.Changed && empty {
+			err = fmt.Errorf("--%s must not be empty", flag.Name)
+		}
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case f.minAttempts < 0 || f.maxAttempts < 0:
+		return nil, errors.New("--min-attempts and --max-attempts must not be negative")
+	}
+	filter := &v1.TaskFilter{Kinds: f.kinds, Key: f.key, FairnessKey: f.fairnessKey, MinAttempts: f.minAttempts, ErrorContains: f.errorText}
+	if f.set.Changed("max-attempts") {
+		filter.MaxAttempts = &f.maxAttempts
+	}
+	if filter.States, err = statesOf(f.states); err != nil {
+		return nil, err
+	}
+	if filter.Headers, err = headersOf(f.headers); err != nil {
+		return nil, err
+	}
+	if filter.AddedBefore, err = f.bound("older-than", f.olderThan, "added-before", f.addedBefore, now); err != nil {
+		return nil, err
+	}
+	if filter.AddedAfter, err = f.bound("newer-than", f.newerThan, "added-after", f.addedAfter, now); err != nil {
+		return nil, err
+	}
+	return filter, nil
+}
+
+func statesOf(words []string) (states []v1.TaskState, err error) {
+	for _, word := range words {
+		names := []string{word}
+		switch {
+		case !slices.Contains(stateWords, word):
+			return nil, fmt.Errorf("--state %q is not one of %s", word, strings.Join(stateWords, ", "))
+		case word == "ended":
+			names = endedStates
+		case word == "all":
+			names = slices.Concat(presentStates, endedStates)
+		}
+		for _, name := range names {
+			states = append(states, v1.TaskState(v1.TaskState_value["TASK_STATE_"+strings.ToUpper(name)]))
+		}
+	}
+	slices.Sort(states)
+	return slices.Compact(states), nil
+}
+
+func headersOf(flags []string) (map[string]string, error) {
+	headers := map[string]string{}
+	for _, h := range flags {
+		name, value, hasValue := strings.Cut(h, "=")
+		if name == "" || hasValue && value == "" {
+			return nil, fmt.Errorf("--header %q is neither NAME nor NAME=VALUE", h)
+		}
+		if _, twice := headers[name]; twice {
+			return nil, fmt.Errorf("--header names %q twice, but a task has only one value for it", name)
+		}
+		headers[name] = value
+	}
+	return headers, nil
+}
+
+// bound returns the time that one of two flags sets, as an age or as a time, or nil.
+func (f *filterFlags) bound(ageFlag string, age time.Duration, timeFlag, text string, now time.Time) (*timestamppb.Timestamp, error) {
+	switch byAge := f.set.Changed(ageFlag); {
+	case byAge && text != "":
+		return nil, fmt.Errorf("use --%s or --%s, not both", ageFlag, timeFlag)
+	case age < 0:
+		return nil, fmt.Errorf("--%s must not be negative", ageFlag)
+	case byAge:
+		return timestamppb.New(now.Add(-age)), nil
+	case text == "":
+		return nil, nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return nil, fmt.Errorf("--%s %q is not a time like 2030-01-02T15:04:05Z", timeFlag, text)
+	}
+	return timestamppb.New(at), nil
+}

@@ -1,0 +1,209 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// taskList is one run of "task list".
+type taskList struct {
+	filter                             filterFlags
+	limit                              int
+	reverse, payloads, quiet, progress bool
+
+	// The progress line reads these from its own goroutine.
+	matched, scanned atomic.Int64
+	widths           []int // of the columns so far
+}
+
+func newTaskListCommand(a *app) *cobra.Command {
+	l := &taskList{}
+	c := &cobra.Command{
+		Use:     "list QUEUE",
+		Aliases: []string{"ls"},
+		Short:   "List or search the tasks of a queue",
+		Long: `List the tasks of a queue that meet all the given conditions. A search goes on
+until it has found --limit tasks or has looked at all, prints tasks as it finds
+them, and says on standard error how far it has looked.
+
+Tasks are listed partition by partition. Those that have ended are remembered
+for 10 minutes, with nothing but their ID, state and time of the add.`,
+		Example: `  switchyard task list thumbnails --state retrying,dead
+  switchyard task list thumbnails --kind resize --header customer=acme --older-than 1h
+  switchyard task list thumbnails --error timeout --limit 0 -o json`,
+		Args: exactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			filter, err := l.filter.filter(time.Now())
+			switch {
+			case l.limit < 0:
+				err = errors.New("--limit must not be negative")
+			case l.quiet && (a.json() || l.payloads):
+				err = errors.New("--quiet prints only IDs, so it cannot be combined with -o json or --payloads")
+			}
+			if err != nil {
+				return usageOf(c, err)
+			}
+			req := &v1.ListTasksRequest{Namespace: a.namespace, Queue: args[0], Filter: filter, Reverse: l.reverse, IncludePayloads: l.payloads}
+			return a.withConn(func(conn *conn) error { return l.run(c.Context(), a, conn, req) })
+		},
+	}
+	l.filter.add(c)
+	fs := c.Flags()
+	fs.IntVar(&l.limit, "limit", 100, "maximum number of tasks to list; 0 for all")
+	fs.BoolVar(&l.reverse, "reverse", false, "list in the opposite order, from the end")
+	fs.BoolVar(&l.payloads, "payloads", false, "show the payloads too")
+	fs.BoolVarP(&l.quiet, "quiet", "q", false, "print only the IDs, one per line")
+	fs.BoolVar(&l.progress, "progress", false, "show progress even when standard error is not a terminal")
+	return c
+}
+
+// summary says how far the search has come: "12 match, 3.1 million looked at".
+func (l *taskList) summary() string {
+	matched, scanned := l.matched.Load(), l.scanned.Load()
+	looked := count(scanned)
+	if scanned >= 1_000_000 {
+		looked = fmt.Sprintf("%.1f million", float64(scanned)/1e6)
+	}
+	return fmt.Sprintf("%s match, %s looked at", count(matched), looked)
+}
+
+func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTasksRequest) error {
+	p := a.startProgress(l.progress, 500*time.Millisecond, 200*time.Millisecond, l.summary)
+	out := p.beside(a.stdout)
+	array := &arrayWriter{out: out}
+	hidden := false
+	err := l.eachPage(ctx, a, conn, req, func(tasks []*v1.Task) error {
+		hidden = hidden || l.payloads && slices.ContainsFunc(tasks, a.mayBeHidden)
+		if !a.json() {
+			return l.printRows(out, tasks)
+		}
+		for _, task := range tasks {
+			view := viewTask(task)
+			if !l.payloads {
+				view.Payload = nil // It was not asked for, which is not the same as empty.
+			}
+			if err := array.add(view); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	// After an error the array stays open, so that no script takes a part of the list for all of it.
+	if err == nil && a.json() {
+		err = array.close()
+	}
+	p.end()
+	if hidden {
+		fmt.Fprintln(a.stderr, "payloads are", hiddenPayload)
+	}
+	switch {
+	case err != nil && l.scanned.Load() > 0:
+		fmt.Fprintf(a.stderr, "%s; the list is incomplete.\n", l.summary())
+	case err != nil:
+	case req.GetPageToken() != "":
+		fmt.Fprintf(a.stderr, "%s. There may be more; --limit 0 lists all.\n", l.summary())
+	default:
+		fmt.Fprintf(a.stderr, "%s.\n", l.summary())
+	}
+	return err
+}
+
+// eachPage follows the tokens until the limit is reached, and leaves the last one in req.
+func (l *taskList) eachPage(ctx context.Context, a *app, conn *conn, req *v1.ListTasksRequest, fn func([]*v1.Task) error) error {
+	for {
+		req.PageSize = pageSize
+		if l.limit > 0 {
+			req.PageSize = int32(min(pageSize, int64(l.limit)-l.matched.Load()))
+		}
+		call, cancel := context.WithTimeout(ctx, a.timeout)
+		page, err := conn.tasks.ListTasks(call, req)
+		cancel()
+		if err != nil {
+			return err
+		}
+		if err := fn(page.GetTasks()); err != nil {
+			return err
+		}
+		l.scanned.Add(page.GetScanned())
+		matched := l.matched.Add(int64(len(page.GetTasks())))
+		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" || l.limit > 0 && matched >= int64(l.limit) {
+			return nil
+		}
+	}
+}
+
+// printRows prints a page of the table. Pages can be seconds apart, so unlike a table it remembers the widths of its
+// columns, which keeps later pages in line with earlier ones.
+func (l *taskList) printRows(out io.Writer, tasks []*v1.Task) error {
+	var rows [][]string
+	for _, task := range tasks {
+		rows = append(rows, l.cells(task))
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	if l.widths == nil {
+		head := []string{"ID", "STATE", "KIND", "KEY", "ATTEMPTS", "ADDED", "DETAIL", "LAST ERROR", "PAYLOAD"}[:len(rows[0])]
+		if l.widths = make([]int, len(head)); !l.quiet {
+			rows = slices.Insert(rows, 0, head)
+		}
+	}
+	for _, row := range rows {
+		for i, cell := range row {
+			l.widths[i] = max(l.widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	var text strings.Builder
+	for _, row := range rows {
+		for i, cell := range row[:len(row)-1] {
+			fmt.Fprintf(&text, "%-*s  ", l.widths[i], cell)
+		}
+		text.WriteString(row[len(row)-1] + "\n")
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+func (l *taskList) cells(t *v1.Task) []string {
+	cell := func(text string, limit int) string { return cmp.Or(printable(text, limit), "-") }
+	if l.quiet {
+		return []string{cell(t.GetId(), unlimited)}
+	}
+	attempts := "" // forgotten when a task ends
+	if t.GetMaxAttempts() != 0 {
+		attempts = fmt.Sprintf("%d/%s", t.GetAttempt(), attemptsText(t.GetMaxAttempts()))
+	}
+	cells := []string{cell(t.GetId(), unlimited), stateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attempts, unlimited),
+		viewTimeText(viewTime(t.GetAddedAt())), cell(stateDetail(t), 50), cell(t.GetLastError(), 100)}
+	if l.payloads {
+		cells = append(cells, cell(strings.TrimRight(string(t.GetPayload()), "\n"), 100))
+	}
+	return cells
+}
+
+// stateDetail says in a few words what a task waits for, or who has it.
+func stateDetail(t *v1.Task) string {
+	switch t.GetState() {
+	case v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING:
+		return "runs at " + viewTimeText(viewTime(t.GetRunAt()))
+	case v1.TaskState_TASK_STATE_DEAD:
+		return "since " + viewTimeText(viewTime(t.GetDeadAt()))
+	case v1.TaskState_TASK_STATE_LEASED:
+		return "by " + cmp.Or(t.GetWorkerIdentity(), "a worker without a name")
+	case v1.TaskState_TASK_STATE_HELD:
+		return "by " + strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(t.GetHeldBy().String(), "HOLD_REASON_"), "_", " "))
+	}
+	return ""
+}
