@@ -111,9 +111,17 @@ func (q strictQuery) Parse(m proto.Message, values url.Values, filter *utilities
 // read sets the fields that the parameters name, and returns their paths.
 func (q strictQuery) read(m proto.Message, values url.Values, filter *utilities.DoubleArray) (paths []string, err error) {
 	for name, texts := range values {
-		field, path := fieldAt(m.ProtoReflect().Descriptor(), name)
-		if field == nil {
+		// An entry of a map is written as field[key]. The gateway looks for the last bracket too.
+		fieldName, entry := name, ""
+		if i := strings.LastIndexByte(name, '['); i >= 0 && strings.HasSuffix(name, "]") && !strings.Contains(name, "\n") {
+			fieldName, entry = name[:i], name[i:]
+		}
+		field, path := fieldAt(m.ProtoReflect().Descriptor(), fieldName)
+		if field == nil || entry != "" && !field.IsMap() {
 			return nil, unusable(name, "the method has no parameter %.100q", name)
+		}
+		if entry != "" {
+			path += "." + entry
 		}
 		if slices.Contains(paths, path) || len(texts) > 1 && !field.IsList() {
 			return nil, unusable(name, "%s is in the URL twice", name)
@@ -162,6 +170,12 @@ func expected(f protoreflect.FieldDescriptor) string {
 	case protoreflect.MessageKind:
 		if f.Message().FullName() == "google.protobuf.Duration" {
 			return "a duration such as 30s"
+		}
+		if f.Message().FullName() == "google.protobuf.Timestamp" {
+			return "a time such as 2030-01-02T15:04:05Z"
+		}
+		if f.IsMap() {
+			return "written as " + f.JSONName() + "[NAME]=VALUE"
 		}
 		return "sent in the body"
 	}

@@ -83,7 +83,42 @@ func (r *run) purge() error {
 	return err
 }
 
+// list compares ListTasks with the model. It makes no random choices.
+func (r *run) list() error {
+	want := map[string]*task{}
+	for _, t := range r.q.in(waiting, leased, dead) {
+		want[t.spec.GetId()] = t
+	}
+	for req := (&v1.ListTasksRequest{Queue: r.name, PageSize: 5, Reverse: len(want)%2 == 0}); ; {
+		resp, err := call(r, r.node().ListTasks, proto.CloneOf(req))
+		if err != nil {
+			return err
+		}
+		for _, g := range resp.GetTasks() {
+			t := want[g.GetId()]
+			if t == nil {
+				return fmt.Errorf("task %s is listed twice, or after its end, as %v", g.GetId(), g.GetState())
+			}
+			if err := expectState(g.GetState(), t.shown(time.Now())); err != nil {
+				return fmt.Errorf("listed task %s: %w", g.GetId(), err)
+			}
+			delete(want, g.GetId())
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.PageToken == "" {
+			break
+		}
+	}
+	if len(want) > 0 {
+		return fmt.Errorf("%d tasks are not listed", len(want))
+	}
+	return nil
+}
+
 func (r *run) dead() error {
+	// This comes first, because ListDeadTasks loads the partitions.
+	if err := r.list(); err != nil {
+		return err
+	}
 	want := map[string]*task{}
 	for _, t := range r.q.in(dead) {
 		want[t.spec.GetId()] = t
