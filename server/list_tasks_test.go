@@ -112,6 +112,8 @@ func BenchmarkListTasks_besideAdds(b *testing.B) {
 		require.Equal(b, needles, found)
 		searches++
 	}
+	// The store still compacts the backlog at first, which must not count against either side.
+	time.Sleep(2 * roundTime)
 	// Taking turns spreads compactions and other load of the machine over both sides.
 	for range rounds * b.N {
 		began := time.Now()

@@ -270,6 +270,7 @@ var table = []struct {
 	{InvalidConcurrency, codes.InvalidArgument},
 	{InvalidRateLimit, codes.InvalidArgument},
 	{InvalidLimit, codes.InvalidArgument},
+	{InvalidFilter, codes.InvalidArgument},
 	{PayloadTooLarge, codes.InvalidArgument},
 	{RequestTooLarge, codes.InvalidArgument},
 	{BatchTooLarge, codes.InvalidArgument},

@@ -32,6 +32,8 @@
 //	max_length, retention of dead tasks   bound       bounds_*.go
 //	messages between partitions           delivery    outbox_*.go; move*.go for dead-letter queues and redrives
 //
+// Searches bypass the Engine: queues/scan.go runs package search in the store, next to the rows.
+//
 // background_jobs.go runs the work that no caller waits for, and package alarm loads a partition when such work is due.
 //
 // Metrics have three places: events of the partitions in memory are counted in metrics.go, for each queue in
