@@ -100,6 +100,7 @@ lint: ## staticcheck with the settings of staticcheck.conf
 .PHONY: unit
 unit: ## Unit tests with the race detector, fuzz seeds included
 	@echo "== unit tests (-race)"
+	@command -v promtool >/dev/null || echo "promtool is missing, so the alert rules are not tested; it comes with Prometheus"
 	@scripts/test.sh -race $(call all-but,$(PROCESS_PACKAGES) $(SEQUENTIAL_PACKAGES) $(MIXED_PACKAGES))
 	@scripts/test.sh -race -skip '$(SEQUENTIAL_TESTS)' $(MIXED_PACKAGES)
 

@@ -134,9 +134,12 @@ type MatchingConfig struct {
 	IdleTime time.Duration `yaml:"idle_time"`
 	// MaxPartitions is the maximum number of partitions in memory.
 	MaxPartitions int `yaml:"max_partitions"`
-	// MetricQueues is the number of queues that have metrics of their own. The
-	// others are summed up.
+	// MetricQueues is the number of queues that have counters and histograms of
+	// their own: the busiest ones. The others are summed up.
 	MetricQueues int `yaml:"metric_queues"`
+	// MetricBacklogs is the number of queues whose tasks are counted by name:
+	// those with the most tasks. The others are summed up.
+	MetricBacklogs int `yaml:"metric_backlogs"`
 	// Leases is the maximum number of tasks of a partition that workers can
 	// hold at the same time. Further polls wait.
 	Leases int `yaml:"leases"`
@@ -211,6 +214,8 @@ func DefaultConfig() Config {
 			PendingCalls:  10_000,
 			PendingBytes:  32 << 20,
 			PollBytes:     3_500_000,
+
+			MetricBacklogs: 20_000,
 		},
 		Cluster: ClusterConfig{
 			Listen:       DefaultClusterListen,
@@ -301,6 +306,7 @@ func (c Config) validateRanges() error {
 		between("matching.partitions", c.Matching.Partitions, 0, routing.MaxPartitions),
 		between("matching.max_partitions", c.Matching.MaxPartitions, 1, 10_000_000),
 		between("matching.metric_queues", c.Matching.MetricQueues, 0, 1_000_000),
+		between("matching.metric_backlogs", c.Matching.MetricBacklogs, 0, 1_000_000),
 		between("matching.leases", c.Matching.Leases, 1, 100_000_000),
 		between("matching.keys", c.Matching.Keys, 1, 100_000_000),
 		between("matching.waiting_polls", c.Matching.WaitingPolls, 1, 10_000_000),

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,14 +127,11 @@ func functions(quotas *namespaces.Service, register []func(*store.Functions)) *s
 
 // matchingOptions are the options of the queues that the configuration says.
 func matchingOptions(c Config, logger *slog.Logger, reg prometheus.Registerer) matching.Options {
-	metricQueues := c.Matching.MetricQueues
-	if metricQueues == 0 {
-		metricQueues = -1 // in the options, 0 is the default
-	}
 	return matching.Options{
 		Logger:           logger,
 		Registerer:       reg,
-		MetricQueues:     metricQueues,
+		MetricQueues:     cmp.Or(c.Matching.MetricQueues, -1), // in the options, 0 is the default
+		MetricBacklogs:   cmp.Or(c.Matching.MetricBacklogs, -1),
 		AutoCreateQueues: c.AutoCreateQueues,
 		Partitions:       c.Matching.Partitions,
 		IdleTime:         c.Matching.IdleTime,

@@ -36,8 +36,8 @@
 //
 // background_jobs.go runs the work that no caller waits for, and package alarm loads a partition when such work is due.
 //
-// Metrics have three places: events of the partitions in memory are counted in metrics.go, for each queue in
-// metrics_queues.go; how many tasks a queue has is read from the store by package depth; and requests are
+// Metrics have three places: events of the partitions in memory are counted in metrics.go, for each queue by
+// package activity; how many tasks a queue has is read from the store by package depth; and requests are
 // counted in package frontend.
 //
 // Many callers share a turn of the runner, a batch and a sync. docs/how-a-task-survives.md follows

@@ -1,6 +1,7 @@
 package matching
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,8 @@ type Options struct {
 	// MetricQueues is how many queues have metrics of their own; the others are
 	// summed up. Default 1000, negative for none.
 	MetricQueues int
+	// MetricBacklogs is the same for the numbers of tasks and their age, which take far fewer series. Default 20,000.
+	MetricBacklogs int
 	// OnDispatch is called for each task that a partition of this node has leased, from the goroutine of the poll; nil
 	// for nothing. It must be quick.
 	OnDispatch func(Dispatch)
@@ -142,7 +145,7 @@ func New(o Options) (*Engine, error) {
 	if o.MetricQueues == 0 {
 		o.MetricQueues = 1000
 	}
-	o.MetricQueues = max(o.MetricQueues, 0)
+	o.MetricQueues, o.MetricBacklogs = max(o.MetricQueues, 0), max(cmp.Or(o.MetricBacklogs, 20_000), 0)
 	if o.OwnershipDelay <= 0 {
 		o.OwnershipDelay = 500 * time.Millisecond
 	}
@@ -165,7 +168,7 @@ func New(o Options) (*Engine, error) {
 	}
 	e.readRows = e.read
 	var err error
-	if e.metrics, err = newMetrics(o.Registerer, o.MetricQueues); err != nil {
+	if e.metrics, err = newMetrics(o.Registerer, o.MetricQueues, e.monotonic); err != nil {
 		return nil, fmt.Errorf("matching: metrics: %w", err)
 	}
 	if o.Peers == nil {
@@ -183,7 +186,7 @@ func New(o Options) (*Engine, error) {
 	e.polls.init(rand.Uint64())
 	e.forwards, e.endForwards = context.WithCancel(context.Background())
 	m := depth.New(depth.Options{
-		Router: e.router, Logger: e.log, Queues: o.MetricQueues, Chosen: func() bool { return e.owns(counted) },
+		Router: e.router, Logger: e.log, Queues: o.MetricBacklogs, Chosen: func() bool { return e.owns(counted) },
 		Load: e.LoadPartitions, Reclaim: e.ReclaimPartitions,
 	})
 	if o.Registerer != nil {

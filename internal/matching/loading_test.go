@@ -94,7 +94,7 @@ func TestLoading_partitions_of_another_node_are_unloaded_and_their_polls_end(t *
 	require.Empty(t, (<-polled).GetResponse().GetTasks())
 	await.True(t, "both are unloaded", func() bool { return !fs[0].isLoaded("q", 0) && !fs[0].isLoaded("empty", 0) })
 	require.Zero(t, testutil.ToFloat64(fs[0].metrics.partitions))
-	require.Zero(t, testutil.ToFloat64(fs[0].metrics.polls.WithLabelValues("default", "empty")), "metrics of a partition leave with it")
+	require.Zero(t, fs[0].activity()["waiting_polls empty"], "metrics of a partition leave with it")
 
 	_, err := fs[0].PartitionPollTasks(fs[0].ctx, &v1.PartitionPollTasksRequest{Request: pollRequest("q", 1, time.Second)})
 	require.Equal(t, reason.PartitionMoved, reason.Of(err), "the old owner sends its callers elsewhere")

@@ -20,7 +20,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-// values are those of the metrics with a prefix, by name, queue and last label, such as "tasks q ready".
+// values are those of the metrics with a prefix, by name, queue and last label, such as "tasks q ready". That of a
+// histogram is its sum.
 func values(t testing.TB, reg *prometheus.Registry) map[string]float64 {
 	t.Helper()
 	families, err := reg.Gather()
@@ -36,11 +37,18 @@ func values(t testing.TB, reg *prometheus.Registry) map[string]float64 {
 				}
 			}
 			if ok {
-				out[strings.Join(key, " ")] = m.GetGauge().GetValue() + m.GetCounter().GetValue()
+				out[strings.Join(key, " ")] = m.GetGauge().GetValue() + m.GetCounter().GetValue() + m.GetHistogram().GetSampleSum()
 			}
 		}
 	}
 	return out
+}
+
+// activity returns the values of the metrics of single queues.
+func (f *fixture) activity() map[string]float64 {
+	reg := prometheus.NewRegistry()
+	reg.MustRegister(f.metrics.queues)
+	return values(f, reg)
 }
 
 func TestMetrics_of_a_partition_go_to_zero_when_it_leaves_the_node(t *testing.T) {
@@ -141,11 +149,12 @@ func TestMetrics_beyond_the_limit_are_summed_up(t *testing.T) {
 	require.NotContains(t, values(t, reg), "tasks q0 ready")
 	m := values(t, own)
 	require.Equal(t, []float64{1, 2, 12}, []float64{m["tasks_total added q0"], m["tasks_total added q1"], m["tasks_total added _other"]}, "%v", m)
-	f.unloadAll("q0", 1)
-	f.add("q5", spec("a"))
-	m = values(t, own)
-	require.EqualValues(t, 1, m["tasks_total added q5"], "an idle queue makes room: %v", m)
-	require.NotContains(t, m, "tasks_total added q0")
+	await.True(t, "a busy queue takes the place of another", func() bool {
+		f.add("q4", specs(10)...)
+		f.metrics.queues.Rank()
+		return values(t, own)["tasks_total added q4"] > 0
+	})
+	require.NotContains(t, values(t, own), "tasks_total added q0")
 }
 
 func specs(n int) (tasks []*v1.TaskSpec) {
@@ -177,30 +186,6 @@ func TestMetrics_one_node_counts_and_another_one_after_it(t *testing.T) {
 	require.EqualValues(t, 1, values(t, regs[2])["tasks q ready"])
 }
 
-func TestQueueSeries_of_a_queue_that_left_go_after_a_while(t *testing.T) {
-	var removed []string
-	s := queueSeries{limit: 2, by: map[queueName]*shownQueue{}, remove: func(q queueName) { removed = append(removed, q.queue) }}
-	a, b, c := queueName{"n", "a"}, queueName{"n", "b"}, queueName{"n", "c"}
-	require.Equal(t, a, s.enter(a))
-	require.Equal(t, a, s.enter(a))
-	require.Equal(t, b, s.enter(b))
-	require.Equal(t, otherQueues, s.enter(c))
-	s.leave(otherQueues, 0)
-	s.leave(a, 0)
-	s.leave(b, 1)
-	s.sweep(keepSeries)
-	require.Empty(t, removed)
-	s.sweep(keepSeries + 2)
-	require.Equal(t, []string{"b"}, removed)
-	require.Equal(t, otherQueues, s.name(b))
-	s.deleted(a)
-	require.Equal(t, a, s.name(a), "it still has a partition")
-	s.leave(a, 2)
-	s.deleted(a)
-	require.Equal(t, []string{"b", "a"}, removed)
-	require.Equal(t, c, s.enter(c))
-}
-
 func TestMetrics_count_fires_snoozes_and_refusals_by_queue(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	withSchedule(t, v1.ScheduleSpec_OVERLAP_ALLOW, Options{Registerer: reg}, func(f *fixture) {
@@ -212,10 +197,8 @@ func TestMetrics_count_fires_snoozes_and_refusals_by_queue(t *testing.T) {
 		f.add("q", spec("p"))
 		time.Sleep(time.Second)
 		shown := values(f, reg)
-		f.metrics.remove(queueName{"default", "q"})
 		for _, series := range []string{"schedule_events_total fired q", "tasks_total snoozed q", "tasks_total queue_full q"} {
 			require.EqualValues(f, 1, shown[series], series)
-			require.NotContains(f, values(f, reg), series)
 		}
 	})
 }

@@ -135,7 +135,7 @@ func (e *Engine) DropPartition(ctx context.Context, req *v1.DropPartitionRequest
 			return nil, ctx.Err()
 		}
 		e.forget(o)
-		e.metrics.queues.deleted(queueName{id.Namespace, id.Queue})
+		e.metrics.queues.Deleted(queueOf(id))
 		kept, err := e.dropRows(ctx, id, o.uid, o.rangeID, d.Young, req)
 		return &v1.DropPartitionResponse{Tasks: kept}, err
 	}

@@ -353,7 +353,7 @@ func (e *Engine) janitor() {
 				e.unloadNotOwned() // in case nobody told
 				e.maintainQueues()
 				e.refreshRows()
-				e.metrics.queues.sweep(e.monotonic())
+				e.metrics.queues.Rank()
 				return nil
 			})
 		case <-e.changed:

@@ -106,7 +106,7 @@ func errPartitionFailed(id routing.Partition, what string) error {
 // panicked notes that a partition's work panicked, and returns the error for its callers.
 func (e *Engine) panicked(id routing.Partition, p *queues.PanicError) error {
 	away := e.panics.add(id, e.monotonic(), p.Value)
-	e.metrics.panicked(id)
+	e.metrics.queues.Panicked(queueOf(id))
 	e.log.Error("a partition panicked and was unloaded; please report this", "partition", id.String(), "stays_away", away, "panic", p.Value, "stack", string(p.Stack))
 	what, _ := e.panics.of(id, e.monotonic())
 	return errPartitionFailed(id, what)

@@ -75,6 +75,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	case <-ctx.Done():
 		o.cancel(p)
 	}
+	e.metrics.polled(o, p, call.elsewhere, ctx.Err())
 	if p.Err != nil {
 		return nil, p.Err
 	}

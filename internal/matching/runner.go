@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/activity"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -82,8 +83,8 @@ type runner struct {
 	endForwards  context.CancelFunc
 	offers       context.Context // over when the partition is to be unloaded
 	endOffers    context.CancelFunc
-	metrics      runnerMetrics // of the goroutine only
-	fault        error         // why the partition is being dropped; of the goroutine only
+	metrics      activity.Source
+	fault        error // why the partition is being dropped; of the goroutine only
 }
 
 // errUnloaded says that the partition left memory before it took the call; the

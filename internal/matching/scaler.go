@@ -433,7 +433,7 @@ func (s *scaler) change(ctx context.Context) {
 	s.m.Commit(e.monotonic(), p)
 	s.state = p.Row
 	s.eager = s.eager || p.After.BacklogCap > 0 && (p.Before.BacklogCap == 0 || p.After.Read > p.Before.Read)
-	e.metrics.scaleEvent(s.o)
+	e.metrics.queues.Rescaled(queueOf(s.o.id))
 	e.log.Info("partition counts changed", "queue", s.o.id.String(), "read", row.GetReadPartitions(), "write", row.GetWritePartitions())
 	// Those that are not polled any more are not among the queue's partitions.
 	s.tellLeaving(ctx, queues.CountsOf(row).GetRead(), max(p.Before.Read, before.GetRead()))

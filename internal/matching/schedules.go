@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/activity"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -153,23 +154,21 @@ func (o *runner) withinQuotas(fires []partition.ScheduleFire) []partition.Schedu
 
 // fired counts the decisions of a round. The few that a change or a crash then voids are counted again with the next.
 func (m *metrics) fired(id routing.Partition, r partition.FireSchedules, fires []partition.ScheduleFire) {
-	q := m.queues.name(queueName{id.Namespace, id.Queue})
-	count := func(event string, happened bool) {
+	count := func(event activity.ScheduleEvent, happened bool) {
 		if happened {
-			m.fires.WithLabelValues(q.namespace, q.queue, event).Inc()
+			m.queues.Scheduled(queueOf(id), event, 1)
 		}
 	}
 	for _, f := range fires {
-		count("fired", f.New.Fired != f.Old.Fired)
-		count("skipped", f.New.Skipped != f.Old.Skipped)
-		count("replaced", f.Cancel != nil)
-		count("missed", f.New.LastMissed != f.Old.LastMissed)
+		count(activity.Fired, f.New.Fired != f.Old.Fired)
+		count(activity.Skipped, f.New.Skipped != f.Old.Skipped)
+		count(activity.Replaced, f.Cancel != nil)
+		count(activity.Missed, f.New.LastMissed != f.Old.LastMissed)
 		m.fireDelay.Observe(timeSince(r.Now, f.Old.Due).Seconds())
 	}
 	m.postponed(id, len(r.Due)-len(fires))
 }
 
 func (m *metrics) postponed(id routing.Partition, fires int) {
-	q := m.queues.name(queueName{id.Namespace, id.Queue})
-	m.fires.WithLabelValues(q.namespace, q.queue, "postponed").Add(float64(fires))
+	m.queues.Scheduled(queueOf(id), activity.Postponed, fires)
 }

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -103,7 +102,7 @@ func TestSchedules_waitForAFullQueueWithoutPilingUpAndSaySo(t *testing.T) {
 		_, err := f.RunSchedule(f.ctx, &v1.RunScheduleRequest{Namespace: "default", Queue: "q", Name: "s", TaskId: spec("").GetId()})
 		require.Equal(f, reason.QueueFull, reason.Of(err))
 		require.True(f, f.afterPeriods(1).GetLastTaskPending())
-		require.Positive(f, testutil.ToFloat64(f.metrics.fires.WithLabelValues("default", "q", "postponed")))
+		require.Positive(f, f.activity()["schedule_events_total postponed q"])
 		f.unloadAll("q", 1)
 		require.EqualValues(f, 2, f.afterPeriods(5).GetFired(), "one task is in the queue, and one waits for room")
 		f.update("q", &v1.QueueConfig{}, "max_length")

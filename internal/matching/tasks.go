@@ -122,7 +122,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		}
 		if a.Items[i].Result == partition.Full {
 			r.Error = o.queueFull()
-			e.metrics.queueFull(id)
+			e.metrics.queues.Refused(queueOf(id))
 		}
 		if a.Items[i].Result == partition.Elsewhere {
 			r = passed[i]

@@ -8,10 +8,10 @@ import (
 
 var (
 	labels    = []string{"namespace", "queue"}
-	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, held, leased, dead. Exported by only one node per cluster.", append(labels, "state"), nil)
+	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, held, leased, dead. States without tasks have no series. Exported by only one node per cluster.", append(labels, "state"), nil)
 	ageOf     = prometheus.NewDesc("switchyard_matching_backlog_age_seconds", "How long the oldest ready task of a queue has been ready; 0 if there is none.", labels, nil)
-	pausedOf  = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if the queue is paused.", labels, nil)
-	leftOut   = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues that are summed up as "+OtherQueues+", because there are more than matching.metric_queues.", nil, nil)
+	pausedOf  = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if a queue with tasks is paused; no series otherwise.", labels, nil)
+	leftOut   = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues with tasks that are summed up as "+OtherQueues+", because there are more than matching.metric_backlogs.", nil, nil)
 	countedAt = prometheus.NewDesc("switchyard_matching_tasks_counted_timestamp_seconds", "When the tasks of all queues were last counted.", nil, nil)
 )
 
@@ -38,7 +38,9 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 			name string
 			n    int64
 		}{{"ready", q.ready}, {"delayed", q.delayed}, {"held", q.held}, {"leased", q.leased}, {"dead", q.dead}} {
-			gauge(tasksOf, float64(s.n), q.namespace, q.name, s.name)
+			if s.n > 0 {
+				gauge(tasksOf, float64(s.n), q.namespace, q.name, s.name)
+			}
 		}
 		// The age goes on while the counts rest.
 		age := int64(0)
@@ -46,11 +48,9 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 			age = max(now-q.oldest, 0)
 		}
 		gauge(ageOf, float64(age)/1e9, q.namespace, q.name)
-		paused := 0.0
 		if q.paused {
-			paused = 1
+			gauge(pausedOf, 1, q.namespace, q.name)
 		}
-		gauge(pausedOf, paused, q.namespace, q.name)
 	}
 	for i := range last.queues {
 		show(&last.queues[i])

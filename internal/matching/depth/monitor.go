@@ -24,7 +24,7 @@ type Options struct {
 	// Reclaim is called with the last partition of each queue whose row does not seem to know it. Buckets are read at
 	// different times, so it has to look again. Required.
 	Reclaim func(context.Context, []routing.Partition)
-	// Queues is how many queues are shown by name. The others, those with the fewest tasks, are summed up.
+	// Queues is how many queues with tasks are shown by name. The others, those with the fewest tasks, are summed up.
 	Queues int
 	// Pause is the time between two measurements, shorter at first. Default 30 seconds.
 	Pause time.Duration

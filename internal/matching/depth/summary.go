@@ -129,16 +129,16 @@ type summary struct {
 	left   int
 }
 
-// summary shows the queues with the most tasks, up to a limit.
+// summary shows the queues with the most tasks, up to a limit. Empty queues are neither shown nor summed up.
 func (c *census) summary(limit int) summary {
 	all := make([]*queue, 0, len(c.queues))
 	for _, q := range c.queues {
-		if q.exists {
+		if q.exists && q.tasks() > 0 {
 			all = append(all, q)
 		}
 	}
 	if len(all) > limit {
-		// Going by name among equals keeps the same empty queues each time.
+		// Going by name among equals keeps the same queues each time.
 		slices.SortFunc(all, func(a, b *queue) int {
 			return cmp.Or(cmp.Compare(b.tasks(), a.tasks()), strings.Compare(a.namespace, b.namespace), strings.Compare(a.name, b.name))
 		})

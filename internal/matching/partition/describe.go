@@ -130,6 +130,10 @@ type Observation struct {
 	// Events are the events since the partition was loaded, by stat. The array belongs to the partition: it must only
 	// be read, and only until the next turn.
 	Events *[NumStats]int64
+	// Measures are the partition's too, but the runner empties them when it has used them.
+	Measures *Measures
+	// RateLimited says that a rate limit keeps ready tasks from workers.
+	RateLimited bool
 }
 
 // Observe returns the present condition. It is cheap, and unlike a Describe it does not wait until the counts are
@@ -138,7 +142,7 @@ func (c *Partition) Observe() Observation {
 	return Observation{
 		Counts: c.queueCounts(), Polls: c.pollers.n, Away: c.fwd.away.n,
 		Working: c.m.Counts.Tasks() > c.m.Counts.Dead,
-		Events:  &c.stats.total,
+		Events:  &c.stats.total, Measures: &c.measures, RateLimited: c.rateLimited(),
 	}
 }
 

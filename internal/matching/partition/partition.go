@@ -102,6 +102,7 @@ type Partition struct {
 	alarm alarm
 
 	stats     stats
+	measures  Measures
 	history   pollerHistory
 	describes []*Describe // wait until the timer index has been read
 	answers   []*Request  // of this turn

@@ -82,9 +82,12 @@ func (c *Partition) settle(e *Settle) {
 		}
 		switch e.Kind {
 		case SettleComplete:
+			c.measures.Run.observe(c.ranFor(l))
 			c.complete(l)
 			completed++
 		case SettleFail:
+			c.measures.Run.observe(c.ranFor(l))
+			c.measures.failed(l.taskKind())
 			if u := c.failAttempt(l, it); u != nil {
 				back = append(back, u)
 			}
@@ -236,6 +239,7 @@ func (c *Partition) expireLeases() {
 		b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
 		c.noteAttempt(b, l, text, true)
 		c.stats.count(c.now, StatLeaseExpired, 1)
+		c.measures.failed(l.taskKind())
 		// The attempt counts. Otherwise a task that crashes its workers would do so indefinitely.
 		if lastAttempt(l.Attempt, c.maxAttempts(l)) {
 			c.markDead(b, l, text)

@@ -54,7 +54,8 @@ func TestMetrics_areDocumented(t *testing.T) {
 		t.Errorf("only %d metrics found", len(found))
 	}
 	// These are there once a queue has several partitions, or a partition panicked, in a cluster, in a
-	// replica set of several members, when the tasks in the store were counted, or with a namespace that has quotas.
+	// replica set of several members, when the tasks in the store were counted, with a namespace that has quotas,
+	// or after a failure, a fire of a schedule or a message between partitions.
 	later := map[string]bool{
 		"switchyard_namespace_*":                     true,
 		"switchyard_matching_partition_panics_total": true,
@@ -64,6 +65,7 @@ func TestMetrics_areDocumented(t *testing.T) {
 		"switchyard_matching_queue_partitions": true, "switchyard_matching_partition_changes_total": true,
 		"switchyard_cluster_spread_differs": true, "switchyard_store_member_holds_forgotten": true,
 		"switchyard_matching_tasks": true, "switchyard_matching_backlog_age_seconds": true, "switchyard_matching_queue_paused": true,
+		"switchyard_matching_task_failures_total": true, "switchyard_matching_schedule_events_total": true, "switchyard_matching_outbox_messages_total": true,
 		"switchyard_matching_queues_summed": true, "switchyard_matching_tasks_counted_timestamp_seconds": true,
 	}
 	for _, part := range strings.Split(documented, "`") {

@@ -131,7 +131,13 @@ func desc(name, help string) *prometheus.Desc {
 }
 
 // Describe implements prometheus.Collector.
-func (e *Engine) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(e, ch) }
+func (e *Engine) Describe(ch chan<- *prometheus.Desc) {
+	prometheus.DescribeByCollect(e, ch)
+	// These have series only at times.
+	ch <- descForgotten
+	ch <- descLag
+	ch <- descSilent
+}
 
 // Collect implements prometheus.Collector: the engine is its own collector.
 func (e *Engine) Collect(ch chan<- prometheus.Metric) {

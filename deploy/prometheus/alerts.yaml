@@ -1,0 +1,183 @@
+# Alert rules for Switchyard. docs/monitoring.md explains them, and alerts_test.yaml shows when each one fires.
+# The thresholds suit queues whose tasks should start within minutes. Each cluster is expected to be a job of its own.
+groups:
+  - name: switchyard-queues
+    rules:
+      # Any sign of life counts: a worker that waits, one that is busy with a long task, or one that came lately.
+      - alert: SwitchyardNoWorkers
+        expr: |
+          max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 60
+            unless on (job, namespace, queue) switchyard_matching_queue_paused == 1
+            unless on (job, namespace, queue) switchyard_matching_waiting_polls > 0
+            unless on (job, namespace, queue) switchyard_matching_tasks{state="leased"} > 0
+            unless on (job, namespace, queue) rate(switchyard_matching_tasks_total{event="dispatched"}[2m]) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: Tasks wait in {{ $labels.namespace }}/{{ $labels.queue }}, and no worker takes any.
+          description: See whether its workers run and reach the server. `switchyard queue describe` lists those that polled lately.
+
+      - alert: SwitchyardBacklogOld
+        expr: |
+          max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 900
+            unless on (job, namespace, queue) switchyard_matching_queue_paused == 1
+            unless on (job, namespace, queue) rate(switchyard_matching_rate_limited_seconds_total[5m]) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A task of {{ $labels.namespace }}/{{ $labels.queue }} has been ready for {{ $value | humanizeDuration }}.
+          description: The workers do not keep up, or none of them handles its kind.
+
+      - alert: SwitchyardRateLimitTooLow
+        expr: |
+          max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 900
+            and on (job, namespace, queue) rate(switchyard_matching_rate_limited_seconds_total[5m]) > 0.5
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          summary: A rate limit has kept a task of {{ $labels.namespace }}/{{ $labels.queue }} waiting for {{ $value | humanizeDuration }}.
+          description: More workers would not help. Raise the limit, or add fewer tasks.
+
+      # The second condition keeps a single failure in a quiet queue from being "100 %".
+      - alert: SwitchyardTasksFailing
+        expr: |
+          sum by (job, namespace, queue) (rate(switchyard_matching_tasks_total{event=~"failed|lease_expired"}[10m]))
+            / sum by (job, namespace, queue) (rate(switchyard_matching_tasks_total{event=~"failed|lease_expired|completed"}[10m])) > 0.25
+          and sum by (job, namespace, queue) (increase(switchyard_matching_tasks_total{event=~"failed|lease_expired"}[10m])) >= 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the attempts in {{ $labels.namespace }}/{{ $labels.queue }} fail.'
+          description: The dashboard shows which kinds fail. Expired leases mean that workers crash or hang.
+
+      # The events include tasks that went to a dead-letter queue. The count includes those that died before the first
+      # scrape of their queue's events, which increase cannot see.
+      - alert: SwitchyardTasksDied
+        expr: |
+          sum by (job, namespace, queue) (increase(switchyard_matching_tasks_total{event="dead"}[15m])) > 0
+          or (
+            max by (job, namespace, queue) (switchyard_matching_tasks{state="dead"})
+              unless on (job, namespace, queue) switchyard_matching_tasks{state="dead"} offset 15m
+          )
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: Tasks of {{ $labels.namespace }}/{{ $labels.queue }} have failed for good.
+          description: '`switchyard queue dead` lists them, unless the queue has a dead-letter queue.'
+
+      - alert: SwitchyardQueueFull
+        expr: sum by (job, namespace, queue) (rate(switchyard_matching_tasks_total{event="queue_full"}[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.namespace }}/{{ $labels.queue }} has reached its max_length and refuses tasks.'
+          description: Add workers, or raise the limit.
+
+      - alert: SwitchyardScheduleMissed
+        expr: sum by (job, namespace, queue) (increase(switchyard_matching_schedule_events_total{event="missed"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A schedule of {{ $labels.namespace }}/{{ $labels.queue }} has dropped fires.
+          description: '`switchyard schedule list` shows the schedules.'
+
+      # Without the count, the rules above that look at the backlog are blind.
+      - alert: SwitchyardTasksNotCounted
+        expr: |
+          count by (job) (switchyard_matching_loaded_partitions)
+            unless on (job) time() - switchyard_matching_tasks_counted_timestamp_seconds < 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: No node of {{ $labels.job }} reports how many tasks there are.
+          description: A part of the store may be unavailable, or the node that counts is not scraped.
+
+  - name: switchyard-nodes
+    rules:
+      # A node whose store fails exits, so this is also how such a failure shows.
+      - alert: SwitchyardNodeDown
+        expr: up{job=~".*switchyard.*"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} does not answer.'
+          description: The end of its log says why it has stopped.
+
+      - alert: SwitchyardRequestsFailing
+        expr: |
+          sum by (job, instance) (rate(switchyard_frontend_requests_total{code=~"Internal|Unknown|Unavailable|DataLoss"}[5m]))
+            / sum by (job, instance) (rate(switchyard_frontend_requests_total[5m])) > 0.05
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests.'
+          description: The label reason of the requests says why; docs/errors.md explains each one.
+
+      - alert: SwitchyardDiskFull
+        expr: switchyard_store_disk_full > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of {{ $labels.instance }} is full, and adds are refused.
+          description: See "The disk is full" in docs/operations.md.
+
+      - alert: SwitchyardDiskStalled
+        expr: switchyard_store_disk_waiting_seconds > 5
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A write on {{ $labels.instance }} has been waiting for the disk for {{ $value | humanizeDuration }}.
+          description: Check the disk. The node acknowledges nothing that it has not written.
+
+      - alert: SwitchyardSnapshotsFailing
+        expr: increase(switchyard_store_snapshot_failures_total[30m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} could not take a snapshot.'
+          description: Its log grows until it can.
+
+      - alert: SwitchyardMembersDiffer
+        expr: switchyard_store_rows_differ > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The members of the replica set of {{ $labels.instance }} have different rows.
+          description: See "Members that differ" in docs/operations.md.
+
+      - alert: SwitchyardMemberHoldsForgottenData
+        expr: switchyard_store_member_holds_forgotten > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has committed tasks that the other members lack.'
+          description: Keep its data directory. See "Data that nobody may use" in docs/operations.md.
+
+      # The series begins with the first panic, and increase does not see the value with which a series begins.
+      - alert: SwitchyardPartitionPanicked
+        expr: |
+          increase(switchyard_matching_partition_panics_total[15m]) > 0
+            or (switchyard_matching_partition_panics_total unless switchyard_matching_partition_panics_total offset 15m)
+        labels: {severity: critical}
+        annotations:
+          summary: A partition of {{ $labels.namespace }}/{{ $labels.queue }} has hit a bug on {{ $labels.instance }}.
+          description: Run `switchyard queue repair`, and report the bug with the node's log.
+
+      - alert: SwitchyardOutboxStuck
+        expr: switchyard_matching_outbox_stuck > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Partitions on {{ $labels.instance }} cannot pass tasks or messages on.
+          description: The log names the destinations. A dead-letter queue may be missing or full.
+
+      - alert: SwitchyardClockWrong
+        expr: abs(switchyard_cluster_clock_ahead_seconds) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of {{ $labels.instance }} differs from the cluster's by {{ $value | humanizeDuration }}.
+          description: Delayed tasks and schedules start at the wrong time.
+
+      - alert: SwitchyardSpreadDiffers
+        expr: switchyard_cluster_spread_differs > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} places partitions differently than other nodes.'
+          description: Set the same matching.spread on all nodes.

@@ -1,0 +1,126 @@
+# Run with: promtool test rules alerts_test.yaml
+# Most tests ask which alerts fire at all, so they also fail if a wrong one does.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+
+tests:
+  # It begins at 11:50. One node counts the tasks, and another one has the partition.
+  - name: workers died at noon
+    interval: 15s
+    input_series:
+      - {series: 'switchyard_matching_tasks_total{job="switchyard",instance="n2",namespace="shop",queue="mails",event="dispatched"}', values: 0+30x40 1200x40}
+      - {series: 'switchyard_matching_waiting_polls{job="switchyard",instance="n2",namespace="shop",queue="mails"}', values: 4x40 0x40}
+      # The last leases expire after 30 seconds, and the next count sees that.
+      - {series: 'switchyard_matching_tasks{job="switchyard",instance="n1",namespace="shop",queue="mails",state="leased"}', values: 8x44 stale}
+      - {series: 'switchyard_matching_backlog_age_seconds{job="switchyard",instance="n1",namespace="shop",queue="mails"}', values: 0x40 15+15x40}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: SwitchyardNoWorkers} # 12:04
+      - eval_time: 15m # 12:05
+        alertname: SwitchyardNoWorkers
+        exp_alerts:
+          - exp_labels: {severity: critical, job: switchyard, namespace: shop, queue: mails}
+            exp_annotations:
+              summary: Tasks wait in shop/mails, and no worker takes any.
+              description: See whether its workers run and reach the server. `switchyard queue describe` lists those that polled lately.
+
+  - name: an old backlog gets the alert of its cause
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="paused"}', values: 0+60x30}
+      - {series: 'switchyard_matching_queue_paused{queue="paused"}', values: 1x30}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="long-tasks"}', values: 0+60x30}
+      - {series: 'switchyard_matching_tasks{queue="long-tasks",state="leased"}', values: 2x30}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="short-tasks"}', values: 0+60x30}
+      - {series: 'switchyard_matching_tasks_total{queue="short-tasks",event="dispatched"}', values: 0+100x30}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="limited"}', values: 0+60x30}
+      - {series: 'switchyard_matching_waiting_polls{queue="limited"}', values: 3x30}
+      - {series: 'switchyard_matching_rate_limited_seconds_total{queue="limited"}', values: 0+58x30}
+    promql_expr_test:
+      - {expr: &firing 'count by (alertname, queue) (ALERTS{alertstate="firing"})', eval_time: 20m}
+      - expr: *firing
+        eval_time: 21m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardBacklogOld",queue="long-tasks"}', value: 1}
+          - {labels: '{alertname="SwitchyardBacklogOld",queue="short-tasks"}', value: 1}
+          - {labels: '{alertname="SwitchyardRateLimitTooLow",queue="limited"}', value: 1}
+
+  - name: many failures count, and few do not
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_matching_tasks_total{queue="broken",event="failed"}', values: 0+10x20}
+      - {series: 'switchyard_matching_tasks_total{queue="broken",event="completed"}', values: 0+10x20}
+      - {series: 'switchyard_matching_tasks_total{queue="crashing",event="lease_expired"}', values: 0+5x20}
+      - {series: 'switchyard_matching_tasks_total{queue="large",event="failed"}', values: 0+10x20}
+      - {series: 'switchyard_matching_tasks_total{queue="large",event="completed"}', values: 0+1000x20}
+      - {series: 'switchyard_matching_tasks_total{queue="quiet",event="failed"}', values: 0x6 1x13}
+      - {series: 'switchyard_matching_tasks_total{queue="restarted",event="dead"}', values: 7x6 0x13}
+      - {series: 'switchyard_matching_tasks_total{queue="dying",event="dead"}', values: 0x6 1x13}
+      - {series: 'switchyard_matching_tasks{queue="died-at-once",state="dead"}', values: _x6 1x13}
+      - {series: 'switchyard_matching_tasks{queue="died-long-ago",state="dead"}', values: 1x20}
+      - {series: 'switchyard_matching_tasks_total{queue="full",event="queue_full"}', values: 0+1x20}
+      - {series: 'switchyard_matching_schedule_events_total{queue="nightly",event="missed"}', values: 0x6 1x13}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardTasksFailing",queue="broken"}', value: 1}
+          - {labels: '{alertname="SwitchyardTasksFailing",queue="crashing"}', value: 1}
+          - {labels: '{alertname="SwitchyardTasksDied",queue="dying"}', value: 1}
+          - {labels: '{alertname="SwitchyardTasksDied",queue="died-at-once"}', value: 1}
+          - {labels: '{alertname="SwitchyardQueueFull",queue="full"}', value: 1}
+          - {labels: '{alertname="SwitchyardScheduleMissed",queue="nightly"}', value: 1}
+
+  - name: a count that is old or missing is noticed
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_matching_loaded_partitions{job="fine"}', values: 0x20}
+      - {series: 'switchyard_matching_tasks_counted_timestamp_seconds{job="fine"}', values: 0+60x20}
+      - {series: 'switchyard_matching_loaded_partitions{job="old"}', values: 0x20}
+      - {series: 'switchyard_matching_tasks_counted_timestamp_seconds{job="old"}', values: 0x20}
+      - {series: 'switchyard_matching_loaded_partitions{job="missing"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardTasksNotCounted",job="old"}', value: 1}
+          - {labels: '{alertname="SwitchyardTasksNotCounted",job="missing"}', value: 1}
+
+  - name: the first panic fires, and not for ever
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_matching_partition_panics_total{queue="q"}', values: _x5 1x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="SwitchyardPartitionPanicked",queue="q"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m}
+
+  - name: a node is healthy for ten minutes, and then has every trouble
+    interval: 1m
+    input_series:
+      - {series: 'up{job="switchyard"}', values: 1x10 0x10}
+      - {series: 'up{job="something-else"}', values: 0x20}
+      - {series: 'switchyard_frontend_requests_total{code="OK"}', values: 0+100x20}
+      - {series: 'switchyard_frontend_requests_total{code="InvalidArgument"}', values: 0+100x20}
+      - {series: 'switchyard_frontend_requests_total{code="Unavailable"}', values: 0x10 100+100x10}
+      - {series: switchyard_store_disk_full, values: 0x10 1x10}
+      - {series: switchyard_store_disk_waiting_seconds, values: 0x10 60+60x10}
+      - {series: switchyard_store_snapshot_failures_total, values: 0x10 1x10}
+      - {series: switchyard_store_rows_differ, values: 0x10 1x10}
+      - {series: switchyard_store_member_holds_forgotten, values: 0x10 1x10}
+      - {series: switchyard_matching_outbox_stuck, values: 0x10 1x10}
+      - {series: switchyard_cluster_clock_ahead_seconds, values: 0.1x10 -3x10}
+      - {series: switchyard_cluster_spread_differs, values: 0x10 1x10}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardNodeDown"}', value: 1}
+          - {labels: '{alertname="SwitchyardRequestsFailing"}', value: 1}
+          - {labels: '{alertname="SwitchyardDiskFull"}', value: 1}
+          - {labels: '{alertname="SwitchyardDiskStalled"}', value: 1}
+          - {labels: '{alertname="SwitchyardSnapshotsFailing"}', value: 1}
+          - {labels: '{alertname="SwitchyardMembersDiffer"}', value: 1}
+          - {labels: '{alertname="SwitchyardMemberHoldsForgottenData"}', value: 1}
+          - {labels: '{alertname="SwitchyardOutboxStuck"}', value: 1}
+          - {labels: '{alertname="SwitchyardClockWrong"}', value: 1}
+          - {labels: '{alertname="SwitchyardSpreadDiffers"}', value: 1}

@@ -1,0 +1,75 @@
+package partition
+
+import "time"
+
+// BucketBounds are the upper bounds in a Histogram. A task may take milliseconds or hours, and each bucket is a series for each
+// queue, so they are few and wide.
+var BucketBounds = [...]time.Duration{
+	5 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond,
+	time.Second, 2500 * time.Millisecond, 10 * time.Second, 30 * time.Second,
+	time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour, 6 * time.Hour, 24 * time.Hour,
+}
+
+// Histogram counts durations. The zero value is empty.
+type Histogram struct {
+	// Buckets has the durations up to and including each of BucketBounds that are in no earlier bucket, and then the rest.
+	Buckets [len(BucketBounds) + 1]uint64
+	Count   uint64
+	Sum     float64 // nanoseconds; the waits of a large backlog would overflow an integer
+}
+
+// observe counts a duration in nanoseconds. One that is negative, because clocks differ, counts as 0.
+func (h *Histogram) observe(d int64) {
+	i := 0
+	for i < len(BucketBounds) && d > int64(BucketBounds[i]) {
+		i++
+	}
+	h.Buckets[i]++
+	h.Count++
+	h.Sum += float64(max(d, 0))
+}
+
+// MoveTo adds h to another histogram, and empties it.
+func (h *Histogram) MoveTo(to *Histogram) {
+	if h.Count == 0 {
+		return
+	}
+	for i, n := range &h.Buckets {
+		to.Buckets[i] += n
+	}
+	to.Count += h.Count
+	to.Sum += h.Sum
+	*h = Histogram{}
+}
+
+// Measures are what a partition has measured for metrics since its runner last emptied them. They belong to one
+// goroutine, so a task costs a few additions.
+type Measures struct {
+	// Wait is from when a task became ready to its lease, and Run from there to its completion or failure.
+	Wait, Run Histogram
+	// Failures counts failed attempts and expired leases by the kind of the task. The kind is empty if it is not known.
+	Failures map[string]int64
+}
+
+// measuredKinds bounds Measures.Failures, because producers choose the kinds.
+const measuredKinds = 64
+
+func (m *Measures) failed(kind string) {
+	if m.Failures == nil {
+		m.Failures = map[string]int64{}
+	}
+	if len(m.Failures) >= measuredKinds && m.Failures[kind] == 0 {
+		kind = ""
+	}
+	m.Failures[kind]++
+}
+
+// rateLimited reports whether a rate limit keeps ready tasks from workers.
+func (c *Partition) rateLimited() bool {
+	// Without a poll that could come, no turn would notice that the limit has ceased to be the cause; see wake.
+	if c.queue.Paused || c.pollers.n == 0 && !c.fwd.hasParent {
+		return false
+	}
+	at, limited := c.ready.limitedUntil()
+	return limited && at > c.now
+}
