@@ -22,6 +22,10 @@ import (
 // listTime is the time after which ListTasks returns what it has, so that its caller can show progress or give up.
 const listTime = 500 * time.Millisecond
 
+// listEffort is the effort of one step of ListTasks, about a millisecond. A step occupies a processor until it ends, and
+// on a small node an add may have to wait for that.
+const listEffort = search.StepEffort / 5
+
 // listPlace is a place between two tasks of a queue, and the direction in which to go from there. It is the content of
 // a page token.
 type listPlace struct {
@@ -100,7 +104,7 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 		until = time.Now().Add(time.Until(deadline) / 2)
 	}
 	s := Scan{Filter: req.GetFilter(), Reverse: req.GetReverse() != start.back, Payloads: req.GetIncludePayloads(),
-		Tasks: int(req.GetPageSize()), Bytes: api.PageBytes, MaxScanned: int(cmp.Or(req.GetScanLimit(), api.MaxScanLimit))}
+		Tasks: int(req.GetPageSize()), Bytes: api.PageBytes, MaxScanned: int(cmp.Or(req.GetScanLimit(), api.MaxScanLimit)), MaxEffort: listEffort}
 	// When the page is full, the search goes on a little, so that the last page usually has no token that leads to nothing.
 	beyond := search.StepEffort
 	for i, id := range ids {
@@ -129,7 +133,7 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 			if done = page.Done; done && i == len(ids)-1 {
 				return nil, nil
 			}
-			if page.Effort >= search.StepEffort/2 {
+			if page.Effort >= listEffort/2 {
 				pace.Sleep(ctx, min(q.searches.rest(began, time.Now()), time.Until(until)))
 			}
 			if page.Full || beyond <= 0 || s.MaxScanned <= 0 || time.Now().After(until) {
@@ -153,12 +157,15 @@ func placeAfter(id routing.Partition, page *ScanPage, reverse, back bool) *listP
 	return &listPlace{number: id.Number, sticky: id.Sticky, cursor: string(cursor), back: back}
 }
 
-// searchPacer makes the long searches of a node rest between their steps. Together they then use about half of one
+// searchPacer makes the long searches of a node rest between their steps. Together they then use about a quarter of one
 // processor, however many there are, and leave the rest to adds and polls.
 type searchPacer struct {
 	mu   sync.Mutex
 	free time.Time // when all steps so far have been made up for
 }
+
+// searchShare is how many times its own duration a step has to account for, its rest included.
+const searchShare = 4
 
 // longestStep is the most that one step is charged. One that took longer has waited, as for an election, and not worked.
 const longestStep = 50 * time.Millisecond
@@ -172,7 +179,7 @@ func (p *searchPacer) rest(began, now time.Time) time.Duration {
 		p.free = start
 	}
 	// Calls that end do not wait for their turn, so without a bound the debt could grow for ever.
-	wait := min(p.free.Sub(now)+2*took, listTime)
+	wait := min(p.free.Sub(now)+searchShare*took, listTime)
 	p.free = now.Add(wait)
 	return wait
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSearchPacer_searchesTogetherWorkHalfOfTheTime(t *testing.T) {
+func TestSearchPacer_searchesTogetherWorkAQuarterOfTheTime(t *testing.T) {
 	const step = 2 * time.Millisecond
 	for _, searches := range []int{1, 2, 20} {
 		var p searchPacer
@@ -22,7 +22,7 @@ func TestSearchPacer_searchesTogetherWorkHalfOfTheTime(t *testing.T) {
 			end := at.Add(step)
 			*at = end.Add(p.rest(*at, end))
 		}
-		require.InDelta(t, 0.5, float64(steps*step)/float64(p.free.Sub(start)), 0.01, "%d searches", searches)
+		require.InDelta(t, 0.25, float64(steps*step)/float64(p.free.Sub(start)), 0.01, "%d searches", searches)
 	}
 }
 
@@ -33,5 +33,5 @@ func TestSearchPacer_searchesThatGaveUpLeaveLittleDebt(t *testing.T) {
 		require.LessOrEqual(t, p.rest(now.Add(-time.Minute), now), listTime)
 	}
 	now = now.Add(time.Second)
-	require.Equal(t, time.Millisecond, p.rest(now.Add(-time.Millisecond), now))
+	require.Equal(t, 3*time.Millisecond, p.rest(now.Add(-time.Millisecond), now))
 }

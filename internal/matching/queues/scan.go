@@ -36,7 +36,9 @@ type Scan struct {
 	Tasks, Bytes int
 	// MaxScanned is how many tasks the step may look at. With 0, only search.StepEffort limits it.
 	MaxScanned int
-	Payloads   bool
+	// MaxEffort is as in search.Step.
+	MaxEffort int
+	Payloads  bool
 }
 
 // ScanPage is the result of a Scan.
@@ -65,7 +67,7 @@ func (q *Queues) ScanPartition(ctx context.Context, id routing.Partition, s Scan
 		return ScanPage{}, err
 	}
 	args := scanArgs{partition: id.Key(), filter: string(filter), from: string(s.From), now: q.now(), beforeSeq: s.BeforeSeq,
-		tasks: int64(s.Tasks), bytes: int64(s.Bytes), maxScanned: int64(s.MaxScanned), reverse: s.Reverse, payloads: s.Payloads}
+		tasks: int64(s.Tasks), bytes: int64(s.Bytes), maxScanned: int64(s.MaxScanned), maxEffort: int64(s.MaxEffort), reverse: s.Reverse, payloads: s.Payloads}
 	answer, err := q.router.Call(ctx, q.BucketOf(id), router.CallMR, fnScan, rows.Encode(&args))
 	if err != nil {
 		return ScanPage{}, q.StoreError(err)
@@ -83,14 +85,14 @@ func (q *Queues) ScanPartition(ctx context.Context, id routing.Partition, s Scan
 
 // scanArgs are the arguments of fnScan.
 type scanArgs struct {
-	partition, filter, from       string
-	now, tasks, bytes, maxScanned int64
-	beforeSeq                     uint64
-	reverse, payloads             bool
+	partition, filter, from                  string
+	now, tasks, bytes, maxScanned, maxEffort int64
+	beforeSeq                                uint64
+	reverse, payloads                        bool
 }
 
 func (a *scanArgs) Fields() []any {
-	return []any{&a.partition, &a.filter, &a.from, &a.now, &a.tasks, &a.bytes, &a.maxScanned, &a.beforeSeq, &a.reverse, &a.payloads}
+	return []any{&a.partition, &a.filter, &a.from, &a.now, &a.tasks, &a.bytes, &a.maxScanned, &a.maxEffort, &a.beforeSeq, &a.reverse, &a.payloads}
 }
 
 // scanResult is the first part of the result of fnScan: length 4 | scanResult | tasks.
@@ -130,7 +132,7 @@ func scanRows(v *storage.View, encoded []byte) ([]byte, error) {
 	if err != nil || m == nil {
 		return (&scanResult{done: true}).with(nil), err
 	}
-	step := search.Step{Filter: FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned)}
+	step := search.Step{Filter: FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned), MaxEffort: int(args.maxEffort)}
 	step.Filter.BeforeSeq = args.beforeSeq
 	if step.Clock, err = ClockOf(v, m, args.now); err != nil {
 		return nil, err

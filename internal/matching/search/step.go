@@ -19,6 +19,8 @@ type Step struct {
 	Reverse bool
 	// MaxTasks is how many tasks it may look at. With 0, only StepEffort limits it.
 	MaxTasks int
+	// MaxEffort makes the step shorter than StepEffort, unless it is 0.
+	MaxEffort int
 }
 
 // Run calls found for each task that matches, with its state and its head read. If found returns false, the step ends
@@ -26,6 +28,9 @@ type Step struct {
 // the same view.
 func (s *Step) Run(v rows.View, m *rows.Meta, found func(*rows.Entry) (bool, error)) (rows.Progress, error) {
 	w := rows.Walk{Sources: s.Filter.sources(), From: s.From, Reverse: s.Reverse, MaxTasks: cmp.Or(max(s.MaxTasks, 0), math.MaxInt), MaxEffort: StepEffort}
+	if s.MaxEffort > 0 {
+		w.MaxEffort = min(s.MaxEffort, StepEffort)
+	}
 	return w.Run(v, m, func(e *rows.Entry) (bool, error) {
 		if ok, err := s.Filter.match(e, s.Clock); !ok || err != nil {
 			return true, err
