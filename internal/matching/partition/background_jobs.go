@@ -12,6 +12,8 @@ import (
 type Job struct {
 	Kind JobKind
 	Lane rows.OutboxLane // for SendMessages
+	// Operation is the ID of the operation, for RunOperation.
+	Operation string
 }
 
 // JobKind says what a background job does.
@@ -26,6 +28,7 @@ const (
 	ExpireDead                   // enforces Bounds.DeadAge
 	MoveDead                     // moves dead tasks to the dead-letter queue
 	FollowUp                     // tells dependents and parents what has become of a task
+	RunOperation                 // has the partitions carry out an operation of this root
 )
 
 // NoNews is the value of CheckIn.From when no row has been added.
@@ -41,7 +44,10 @@ func (c *Partition) loadPendingWork(d rows.PendingWork) {
 	c.alarm.at = cmp.Or(d.Alarm, rows.Never)
 	// How far the last owner got is not stored, so each job starts from the first row.
 	for _, l := range d.Lanes {
-		c.needJob(Job{SendMessages, l.OutboxLane}, 0)
+		c.needJob(Job{Kind: SendMessages, Lane: l.OutboxLane}, 0)
+	}
+	for _, id := range d.Operations {
+		c.needJob(Job{Kind: RunOperation, Operation: id}, 0)
 	}
 	if d.Receipts {
 		c.needJob(Job{Kind: SweepReceipts}, 0)

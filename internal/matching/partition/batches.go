@@ -179,9 +179,21 @@ func (c *Partition) hideScheduled(at int64, seq uint64, b *Batch) {
 // hideFresh makes reads of the backlog ignore a task that batch b takes out of it.
 func (c *Partition) hideFresh(seq uint64, b *Batch) {
 	if c.removedFresh == nil {
-		c.removedFresh = map[uint64]uint64{}
+		c.removedFresh = map[uint64]removal{}
 	}
-	c.removedFresh[seq] = b.number
+	c.removedFresh[seq] = removal{batch: b.number}
+}
+
+// removal says that a batch takes a task from its position in the backlog.
+type removal struct {
+	batch uint64
+	to    rows.Location // its new position, if it has only changed its priority
+}
+
+// leftBacklog reports whether a task that a read has found at a position of the backlog no longer waits there.
+func (c *Partition) leftBacklog(seq uint64, loc rows.Location) bool {
+	r, removed := c.removedFresh[seq]
+	return removed && r.to != loc || c.leases.bySeq[seq] != nil
 }
 
 // trimHidden forgets rows that no read can return any more: their deletion is durable, and no read that began before
@@ -192,7 +204,7 @@ func (c *Partition) trimHidden() {
 		maps.DeleteFunc(c.removedScheduled, func(_ timerKey, number uint64) bool { return number <= c.durable })
 	}
 	if len(c.removedFresh) > 0 && !c.win.reading {
-		maps.DeleteFunc(c.removedFresh, func(_, number uint64) bool { return number <= c.durable })
+		maps.DeleteFunc(c.removedFresh, func(_ uint64, r removal) bool { return r.batch <= c.durable })
 	}
 }
 

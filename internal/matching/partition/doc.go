@@ -30,6 +30,7 @@
 //	                          EndLookup instead of these when it found nothing
 //	Remove, Redrive           change the tasks found; those that have changed since are marked, to be looked up again
 //	Move, Reschedule, Trim    the same: to another queue, to another time, or out of a queue that is over its bounds
+//	UpdateTasks               the same, for a page of an operation; PutOperation starts, stops or ends one in a root
 //	ApplyPlan                 the same, for what package depend has decided; DescribeWatches asks for room first
 //	PostNotes                 puts notes to parents and final tasks into the outbox
 //	CheckIn                   begins a round of a background job, or ends the job
@@ -112,6 +113,7 @@
 //	step.go, events.go               the entry points
 //	add.go, poll.go, settle.go       the requests of producers and workers; match.go joins them
 //	remove.go, reschedule.go         requests about tasks that a lookup has found; also move.go
+//	update_tasks.go, priority.go     operations, which change many tasks
 //	batches.go, reads.go             what goes to the store
 //	timers*.go                       scheduled tasks: delays and retry pauses
 //	schedules.go                     schedules, which add tasks by a cron expression or an interval

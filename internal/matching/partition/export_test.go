@@ -128,3 +128,6 @@ func (c *Partition) LeasedKind(seq uint64) string { return c.leases.bySeq[seq].t
 
 // InternKind is how a lease gets the kind of its task.
 var InternKind = internKind
+
+// Drift returns how far the wall clock is ahead of the partition's own time.
+func (c *Partition) Drift() int64 { return c.drift }

@@ -18,16 +18,18 @@ func (c *Partition) move(m *Move) {
 		if t.Changed = c.changedSince(m.Look, t.Seq); t.Changed {
 			break // The others must not overtake it.
 		}
-		b := c.open()
-		c.leaveState(b, t)
-		c.forgetFailures(b, t)
-		c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, rows.EndingMoved)
-		c.post(b, rows.TaskLane(m.Queue), &rows.Message{Kind: rows.MessageMove, ID: t.ID, Body: m.Specs[i]})
+		c.moveOut(c.open(), t, m.Queue, m.Specs[i])
 		m.Moved++
 	}
-	c.stats.count(c.now, StatMoved, m.Moved)
 	c.endLookup()
 	c.answerOnceDurable(m)
+}
+
+// moveOut ends a task that has not changed since a lookup found it, and posts spec to another queue.
+func (c *Partition) moveOut(b *Batch, t *rows.StoredTask, queue string, spec []byte) {
+	c.endStoredIn(b, t, rows.EndingMoved)
+	c.post(b, rows.TaskLane(queue), &rows.Message{Kind: rows.MessageMove, ID: t.ID, Body: spec})
+	c.stats.count(c.now, StatMoved, 1)
 }
 
 // deadLetter has the dead tasks from a sequence number on moved, if the queue has a dead-letter queue. That takes an

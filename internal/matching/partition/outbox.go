@@ -15,7 +15,7 @@ func (c *Partition) post(b *Batch, to rows.OutboxLane, m *rows.Message) {
 func (c *Partition) putMessage(b *Batch, to rows.OutboxLane, m *rows.Message) {
 	b.PutMessage(c.m.UID, to, m)
 	// A lane that is in use has its row already, perhaps with a ticket that must not be overwritten.
-	if c.needJob(Job{SendMessages, to}, m.Number) {
+	if c.needJob(Job{Kind: SendMessages, Lane: to}, m.Number) {
 		b.PutLane(c.m.UID, to, 0)
 	}
 }

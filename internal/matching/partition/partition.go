@@ -50,7 +50,7 @@ type Partition struct {
 	// A read of the store may return rows that a batch under way deletes. removedScheduled are such rows of the
 	// schedule, and removedFresh such tasks of the backlog by sequence number, each with the number of that batch.
 	removedScheduled map[timerKey]uint64
-	removedFresh     map[uint64]uint64
+	removedFresh     map[uint64]removal
 
 	// delays are the scheduled tasks that wait for a time of the wall clock, and pauses those that wait for a duration,
 	// which the partition's own clock measures. fetching are those that came due and whose bodies are being read.

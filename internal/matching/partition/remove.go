@@ -141,23 +141,30 @@ func (c *Partition) redrive(r *Redrive) {
 		if t.Changed = c.changedSince(r.Look, t.Seq); t.Changed || t.State != rows.StoredDead {
 			continue
 		}
-		b := c.open()
-		c.leaveState(b, t)
-		c.forgetFailures(b, t)
-		c.countBytes(-t.ErrorSize)
-		if t.Ties.Has(rows.TieWaits) {
-			// Only the store knows whether it still has parents. If it has none, its outcome releases it.
-			c.hold(b, t.Seq, &rows.Held{Reasons: rows.HeldByDependency, At: c.time() + rows.OwnTime})
-		} else {
-			// The task is due immediately. It goes through the timer index because its body is not in memory, and reading the
-			// bodies of due tasks is what timers do.
-			back = append(back, c.schedule(b, t.Seq, c.time()+rows.OwnTime, rows.Scheduled{}))
+		if u := c.revive(c.open(), t); u != nil {
+			back = append(back, u)
 		}
-		c.onRedriven(b, refOf(t), t.AddedAt)
 		r.Redriven++
 	}
 	c.endLookup()
 	c.answerReturned(r, back)
+}
+
+// revive redrives a dead task that has not changed since a lookup found it. It returns its timer, unless it is held.
+func (c *Partition) revive(b *Batch, t *rows.StoredTask) (u *upcomingTask) {
+	c.leaveState(b, t)
+	c.forgetFailures(b, t)
+	c.countBytes(-t.ErrorSize)
+	if t.Ties.Has(rows.TieWaits) {
+		// Only the store knows whether it still has parents. If it has none, its outcome releases it.
+		c.hold(b, t.Seq, &rows.Held{Reasons: rows.HeldByDependency, At: c.time() + rows.OwnTime})
+	} else {
+		// The task is due immediately. It goes through the timer index because its body is not in memory, and reading the
+		// bodies of due tasks is what timers do.
+		u = c.schedule(b, t.Seq, c.time()+rows.OwnTime, rows.Scheduled{})
+	}
+	c.onRedriven(b, refOf(t), t.AddedAt)
+	return u
 }
 
 // Drop closes the partition and makes it refuse new tasks, because it is no longer used, or because its rows are about

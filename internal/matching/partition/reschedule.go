@@ -21,14 +21,19 @@ func (c *Partition) changeStart(r *Reschedule) {
 		t.State == rows.StoredScheduled && t.At <= c.timerNow(c.timersOf(t.At))
 	// Asking for a task to run now must not cost it its place.
 	if !t.Changed && (!due || r.At > c.wall) {
-		at := max(r.At, c.wall)
-		// The clock of a task also says whether its time to live still applies.
-		if t.Started() {
-			at += c.timerNow(&c.pauses) - c.wall
-		}
-		c.startAt(c.open(), t, at, rows.Scheduled{Attempt: r.Task.Attempt, LastError: r.Task.LastError})
+		c.startFoundAt(c.open(), &r.Task, r.At)
 	}
 	c.answerOnceDurable(r)
+}
+
+// startFoundAt lets a waiting task start at a time of the wall clock, or now if that has passed.
+func (c *Partition) startFoundAt(b *Batch, f *rows.Found, at int64) {
+	at = max(at, c.wall)
+	// The clock of a task also says whether its time to live still applies.
+	if f.Started() {
+		at += c.timerNow(&c.pauses) - c.wall
+	}
+	c.startAt(b, &f.StoredTask, at, rows.Scheduled{Attempt: f.Attempt, LastError: f.LastError})
 }
 
 // startAt gives a waiting task another start time, and updates t to match.

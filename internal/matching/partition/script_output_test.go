@@ -20,6 +20,7 @@ var spaces = []struct {
 	{rows.SpaceIDs, "ids"}, {rows.SpaceBacklog, "backlog"}, {rows.SpaceDeferred, "deferred"}, {rows.SpaceLeases, "leases"},
 	{rows.SpaceSchedules, "schedules"}, {rows.SpaceFires, "fires"},
 	{rows.SpaceTimers, "timers"}, {rows.SpaceDead, "dead"}, {rows.SpaceHeld, "held"},
+	{rows.SpaceOperations, "operations"},
 }
 
 // write says which rows a write puts and deletes; nothing for one that is of no interest.
@@ -80,6 +81,9 @@ func (c *changes) note(what string, space shard.Space, key []byte) {
 	}
 	if space == rows.SpaceSchedules || space == rows.SpaceFires {
 		name = string(key[8:])
+	}
+	if space == rows.SpaceOperations {
+		name = "part"
 	}
 	c.rows[space] = append(c.rows[space], what+name)
 }

@@ -40,6 +40,8 @@ import (
 //	move TASK                                               to another queue
 //	alarm                                                   shows the stored alarm and lanes
 //	redrive                                                 all dead tasks
+//	start ACTION [to=PRIORITY] [in=TIME] [key=KEY] [dry-run]  an operation on all tasks, or on those of a fairness key
+//	step [max=N]                                            its next page; read and apply are the two halves of a step
 //	configure [limit=RATE] [key-limit=RATE] [paused] [per-key=N] [only=KEY] [skip-dead]
 //	pass TIME
 //	hold writes, hold messages                              from now on they end as the script says:
@@ -86,6 +88,8 @@ type script struct {
 	leases map[string]partitiontest.Task // by worker and task
 	leave  map[string]func()             // cancels a worker's poll
 	ticket uint64                        // see slots
+
+	operations operations
 
 	ended map[*partitiontest.Runner]bool
 	hold  map[partitiontest.Kind]bool
@@ -235,6 +239,10 @@ func (s *script) step(t *testing.T, line string) {
 		s.cancel(r, second)
 	case first == "move":
 		s.move(r, second)
+	case first == "start":
+		s.startOperation(r, second, a)
+	case first == "step", first == "read", first == "apply":
+		s.stepOperation(r, first, a)
 	case first == "alarm":
 		s.pending(r)
 	case first == "redrive":

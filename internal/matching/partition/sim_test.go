@@ -29,6 +29,8 @@ type sim struct {
 	order []*simTask
 	held  []partitiontest.Task // leases that were given out, also old ones
 	trace []string
+
+	operations map[*partitiontest.Runner]*simOperation
 }
 
 // simTask is what the simulation's people know of a task.
@@ -251,7 +253,7 @@ func (s *sim) drain() {
 				want = diedOfExpiry(s.Store, r.UID)
 			case rows.SpaceAttempts:
 				want = attemptsOfDead(s.Store, r.UID)
-			case rows.SpaceClock:
+			case rows.SpaceClock, rows.SpaceOperations:
 				continue
 			case rows.SpacePasses:
 				if r.KeysRemembered() > 0 {
@@ -271,6 +273,7 @@ func (s *sim) drain() {
 func runSim(t *testing.T, seed uint64, rough bool, o partitiontest.Options) {
 	t.Helper()
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 2)), rough: rough, tasks: map[routing.TaskID]*simTask{}}
+	s.operations = map[*partitiontest.Runner]*simOperation{}
 	o.Seed, o.Begin = seed, s.begin
 	o.SameProcess = func() bool { return s.rng.IntN(2) == 0 }
 	o.Settings = partition.Settings{LeaseTime: 10 * time.Second, MaxAttempts: 3,
@@ -284,8 +287,10 @@ func runSim(t *testing.T, seed uint64, rough bool, o partitiontest.Options) {
 			s.poll()
 		case n < 73:
 			s.settle()
-		case n < 82:
+		case n < 80:
 			s.lookAndChange()
+		case n < 84:
+			s.operate()
 		case n < 97:
 			s.Pass(time.Duration(s.rng.IntN(3000)) * time.Millisecond)
 		case n < 98 && s.rng.IntN(20) == 0:

@@ -148,6 +148,10 @@ func (c *Partition) handle(ev any) {
 		c.redrive(ev)
 	case *Move:
 		c.move(ev)
+	case *UpdateTasks:
+		c.updateTasks(ev)
+	case *PutOperation:
+		c.putOperation(ev)
 	case *ApplyPlan:
 		c.applyPlan(ev)
 	case *PostNotes:

@@ -295,13 +295,14 @@ func (c *Partition) takeRead(r freshTasks, within func(p rows.Position, key stri
 		seen = make(map[uint64]struct{}, len(r.tasks))
 	}
 	for _, t := range r.tasks {
-		if seen != nil {
-			seen[t.seq] = struct{}{}
-		}
 		// The body stays in the backlog while the task is leased for the first time. And if it was leased or removed by
 		// a batch that was not durable when the read began, the read has not seen that.
-		if _, gone := c.removedFresh[t.seq]; gone || c.leases.bySeq[t.seq] != nil {
+		if c.leftBacklog(t.seq, t.loc) {
 			continue
+		}
+		// A task that is skipped is not seen: the overlay may have it with another priority.
+		if seen != nil {
+			seen[t.seq] = struct{}{}
 		}
 		_, key, weight := rows.BodyShare(t.body)
 		if r.keys != nil && !within(t.position(), string(key)) {
@@ -326,7 +327,7 @@ func (c *Partition) takeRead(r freshTasks, within func(p rows.Position, key stri
 		return true
 	})
 	for _, t := range missed {
-		if _, gone := c.removedFresh[t.seq]; gone || c.leases.bySeq[t.seq] != nil {
+		if c.leftBacklog(t.seq, t.loc) {
 			continue
 		}
 		_, key, weight := rows.BodyShare(t.body)

@@ -43,6 +43,8 @@ type PendingWork struct {
 	Alarm    int64 // its time, or 0 if there is none
 	Lanes    []StoredLane
 	Receipts bool
+	// Operations are the IDs of those that are running.
+	Operations []string
 }
 
 // ReadPendingWork reads the pending work of a partition.
@@ -60,6 +62,13 @@ func ReadPendingWork(v View, uid uint64) (d PendingWork, err error) {
 	}
 	if d.Lanes, err = Lanes(v, uid); err != nil {
 		return d, err
+	}
+	running, err := RunningOperations(v, uid)
+	if err != nil {
+		return d, err
+	}
+	for _, o := range running {
+		d.Operations = append(d.Operations, o.ID)
 	}
 	// One is enough to start the sweep, which reads the rest in pages.
 	receipts, err := Receipts(v, uid, Receipt{}, 1)

@@ -108,6 +108,7 @@ var steps = []struct {
 	{"expiry", SpaceExpiry, (*checker).bookkeeping},
 	{"outbox", SpaceOutbox, (*checker).outbox},
 	{"receipts", SpaceReceipts, (*checker).receipt},
+	{"operations", SpaceOperations, (*checker).operation},
 	{"alarms", SpaceAlarms, (*checker).alarm},
 }
 

@@ -77,7 +77,16 @@ func GetID(v View, uid uint64, id routing.TaskID) (row IDRow, ok bool, err error
 // FindTask looks up a task by its id. ok is false if the id is not stored: it was never added, or its task ended and
 // the id has been forgotten since. The id of an add that was merged leads to the task that stands for it.
 func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err error) {
-	row, ok, err := GetID(v, uid, id)
+	id, row, ok, err := ResolveID(v, uid, id)
+	if err != nil || !ok {
+		return f, false, err
+	}
+	return findByRow(v, uid, id, row)
+}
+
+// ResolveID is GetID that follows the id of a merged add. It returns the id to which the row belongs.
+func ResolveID(v View, uid uint64, id routing.TaskID) (_ routing.TaskID, row IDRow, ok bool, err error) {
+	row, ok, err = GetID(v, uid, id)
 	if err == nil && row.Ending == EndingMerged {
 		merged := row
 		id = merged.Into
@@ -85,9 +94,11 @@ func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err erro
 		// The original may have ended, and a later add may have its id now.
 		ok = ok && row.Seq < merged.Seq
 	}
-	if err != nil || !ok {
-		return f, false, err
-	}
+	return id, row, ok, err
+}
+
+// findByRow reads the task that the row of an id leads to.
+func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bool, err error) {
 	f.StoredTask = StoredTask{Seq: row.Seq, ID: id, AddedAt: row.AddedAt, Loc: row.Loc}
 	// Cancelling or expiring a task rewrites this row, so there is no body to look for.
 	if row.Ending != EndingNone {

@@ -37,6 +37,8 @@ const (
 	SpaceWatches   keyspace.Space = 0x39
 	SpaceOutcomes  keyspace.Space = 0x3a
 	SpaceAttempts  keyspace.Space = 0x3e
+
+	SpaceOperations keyspace.Space = 0x32
 )
 
 // PartitionSpaces are the spaces whose keys start with a partition's uid. Deleting a partition deletes its range
@@ -46,6 +48,7 @@ var PartitionSpaces = []keyspace.Space{
 	SpaceExpiry, SpaceLate, SpaceHeld, SpaceKeys, SpaceClaims, SpaceLapses, SpaceLines,
 	SpaceOutbox, SpaceReceipts, SpaceAlarms,
 	SpaceSchedules, SpaceFires,
+	SpaceOperations,
 	SpaceWaits, SpaceWatches, SpaceOutcomes,
 	SpaceAttempts,
 }

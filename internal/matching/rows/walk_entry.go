@@ -23,6 +23,14 @@ type Entry struct {
 	void bool
 }
 
+// EntryOf returns an entry for a task that has been read whole, outside of a walk.
+func EntryOf(f *Found) (*Entry, error) {
+	head := f.Body
+	head.Payload = nil
+	e := &Entry{Found: *f, haveState: true, haveHead: true, body: head.Append(make([]byte, 0, f.Size-len(f.Body.Payload)))}
+	return e, e.Head.read(e.body)
+}
+
 // begin makes e the task with this row.
 func (e *Entry) begin(w *walker, r stateRow) error {
 	*e = Entry{w: w}

@@ -55,6 +55,7 @@ var Switchyard = Rules{
 		"internal/matching/keyhome":   4,
 		"internal/matching/slots":     4,
 		"internal/matching/bound":     4,
+		"internal/matching/bulk":      4,
 		"internal/matching/keygate":   4,
 		"internal/matching/rows":      4,
 		"internal/matching/unique":    4,
@@ -164,6 +165,7 @@ var Switchyard = Rules{
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/bound", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
 			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique", "internal/matching/schedules",
 			"internal/matching/alarm", "internal/matching/delivery",
+			"internal/matching/bulk",
 			"internal/matching/search",
 			"internal/matching/activity",
 		},
@@ -171,6 +173,7 @@ var Switchyard = Rules{
 		"internal/matching/search":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/unique":    {"internal/matching/rows"},
 		"internal/matching/depend":    {"internal/matching/routing", "internal/matching/rows"},
+		"internal/matching/bulk":      {"internal/matching/routing", "internal/matching/rows", "internal/matching/search"},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/alarm":     {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/schedules": {"internal/matching/routing", "internal/matching/rows"},
@@ -178,7 +181,7 @@ var Switchyard = Rules{
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
 		"internal/matching/queues":    {"internal/matching/search", "internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/keygate":   {"internal/matching/rows"},
-		"internal/matching/partition": {"internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
+		"internal/matching/partition": {"internal/matching/bulk", "internal/matching/search", "internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/keyhome", "internal/matching/allowance", "internal/matching/routing"},
 		"internal/matching/partition/partitiontest": {
 			"internal/matching/unique", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
@@ -196,7 +199,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/search", "internal/matching/bound", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/search", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

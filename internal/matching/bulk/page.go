@@ -1,0 +1,197 @@
+package bulk
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+const (
+	// PageTasks is the most tasks that a page has, and pageBytes the size at which it takes no more. It becomes one write.
+	PageTasks = 1000
+	pageBytes = 1 << 20
+	// pageRows and readBytes bound what is read for a page, however few tasks match.
+	pageRows  = 8000
+	readBytes = 16 << 20
+	// minChunk is the least number of rows that are fetched together.
+	minChunk = 32
+
+	idSize = len(routing.TaskID{})
+)
+
+// Page is the next step of an operation in a partition.
+type Page struct {
+	Tasks []rows.Found // to change, in this order
+	// Part is the part after this page, except that it does not count Tasks: only the partition knows which of them are
+	// still as they were found. It is Done only if there are none.
+	Part rows.OperationPart
+}
+
+// Read returns the page that follows a part, with up to limit tasks. uid is that of the partition.
+func (p *Plan) Read(v rows.View, uid uint64, part rows.OperationPart, limit int) (Page, error) {
+	r := reader{Plan: p, Page: Page{Part: part}, v: v, uid: uid, limit: min(max(limit, 1), PageTasks)}
+	var err error
+	for err == nil && !r.Part.Done && !r.full() {
+		var more bool
+		if r.Part.Pending != "" {
+			more, err = true, r.pending()
+		} else if r.Part.Phase != phaseNew {
+			more, err = r.scan()
+		}
+		if more || err != nil {
+			continue
+		}
+		// Some of these tasks may come back as pending, and they belong to this phase.
+		if len(r.Tasks) > 0 {
+			break
+		}
+		err = r.nextPhase()
+	}
+	return r.Page, err
+}
+
+type reader struct {
+	*Plan
+	Page
+	v                 rows.View
+	uid               uint64
+	limit             int
+	rows, read, bytes int // so far
+}
+
+func (r *reader) full() bool {
+	return len(r.Tasks) >= r.limit || r.bytes >= pageBytes || r.rows >= pageRows || r.read >= readBytes
+}
+
+// chunk returns how many rows to fetch next. It grows while few of them match.
+func (r *reader) chunk() int { return min(max(r.limit-len(r.Tasks), r.rows, minChunk), PageTasks) }
+
+func (r *reader) nextPhase() (err error) {
+	part := &r.Part
+	part.Done, part.Cursor, part.End = part.Phase == phaseMain, "", ""
+	if part.Done {
+		return nil
+	}
+	if len(r.IDs) > 0 {
+		part.Phase = phaseMain
+		return r.resolve()
+	}
+	// Without an end, the scan could chase new tasks for ever.
+	switch part.Phase++; r.indexOrZero() {
+	case rows.IndexIDs:
+		var last routing.TaskID
+		last, err = rows.HighestID(r.v, r.uid)
+		part.End = string(last[:]) + "\x00"
+	case rows.IndexDead, rows.IndexDeferred, rows.IndexHeld:
+		part.End = string(binary.BigEndian.AppendUint64(nil, r.Before))
+	}
+	return err
+}
+
+func (r *reader) indexOrZero() rows.Index {
+	if x, ok := r.index(r.Part.Phase); ok {
+		return x
+	}
+	return 0
+}
+
+// resolve makes the named tasks of this partition pending, in the order in which they were added.
+func (r *reader) resolve() error {
+	type named struct {
+		seq uint64
+		id  routing.TaskID
+	}
+	var all []named
+	v := rows.ReadAhead(r.v, len(r.IDs), func(v rows.View, i int) { _, _, _, _ = rows.ResolveID(v, r.uid, r.IDs[i]) })
+	for _, id := range r.IDs {
+		id, row, ok, err := rows.ResolveID(v, r.uid, id)
+		if err != nil {
+			return err
+		}
+		if ok {
+			all = append(all, named{row.Seq, id})
+		}
+	}
+	slices.SortFunc(all, func(a, b named) int { return cmp.Compare(a.seq, b.seq) })
+	var pending []byte
+	// An id can be named twice, and the ids of merged adds lead to the same task.
+	for _, t := range slices.Compact(all) {
+		pending = append(pending, t.id[:]...)
+	}
+	r.Part.Pending = string(pending)
+	return nil
+}
+
+// pending looks at the first pending tasks.
+func (r *reader) pending() error {
+	ids := r.Part.Pending
+	if len(ids)%idSize != 0 {
+		return rows.Corrupt("part of an operation")
+	}
+	id := func(i int) routing.TaskID { return routing.TaskID([]byte(ids[i*idSize : (i+1)*idSize])) }
+	return r.each(min(len(ids)/idSize, r.chunk()), func(v rows.View, i int) (rows.Found, bool, error) {
+		f, ok, err := rows.FindTask(v, r.uid, id(i))
+		// If the task has ended, a later add may have its id now, or lead from there to another task.
+		return f, ok && !f.Gone && f.Seq < r.Before && f.ID == id(i), err
+	}, func(int) { r.Part.Pending = r.Part.Pending[idSize:] })
+}
+
+// scan looks at the next rows of the phase, and reports whether there were any.
+func (r *reader) scan() (bool, error) {
+	x, ok := r.index(r.Part.Phase)
+	if !ok || r.Part.End != "" && r.Part.Cursor >= r.Part.End {
+		return false, nil
+	}
+	found, err := x.Rows(r.v, r.uid, r.Part.Cursor, r.Part.End, r.chunk())
+	if err != nil {
+		return false, err
+	}
+	return len(found) > 0, r.each(len(found), func(v rows.View, i int) (rows.Found, bool, error) {
+		if s := &found[i]; s.Seq != 0 && s.Seq < r.Before {
+			return x.Task(v, r.uid, s)
+		}
+		return rows.Found{}, false, nil
+	}, func(i int) { r.Part.Cursor = found[i].Key + "\x00" })
+}
+
+// each judges the tasks at n places until the page is full, and calls passed for each place that it has dealt with.
+func (r *reader) each(n int, find func(rows.View, int) (rows.Found, bool, error), passed func(int)) error {
+	v := rows.ReadAhead(r.v, n, func(v rows.View, i int) { _, _, _ = find(v, i) })
+	for i := 0; i < n && !r.full(); i++ {
+		f, ok, err := find(v, i)
+		if ok && err == nil {
+			err = r.judge(&f)
+		}
+		if err != nil {
+			return err
+		}
+		r.rows++
+		passed(i)
+	}
+	return nil
+}
+
+func (r *reader) judge(f *rows.Found) error {
+	r.read += f.Size + f.ErrorSize
+	matches, err := r.Filter.Matches(f, r.Clock)
+	if err != nil {
+		return err
+	}
+	changes := matches && r.applies(f)
+	switch {
+	case changes && !r.DryRun:
+		r.Tasks, r.bytes = append(r.Tasks, *f), r.bytes+f.Size+f.ErrorSize
+		return nil
+	case r.Part.Phase == phaseAhead:
+		return nil
+	case changes:
+		r.Part.Changed++
+	case matches:
+		r.Part.Skipped++
+	}
+	r.Part.Examined++
+	return nil
+}

@@ -1,0 +1,128 @@
+package bulk
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/search"
+)
+
+// Action is what an operation does to a task.
+type Action uint8
+
+// The actions. Their numbers are those of v1.TaskAction.
+const (
+	Cancel Action = iota + 1
+	Redrive
+	RunNow
+	Delay
+	SetPriority
+	Move
+	Drop
+)
+
+// Plan is an operation as one partition sees it at one moment. Times are in unix nanoseconds.
+type Plan struct {
+	Action   Action
+	At       int64 // for Delay
+	Priority uint8 // for SetPriority
+	// TimeToLive is that of the queue to which tasks are moved, in nanoseconds, or 0.
+	TimeToLive int64
+	DryRun     bool
+
+	// IDs, if there are any, are the only tasks to look at.
+	IDs    []routing.TaskID
+	Filter search.Filter
+	// Before is the sequence number that was next when the operation started.
+	Before  uint64
+	Ordered bool // the queue has groups
+	Sticky  bool // the partition is a sticky queue
+	search.Clock
+}
+
+// Start returns the time for which a task waits, or 0 if that has come.
+func (p *Plan) Start(f *rows.Found) int64 {
+	var at int64
+	// The key is the last gate, so the time of a task that waits for it has come.
+	if f.State == rows.StoredScheduled {
+		at = rows.WallTime(f.At, p.Drift)
+	} else if f.State == rows.StoredHeld && f.Held.Reasons != rows.HeldByKey {
+		at = rows.WallTime(f.Held.At, p.Drift)
+	}
+	if at <= p.Now {
+		return 0
+	}
+	return at
+}
+
+// applies reports whether the action can be carried out on a task, and would change it.
+func (p *Plan) applies(f *rows.Found) bool {
+	if f.State == rows.StoredLeased {
+		return p.Action == Cancel
+	}
+	switch p.Action {
+	case Redrive:
+		return f.State == rows.StoredDead
+	case RunNow:
+		return p.Start(f) != 0
+	case Delay:
+		expires := f.Body.ExpiresAt != 0 && p.At >= f.Body.ExpiresAt && !f.Started()
+		return f.State != rows.StoredDead && p.At > max(p.Start(f), p.Now) && !expires
+	case SetPriority:
+		return f.Body.Priority != p.Priority && (f.Body.Priority != 0 || p.Priority != rows.DefaultPriority)
+	case Move:
+		// A sticky queue has no alarm, so after a crash nobody would empty its outbox.
+		if p.Sticky {
+			return false
+		}
+		// The other queue knows nothing of the tasks that this one waits for, and would run it too early.
+		if f.State == rows.StoredHeld && f.Held.Reasons != rows.HeldByKey {
+			return false
+		}
+		// It would refuse a task that expires there before it can start, and that would block all later ones.
+		return p.TimeToLive == 0 || p.Start(f) < p.Now+p.TimeToLive || f.Body.ExpiresAt != 0 && !f.Started()
+	}
+	return true
+}
+
+// The phases of a part. Their numbers are on disk.
+const (
+	phaseNew uint8 = iota
+	// phaseAhead takes some tasks before their turn. Only actions that remove tasks have it, so the main phase meets none
+	// of them again. It does meet those that were left, and is the one to count them.
+	phaseAhead
+	phaseMain
+)
+
+// index returns the rows that a phase goes through. ok is false if it has none.
+func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
+	x = rows.IndexIDs
+	if p.Filter.OnlyDead() || p.Action == Redrive {
+		x = rows.IndexDead
+	} else if p.Filter.OnlyDeferred() {
+		x = rows.IndexDeferred
+	}
+	switch {
+	case len(p.IDs) > 0:
+		return x, false
+	case phase == phaseMain:
+		return x, true
+	case p.DryRun || x == rows.IndexDead:
+		return x, false
+	case p.Action == Move:
+		// Ids need not be in the order of their group.
+		return rows.IndexGroups, p.Ordered && x == rows.IndexIDs
+	}
+	// Removing the tasks that they wait for would release the held ones to the workers.
+	return rows.IndexHeld, p.Action == Cancel || p.Action == Drop
+}
+
+// Estimate returns about how many of a partition's tasks the operation examines.
+func (p *Plan) Estimate(c rows.Counts) int64 {
+	switch x, _ := p.index(phaseMain); x {
+	case rows.IndexDead:
+		return c.Dead
+	case rows.IndexDeferred:
+		return c.Scheduled + c.Held + c.Dead
+	}
+	return c.Tasks()
+}

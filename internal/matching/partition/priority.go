@@ -1,0 +1,63 @@
+package partition
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// setPriority gives a task that is not leased another priority. It must not have changed since a lookup found it. If it
+// is ready or waits for its key, it goes to the end of its new priority.
+func (c *Partition) setPriority(b *Batch, f *rows.Found, priority uint8) {
+	t, next := &f.StoredTask, f.Body
+	next.Priority = priority
+	// Outside of groups, a key counts its tasks by priority. The old ties are still needed to take the task out of there.
+	otherLane := t.Ties.GetKey() != "" && t.Ties.Lane != rows.GroupLane
+	if otherLane {
+		ties := *t.Ties
+		ties.Lane, next.Ties = priority, &ties
+	}
+	body := next.Append(make([]byte, 0, t.Size+8))
+	c.countBytes(len(body) - t.Size)
+	// Reads prefer the body of a recent replacement to the stored one.
+	if _, ok := c.unique.replaced[t.Seq]; ok {
+		c.unique.replaced[t.Seq] = replacedBody{body, b.number}
+	}
+	if t.State == rows.StoredFresh {
+		c.leaveState(b, t)
+		c.requeue(b, t, next.Ties, body)
+		return
+	}
+	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, body)
+	switch {
+	case t.State == rows.StoredScheduled:
+		// If it is due, memory has the old body. Scheduling it anew has the new one read, once that is durable.
+		c.leaveState(b, t)
+		if t.Admitted {
+			c.takeKeySlot(next.Ties)
+		}
+		c.schedule(b, t.Seq, t.At, rows.Scheduled{Admitted: t.Admitted, Attempt: f.Attempt, LastError: f.LastError})
+	case t.State == rows.StoredHeld && t.Held.Reasons == rows.HeldByKey && otherLane:
+		c.leaveState(b, t)
+		c.holdForKey(b, &task{seq: t.Seq, body: body, outside: true, dueAt: t.Held.At, attempt: f.Attempt, lastError: f.LastError}, taskRef{t.Seq, t.ID, next.Ties})
+	default:
+		// Its state does not depend on its priority, but a lookup or a read of its line may have the old body.
+		c.touch(t.Seq)
+	}
+}
+
+// requeue puts a task that has just left the backlog back there, at the position that its new body calls for. Going
+// through the timer index would be simpler, but that ignores priorities beyond the few tasks that are in memory.
+func (c *Partition) requeue(b *Batch, t *rows.StoredTask, ties *rows.Ties, body []byte) {
+	// A ready task keeps its slot.
+	if ties.GetKey() != "" {
+		c.takeKeySlot(ties)
+	}
+	priority, key, weight := rows.BodyShare(body)
+	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
+	b.DeleteBody(t.Loc, c.m.UID, t.Seq)
+	b.ReplaceBody(loc, c.m.UID, t.Seq, body)
+	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: ties.GetSequence()})
+	c.m.Count(priority, 1)
+	// Reads must ignore the task at its old position, but not at this one.
+	c.removedFresh[t.Seq] = removal{b.number, loc}
+	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: body, batch: b.number}, key, weight)
+}

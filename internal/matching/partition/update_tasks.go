@@ -1,0 +1,117 @@
+package partition
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Operations change many tasks, a page at a time; package bulk has the protocol. Their rows are not kept in memory.
+// Like tasks, they are found by a lookup and changed only if nobody else has been first, so they have entries among the
+// touched tasks, under numbers that no task can have.
+
+// operationsMark stands for the set of a root's operations.
+const operationsMark = 0
+
+// operationMark stands for the row of an operation, and partMark for that of its part.
+func operationMark(number uint64) uint64 { return number>>2 | 2<<62 }
+func partMark(number uint64) uint64      { return number>>2 | 3<<62 }
+
+// PutOperation writes the row of an operation in a root. While it has not ended, it has a background job.
+type PutOperation struct {
+	Request
+	Look      uint64 // BeginLookup.Number
+	Operation rows.Operation
+	New       bool              // the lookup has found no operation with its ID
+	Forget    []*rows.Operation // ended ones to delete, to make room for a new one
+	Stale     bool              // result: nothing was written, because the lookup is out of date
+}
+
+func (c *Partition) putOperation(r *PutOperation) {
+	o, mark := &r.Operation, operationMark(r.Operation.Number)
+	// Two new ones could have the same ID, or exceed the limit together.
+	if r.New {
+		mark = operationsMark
+	}
+	r.Stale = c.changedSince(r.Look, mark)
+	if !r.Stale {
+		b := c.open()
+		c.touchLookups(mark)
+		for _, old := range r.Forget {
+			b.Change(rows.Delete(c.m.UID, old))
+		}
+		// An ended operation has another key.
+		if o.EndedAt != 0 {
+			b.Change(rows.Delete(c.m.UID, &rows.Operation{ID: o.ID}))
+		} else if r.New {
+			c.needJob(Job{Kind: RunOperation, Operation: o.ID}, 0)
+		}
+		b.Change(rows.Put(c.m.UID, o))
+	}
+	c.endLookup()
+	c.answerOnceDurable(r)
+}
+
+// UpdateTasks applies a page of an operation.
+type UpdateTasks struct {
+	Request
+	Look uint64 // BeginLookup.Number
+	Plan *bulk.Plan
+	// Page is what the lookup has found. Its Part is also the result.
+	bulk.Page
+	// Queue is the destination of a move, and Specs has the body of the message for each task.
+	Queue string
+	Specs [][]byte
+	// Forget are parts to delete, because their operations have ended.
+	Forget []*rows.OperationPart
+	Stale  bool // result: nothing was done, because another step has come first
+}
+
+func (c *Partition) updateTasks(u *UpdateTasks) {
+	if u.Stale = c.changedSince(u.Look, partMark(u.Part.Number)); !u.Stale {
+		// The whole page goes into one batch, however large that gets. If a crash could separate a change from the cursor,
+		// the next owner would repeat it.
+		b := c.open()
+		c.applyPage(b, u)
+		b.Change(rows.Put(c.m.UID, &u.Part))
+		c.touchLookups(partMark(u.Part.Number))
+		for _, old := range u.Forget {
+			b.Change(rows.Delete(c.m.UID, old))
+			c.touchLookups(partMark(old.Number))
+		}
+	}
+	c.endLookup()
+	c.answerOnceDurable(u)
+}
+
+func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
+	var again []byte
+	behind := map[string]bool{}
+	for i := range u.Tasks {
+		t := &u.Tasks[i]
+		// Ending the page at a task that has changed would be simpler, but behind busy workers it would never get on.
+		if key := t.Ties.GetKey(); c.changedSince(u.Look, t.Seq) || behind[key] {
+			// The later tasks of its key must not arrive in another queue before it.
+			behind[key] = key != "" && u.Plan.Action == bulk.Move
+			again = append(again, t.ID[:]...)
+			continue
+		}
+		switch u.Plan.Action {
+		case bulk.Cancel:
+			c.endStoredIn(b, &t.StoredTask, rows.EndingCancelled)
+		case bulk.Drop:
+			c.endStoredIn(b, &t.StoredTask, rows.EndingPurged)
+		case bulk.Redrive:
+			c.revive(b, &t.StoredTask)
+		case bulk.RunNow, bulk.Delay:
+			c.startFoundAt(b, t, u.Plan.At)
+		case bulk.SetPriority:
+			c.setPriority(b, t, u.Plan.Priority)
+		case bulk.Move:
+			c.moveOut(b, &t.StoredTask, u.Queue, u.Specs[i])
+		}
+		u.Part.Examined++
+		u.Part.Changed++
+	}
+	// They were found before the tasks that are still pending.
+	u.Part.Pending = string(again) + u.Part.Pending
+}
