@@ -28,6 +28,10 @@ http:
     - {selector: switchyard.v1.QueueService.PurgeQueue, post: "/v1/namespaces/{namespace}/queues/{queue}:purge", body: "*"}
     - {selector: switchyard.v1.QueueService.ListDeadTasks, get: "/v1/namespaces/{namespace}/queues/{queue}/dead"}
     - {selector: switchyard.v1.QueueService.RedriveDeadTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/dead:redrive", body: "*"}
+    - {selector: switchyard.v1.QueueService.UpdateTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:update", body: "*"}
+    - {selector: switchyard.v1.QueueService.GetOperation, get: "/v1/namespaces/{namespace}/queues/{queue}/operations/{id}"}
+    - {selector: switchyard.v1.QueueService.ListOperations, get: "/v1/namespaces/{namespace}/operations"}
+    - {selector: switchyard.v1.QueueService.StopOperation, post: "/v1/namespaces/{namespace}/queues/{queue}/operations/{id}:stop", body: "*"}
     - {selector: switchyard.v1.QueueService.EndWorkerPolls, post: "/v1/namespaces/{namespace}/queues/{queue}/pollers:end", body: "*"}
     - {selector: switchyard.v1.ScheduleService.PutSchedule, post: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}:put", body: "*"}
     - {selector: switchyard.v1.ScheduleService.GetSchedule, get: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}"}

@@ -134,7 +134,7 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 			"the right":                  {with[need.Right], codes.OK},
 		} {
 			if c.key == otherQueue && need.Scope == access.ToNamespace {
-				if method == v1.ScheduleService_ListSchedules_FullMethodName {
+				if method == v1.ScheduleService_ListSchedules_FullMethodName || method == v1.QueueService_ListOperations_FullMethodName {
 					continue // It depends on whether the request names the queue; see TestSchedules_needRights.
 				}
 				c.want = codes.OK // it lists only that queue

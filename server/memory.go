@@ -125,6 +125,10 @@ func responseBytes(method string, l *api.Limits) int {
 		return 2 * l.PayloadBytes // stored and decoded
 	case v1.ScheduleService_ListSchedules_FullMethodName:
 		return 2 * (api.PageBytes + l.PayloadBytes)
+	case v1.QueueService_UpdateTasks_FullMethodName, v1.QueueService_ListOperations_FullMethodName:
+		return 3*api.PageBytes + fanOutBytes // all operations that a queue remembers
+	case v1.QueueService_GetOperation_FullMethodName, v1.QueueService_StopOperation_FullMethodName:
+		return fanOutBytes
 	case v1.QueueService_ListQueues_FullMethodName:
 		return 2*api.PageBytes + fanOutBytes
 	case v1.QueueService_DescribeQueue_FullMethodName:

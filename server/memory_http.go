@@ -93,6 +93,10 @@ var readers = []struct{ verb, pattern, method string }{
 	{"POST", "/*/queues/*/schedules/*:run", v1.ScheduleService_RunSchedule_FullMethodName},
 	{"GET", "/*/queues/*/dead", v1.QueueService_ListDeadTasks_FullMethodName},
 	{"POST", "/*/queues/*/dead:redrive", v1.QueueService_RedriveDeadTasks_FullMethodName},
+	{"POST", "/*/queues/*/tasks:update", v1.QueueService_UpdateTasks_FullMethodName},
+	{"GET", "/*/operations", v1.QueueService_ListOperations_FullMethodName},
+	{"GET", "/*/queues/*/operations/*", v1.QueueService_GetOperation_FullMethodName},
+	{"POST", "/*/queues/*/operations/*:stop", v1.QueueService_StopOperation_FullMethodName},
 	{"POST", "/*/queues/*/pollers:end", v1.QueueService_EndWorkerPolls_FullMethodName},
 	{"GET", "/*/queues/*/tasks", v1.TaskService_ListTasks_FullMethodName},
 	{"GET", "/*/queues/*/tasks/*", v1.TaskService_GetTask_FullMethodName},
@@ -115,7 +119,7 @@ func readerAt(r *http.Request) string {
 func isLargeRead(response proto.Message) bool {
 	switch response.(type) {
 	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse, *v1.DescribeQueueResponse, *v1.ListNamespacesResponse,
-		*v1.GetScheduleResponse, *v1.ListSchedulesResponse, *v1.ListTasksResponse:
+		*v1.ListOperationsResponse, *v1.GetScheduleResponse, *v1.ListSchedulesResponse, *v1.ListTasksResponse:
 		return proto.Size(response) > budget.Small
 	}
 	return false

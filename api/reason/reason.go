@@ -118,6 +118,12 @@ const (
 	InvalidLimit = "INVALID_LIMIT"
 	// InvalidFilter: a condition of a task filter is too large, out of range or unknown.
 	InvalidFilter = "INVALID_FILTER"
+	// OperationNotFound: the queue has no operation with this ID, or has forgotten it.
+	OperationNotFound = "OPERATION_NOT_FOUND"
+	// OperationExists: a different request has started an operation with this ID.
+	OperationExists = "OPERATION_EXISTS"
+	// TooManyOperations: the queue has too many running or recent operations.
+	TooManyOperations = "TOO_MANY_OPERATIONS"
 	// InvalidSchedule: the name or the spec of a schedule is not valid.
 	InvalidSchedule = "INVALID_SCHEDULE"
 	// ScheduleNotFound: the queue has no schedule with this name.
@@ -301,6 +307,9 @@ var table = []struct {
 	{CallTimedOut, codes.DeadlineExceeded},
 	{CallGone, codes.NotFound},
 	{InvalidPartition, codes.InvalidArgument},
+	{OperationNotFound, codes.NotFound},
+	{OperationExists, codes.AlreadyExists},
+	{TooManyOperations, codes.FailedPrecondition},
 	{InvalidSchedule, codes.InvalidArgument},
 	{ScheduleNotFound, codes.NotFound},
 	{ScheduleOverlap, codes.FailedPrecondition},

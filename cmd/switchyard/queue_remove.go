@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +21,9 @@ func newQueuePurgeCommand(a *app) *cobra.Command {
 		Short: "Remove all waiting tasks of a queue",
 		Long: `Remove all waiting tasks of a queue permanently: ready, delayed and held tasks,
 those that wait for a retry and, with --include-dead, dead ones. Leased tasks
-are not removed. The command asks for confirmation; scripts need --yes.`,
+are not removed. The command asks for confirmation; scripts need --yes.
+
+This is short for "task update --drop", which can also select some of the tasks.`,
 		Example: `  switchyard queue purge thumbnails
   switchyard queue purge thumbnails --include-dead --yes`,
 		Args: exactArgs("QUEUE"),
@@ -32,18 +35,22 @@ are not removed. The command asks for confirmation; scripts need --yes.`,
 			if err := a.confirm(yes, fmt.Sprintf("Remove %s of queue %q in namespace %q?", what, args[0], a.namespace)); err != nil {
 				return err
 			}
-			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.queues.PurgeQueue(ctx, &v1.PurgeQueueRequest{Namespace: a.namespace, Queue: args[0], IncludeDead: dead})
-				if err != nil {
-					a.warnIfCutShort(err, "removed")
-					return err
-				}
-				if a.json() {
-					return a.printJSON(map[string]int64{"purged": resp.GetPurged()})
-				}
-				_, err = fmt.Fprintf(a.stdout, "removed %s from queue %s\n", plural(resp.GetPurged(), "task"), args[0])
+			// Leased tasks would be skipped anyway.
+			req := &v1.UpdateTasksRequest{Queue: args[0], Action: v1.TaskAction_TASK_ACTION_DROP, All: dead}
+			if !dead {
+				req.Filter = &v1.TaskFilter{States: []v1.TaskState{
+					v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_HELD,
+				}}
+			}
+			op, err := a.runOperation(c.Context(), req, false)
+			if err != nil {
 				return err
-			})
+			}
+			if a.json() {
+				return a.printJSON(map[string]int64{"purged": op.GetChanged()})
+			}
+			_, err = fmt.Fprintf(a.stdout, "removed %s from queue %s\n", plural(op.GetChanged(), "task"), args[0])
+			return err
 		},
 	}
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
@@ -192,18 +199,16 @@ With --to, the dead letters that wait in a dead-letter queue are moved too, in
 the order of their arrival. Its other waiting tasks stay.
 
 Without IDs and without --all, nothing is redriven, so a script can pass a list
-that may be empty.`,
+that may be empty.
+
+With --all alone, this is short for "task update --all --redrive", which can also
+filter the tasks and limit the rate.`,
 		Example: `  switchyard queue redrive thumbnails --all
   switchyard queue redrive thumbnails --all --limit 10
   switchyard queue redrive thumbnails --all --to slow-thumbnails
   switchyard queue redrive dead-thumbnails --all --to thumbnails
   switchyard queue redrive thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
-		Args: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return exactArgs("QUEUE")(c, args)
-			}
-			return nil
-		},
+		Args: queueAndIDs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if all && len(args) > 1 {
 				return usageOf(c, fmt.Errorf("give IDs or --all, not both"))
@@ -211,25 +216,22 @@ that may be empty.`,
 			if !all && len(args) == 1 {
 				fmt.Fprintln(a.stderr, "No IDs were given; --all redrives all dead tasks.")
 			}
-			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
-				if err != nil {
-					a.warnIfCutShort(err, "redriven")
-					return err
-				}
-				if all && to == "" && resp.GetRedriven() == 0 {
-					fmt.Fprintln(a.stderr, "If this is a dead-letter queue, send its tasks back with --to QUEUE.")
-				}
-				if a.json() {
-					return a.printJSON(map[string]int64{"redriven": resp.GetRedriven()})
-				}
-				where := ""
-				if to != "" {
-					where = " in queue " + to
-				}
-				_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again%s\n", plural(resp.GetRedriven(), "dead task"), args[0], where)
+			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
+			if err != nil {
 				return err
-			})
+			}
+			if all && to == "" && redriven == 0 {
+				fmt.Fprintln(a.stderr, "If this is a dead-letter queue, send its tasks back with --to QUEUE.")
+			}
+			if a.json() {
+				return a.printJSON(map[string]int64{"redriven": redriven})
+			}
+			where := ""
+			if to != "" {
+				where = " in queue " + to
+			}
+			_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again%s\n", plural(redriven, "dead task"), args[0], where)
+			return err
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
@@ -238,9 +240,21 @@ that may be empty.`,
 	return c
 }
 
-// warnIfCutShort is for calls that work in chunks and have ended before the server could say how far they got.
-func (a *app) warnIfCutShort(err error, done string) {
-	if r := reason.From(err).Reason(); r == reason.DeadlineExceeded || r == reason.RequestCancelled {
-		fmt.Fprintf(a.stderr, "Some tasks may have been %s already; switchyard queue describe shows what is left.\n", done)
+// redrive returns the number of tasks that it has redriven.
+func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (redriven int64, err error) {
+	// The other forms promise what an operation does not: all IDs or none, the longest dead first, dead letters too.
+	if req.GetAll() && req.GetLimit() == 0 && req.GetToQueue() == "" {
+		op, err := a.runOperation(ctx, &v1.UpdateTasksRequest{Queue: req.GetQueue(), All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE}, false)
+		return op.GetChanged(), err
 	}
+	err = a.call(ctx, func(ctx context.Context, conn *conn) error {
+		resp, err := conn.queues.RedriveDeadTasks(ctx, req)
+		redriven = resp.GetRedriven()
+		return err
+	})
+	// The call works in chunks, and has ended before the server could say how far it got.
+	if err != nil && slices.Contains([]string{reason.DeadlineExceeded, reason.RequestCancelled}, reason.From(err).Reason()) {
+		fmt.Fprintln(a.stderr, "Some tasks may have been redriven already; switchyard queue describe shows what is left.")
+	}
+	return redriven, err
 }

@@ -84,7 +84,7 @@ interrupted.`,
 	)
 	for group, cmds := range map[string][]*cobra.Command{
 		"server":  {newDevCommand(a), newServerCommand(a), newReloadCommand(a), newCheckCommand(a), newRecoverCommand(a), newCertCommand(a), newAccessCommand(a)},
-		"tasks":   {newAddCommand(a), newWorkCommand(a), newCallCommand(a), newTaskCommand(a), newScheduleCommand(a)},
+		"tasks":   {newAddCommand(a), newWorkCommand(a), newCallCommand(a), newTaskCommand(a), newOperationCommand(a), newScheduleCommand(a)},
 		"manage":  {newQueueCommand(a), newNamespaceCommand(a), newBenchCommand(a), newSimulateCommand(a)},
 		"cluster": {newClusterCommand(a), newShardCommand(a)},
 	} {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -16,13 +17,13 @@ import (
 func newTaskCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "task",
-		Short: "Find, show, reschedule or cancel tasks",
+		Short: "Find, show, change or cancel tasks",
 		Example: `  switchyard task list thumbnails --state retrying
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
 	asGroup(c)
-	c.AddCommand(newTaskListCommand(a))
+	c.AddCommand(newTaskListCommand(a), newTaskUpdateCommand(a))
 	c.AddCommand(newTaskGetCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 	return c
 }
@@ -135,17 +136,27 @@ func (a *app) printTask(task *v1.Task) error {
 }
 
 func newTaskCancelCommand(a *app) *cobra.Command {
-	var key string
+	var flags updateFlags
 	c := &cobra.Command{
-		Use:   "cancel QUEUE ID",
-		Short: "Cancel a task",
-		Long: `Remove a task that has not finished, whatever its state. If a worker holds it,
-the worker learns of the cancellation when it reports its result.`,
-		Example: "  switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10",
-		Args:    exactArgs("QUEUE", "ID"),
+		Use:   "cancel QUEUE [ID...]",
+		Short: "Cancel tasks",
+		Long: `Remove tasks that have not finished, whatever their state. If a worker holds one,
+the worker learns of the cancellation when it reports its result.
+
+With several IDs, a filter or --all, this is short for "task update --cancel".
+With one ID, --key saves a search in all partitions.`,
+		Example: `  switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
+  switchyard task cancel thumbnails --kind preview --older-than 1h`,
+		Args: queueAndIDs,
 		RunE: func(c *cobra.Command, args []string) error {
+			// For one task, the plain call says more: the state that it had, or why it is gone.
+			plain := len(args) == 2
+			c.LocalFlags().VisitAll(func(f *pflag.Flag) { plain = plain && (!f.Changed || f.Name == "key" || f.Name == "yes") })
+			if !plain {
+				return a.updateTasks(c, args, &flags, &v1.UpdateTasksRequest{Action: v1.TaskAction_TASK_ACTION_CANCEL})
+			}
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: a.namespace, Queue: args[0], Id: args[1], Key: key})
+				resp, err := conn.tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: a.namespace, Queue: args[0], Id: args[1], Key: flags.filter.key})
 				if err != nil {
 					return err
 				}
@@ -153,7 +164,7 @@ the worker learns of the cancellation when it reports its result.`,
 			})
 		},
 	}
-	keyFlag(c, &key)
+	flags.add(c)
 	return c
 }
 

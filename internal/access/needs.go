@@ -64,6 +64,12 @@ var Needs = map[string]Need{
 	v1.ScheduleService_RunSchedule_FullMethodName:    {Manage, ToQueue},
 	v1.ScheduleService_DeleteSchedule_FullMethodName: {Manage, ToQueue},
 
+	// A list of operations that names a queue needs Read on that.
+	v1.QueueService_UpdateTasks_FullMethodName:    {Manage, ToQueue},
+	v1.QueueService_GetOperation_FullMethodName:   {Read, ToQueue},
+	v1.QueueService_ListOperations_FullMethodName: {Read, ToNamespace},
+	v1.QueueService_StopOperation_FullMethodName:  {Manage, ToQueue},
+
 	// No right within a namespace is enough to change its quotas.
 	v1.NamespaceService_CreateNamespace_FullMethodName:   {Admin, ToCluster},
 	v1.NamespaceService_UpdateNamespace_FullMethodName:   {Admin, ToCluster},

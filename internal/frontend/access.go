@@ -58,7 +58,7 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 	}
 	need := needs[m]
 	switch {
-	case m == mListSchedules && queue != "":
+	case (m == mListSchedules || m == mListOperations) && queue != "":
 		need.Scope = access.ToQueue
 	case m == mPutSchedule && req.(*v1.PutScheduleRequest).GetSpec() != nil && id.May(need.Right, namespace, queue):
 		// Whoever writes a schedule chooses what workers run, as a producer does.
@@ -109,6 +109,10 @@ func hide(id *access.Identity, req, resp any) {
 		hideTemplates(id, resp.GetSchedule())
 	case *v1.ListSchedulesResponse:
 		hideTemplates(id, resp.GetSchedules()...)
+	case interface{ GetOperation() *v1.Operation }:
+		hideFilters(id, resp.GetOperation())
+	case *v1.ListOperationsResponse:
+		hideFilters(id, resp.GetOperations()...)
 	case *v1.GetTaskResponse:
 		r := req.(*v1.GetTaskRequest)
 		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTask())

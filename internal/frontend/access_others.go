@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
-// mayMove returns an error if a request sends dead tasks to another queue, and its caller may not do that.
+// mayMove returns an error if a request sends tasks to another queue, and its caller may not do that.
 func mayMove(id *access.Identity, namespace, queue string, req any) error {
 	var field, to string
 	switch r := req.(type) {
@@ -19,6 +19,8 @@ func mayMove(id *access.Identity, namespace, queue string, req any) error {
 	case *v1.UpdateQueueRequest:
 		field, to = "dead_letter_queue", r.GetConfig().GetDeadLetterQueue()
 	case *v1.RedriveDeadTasksRequest:
+		field, to = "to_queue", r.GetToQueue()
+	case *v1.UpdateTasksRequest:
 		field, to = "to_queue", r.GetToQueue()
 	}
 	if to == "" || to == queue {

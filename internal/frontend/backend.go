@@ -51,4 +51,9 @@ type Backend interface {
 	ResumeSchedule(context.Context, *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error)
 	RunSchedule(context.Context, *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error)
 	DeleteSchedule(context.Context, *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error)
+
+	UpdateTasks(context.Context, *v1.UpdateTasksRequest) (*v1.UpdateTasksResponse, error)
+	GetOperation(context.Context, *v1.GetOperationRequest) (*v1.GetOperationResponse, error)
+	ListOperations(context.Context, *v1.ListOperationsRequest) (*v1.ListOperationsResponse, error)
+	StopOperation(context.Context, *v1.StopOperationRequest) (*v1.StopOperationResponse, error)
 }

@@ -101,6 +101,7 @@ func TestAuthorize_movingTasksNeedsRightsOnBothQueues(t *testing.T) {
 			mCreateQueue:      &v1.CreateQueueRequest{Queue: c.from, Config: config},
 			mUpdateQueue:      &v1.UpdateQueueRequest{Queue: c.from, Config: config},
 			mRedriveDeadTasks: &v1.RedriveDeadTasksRequest{Queue: c.from, ToQueue: c.to},
+			mUpdateTasks:      &v1.UpdateTasksRequest{Queue: c.from, ToQueue: c.to},
 		} {
 			_, err := f.authorize(t.Context(), m, req)
 			assert.Equal(t, c.want, reason.Of(err), "%T %v", req, c)

@@ -36,6 +36,10 @@ const (
 	mResumeSchedule
 	mRunSchedule
 	mDeleteSchedule
+	mUpdateTasks
+	mGetOperation
+	mListOperations
+	mStopOperation
 	mCreateNamespace
 	mUpdateNamespace
 	mDescribeNamespace
@@ -51,5 +55,6 @@ var methodNames = [methodCount]string{
 	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
 	"PutSchedule", "GetSchedule", "ListSchedules", "PauseSchedule", "ResumeSchedule", "RunSchedule", "DeleteSchedule",
+	"UpdateTasks", "GetOperation", "ListOperations", "StopOperation",
 	"CreateNamespace", "UpdateNamespace", "DescribeNamespace", "ListNamespaces", "DeleteNamespace",
 }

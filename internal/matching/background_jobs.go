@@ -46,6 +46,8 @@ func (o *runner) startJob(job partition.Job) {
 		next = o.moveDead
 	case partition.FollowUp:
 		next = o.followUp
+	case partition.RunOperation:
+		next = (&operationRun{runner: o, operation: job.Operation}).round
 	}
 	o.engine.background(func(context.Context) { o.runJob(o.offers, job, next) })
 }

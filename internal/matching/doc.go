@@ -31,6 +31,7 @@
 //	schedules                             schedules   schedules.go
 //	max_length, retention of dead tasks   bound       bounds_*.go
 //	messages between partitions           delivery    outbox_*.go; move*.go for dead-letter queues and redrives
+//	operations on many tasks              bulk        update_*.go
 //
 // Searches bypass the Engine: queues/scan.go runs package search in the store, next to the rows.
 //

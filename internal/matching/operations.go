@@ -148,6 +148,11 @@ func (e *Engine) dropRows(ctx context.Context, id routing.Partition, uid, rangeI
 		if lanes, err := e.storedLanes(ctx, id); err != nil || len(lanes) > 0 {
 			return int64(len(lanes)), err
 		}
+		if req.GetLeaveIds() {
+			if needed, err := e.countsForOperation(ctx, id); err != nil || needed {
+				return 1, err
+			}
+		}
 		owed, err := e.owesReceipts(ctx, id, nil)
 		if err != nil || req.GetLeaveIds() && (young || owed) {
 			return 0, err // see dropLeft

@@ -5073,6 +5073,431 @@ func (x *RepairPartitionResponse) GetReport() *RepairReport {
 	return nil
 }
 
+// StoredOperation is the row of an operation in the root of its queue.
+type StoredOperation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its request has the IDs for as long as it runs.
+	Operation *Operation `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	// A hash of the whole request, which tells a repetition from another request with the same ID.
+	Fingerprint []byte `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	// The partitions that had tasks at the start. Empty once it has ended.
+	Parts []*OperationPart `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`
+	// Why it is stopping, unless somebody has asked for that.
+	Failure       string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredOperation) Reset() {
+	*x = StoredOperation{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredOperation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredOperation) ProtoMessage() {}
+
+func (x *StoredOperation) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
+func (*StoredOperation) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
+}
+
+func (x *StoredOperation) GetOperation() *Operation {
+	if x != nil {
+		return x.Operation
+	}
+	return nil
+}
+
+func (x *StoredOperation) GetFingerprint() []byte {
+	if x != nil {
+		return x.Fingerprint
+	}
+	return nil
+}
+
+func (x *StoredOperation) GetParts() []*OperationPart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *StoredOperation) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+// OperationPart is what a root knows of an operation in one partition.
+type OperationPart struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Partition    int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	StickyWorker string                 `protobuf:"bytes,2,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
+	// The uid of the partition and its next sequence number when the operation started.
+	Uid    uint64 `protobuf:"fixed64,3,opt,name=uid,proto3" json:"uid,omitempty"`
+	Before uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
+	// The partition has the true counts; these may lag behind until it is done.
+	Examined      int64 `protobuf:"varint,5,opt,name=examined,proto3" json:"examined,omitempty"`
+	Changed       int64 `protobuf:"varint,6,opt,name=changed,proto3" json:"changed,omitempty"`
+	Skipped       int64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Done          bool  `protobuf:"varint,8,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OperationPart) Reset() {
+	*x = OperationPart{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OperationPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OperationPart) ProtoMessage() {}
+
+func (x *OperationPart) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
+func (*OperationPart) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *OperationPart) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *OperationPart) GetStickyWorker() string {
+	if x != nil {
+		return x.StickyWorker
+	}
+	return ""
+}
+
+func (x *OperationPart) GetUid() uint64 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *OperationPart) GetBefore() uint64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+func (x *OperationPart) GetExamined() int64 {
+	if x != nil {
+		return x.Examined
+	}
+	return 0
+}
+
+func (x *OperationPart) GetChanged() int64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+func (x *OperationPart) GetSkipped() int64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *OperationPart) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+type ChangeOperationRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Change:
+	//
+	//	*ChangeOperationRequest_Start
+	//	*ChangeOperationRequest_Stop
+	Change        isChangeOperationRequest_Change `protobuf_oneof:"change"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeOperationRequest) Reset() {
+	*x = ChangeOperationRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeOperationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeOperationRequest) ProtoMessage() {}
+
+func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
+func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *ChangeOperationRequest) GetStart() *UpdateTasksRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOperationRequest_Start); ok {
+			return x.Start
+		}
+	}
+	return nil
+}
+
+func (x *ChangeOperationRequest) GetStop() *StopOperationRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOperationRequest_Stop); ok {
+			return x.Stop
+		}
+	}
+	return nil
+}
+
+type isChangeOperationRequest_Change interface {
+	isChangeOperationRequest_Change()
+}
+
+type ChangeOperationRequest_Start struct {
+	Start *UpdateTasksRequest `protobuf:"bytes,1,opt,name=start,proto3,oneof"`
+}
+
+type ChangeOperationRequest_Stop struct {
+	Stop *StopOperationRequest `protobuf:"bytes,2,opt,name=stop,proto3,oneof"`
+}
+
+func (*ChangeOperationRequest_Start) isChangeOperationRequest_Change() {}
+
+func (*ChangeOperationRequest_Stop) isChangeOperationRequest_Change() {}
+
+type ChangeOperationResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Operation     *Operation             `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeOperationResponse) Reset() {
+	*x = ChangeOperationResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeOperationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeOperationResponse) ProtoMessage() {}
+
+func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
+func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *ChangeOperationResponse) GetOperation() *Operation {
+	if x != nil {
+		return x.Operation
+	}
+	return nil
+}
+
+type StepOperationRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Operation *Operation             `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	// The random number that the root has given the operation.
+	Number uint64         `protobuf:"fixed64,2,opt,name=number,proto3" json:"number,omitempty"`
+	Part   *OperationPart `protobuf:"bytes,3,opt,name=part,proto3" json:"part,omitempty"`
+	// Maximum number of tasks to change.
+	Limit int32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// For a move: the time to live of the destination.
+	TimeToLive    *durationpb.Duration `protobuf:"bytes,5,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepOperationRequest) Reset() {
+	*x = StepOperationRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepOperationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepOperationRequest) ProtoMessage() {}
+
+func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
+func (*StepOperationRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *StepOperationRequest) GetOperation() *Operation {
+	if x != nil {
+		return x.Operation
+	}
+	return nil
+}
+
+func (x *StepOperationRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *StepOperationRequest) GetPart() *OperationPart {
+	if x != nil {
+		return x.Part
+	}
+	return nil
+}
+
+func (x *StepOperationRequest) GetLimit() int32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *StepOperationRequest) GetTimeToLive() *durationpb.Duration {
+	if x != nil {
+		return x.TimeToLive
+	}
+	return nil
+}
+
+type StepOperationResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Part          *OperationPart         `protobuf:"bytes,1,opt,name=part,proto3" json:"part,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepOperationResponse) Reset() {
+	*x = StepOperationResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepOperationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepOperationResponse) ProtoMessage() {}
+
+func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
+func (*StepOperationResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *StepOperationResponse) GetPart() *OperationPart {
+	if x != nil {
+		return x.Part
+	}
+	return nil
+}
+
 type DeliverMessagesRequest_Message struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unique in the source partition.
@@ -5085,7 +5510,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5097,7 +5522,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5141,7 +5566,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5153,7 +5578,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5201,7 +5626,7 @@ var File_switchyard_v1_matching_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\n" +
-	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
+	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
 	"\x0fPartitionCounts\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x05R\x04read\x12\x14\n" +
 	"\x05write\x18\x02 \x01(\x05R\x05write\x12\x1f\n" +
@@ -5554,11 +5979,40 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\x12\x10\n" +
 	"\x03fix\x18\x05 \x01(\bR\x03fix\"N\n" +
 	"\x17RepairPartitionResponse\x123\n" +
-	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report*O\n" +
+	"\x06report\x18\x01 \x01(\v2\x1b.switchyard.v1.RepairReportR\x06report\"\xb9\x01\n" +
+	"\x0fStoredOperation\x126\n" +
+	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\x12 \n" +
+	"\vfingerprint\x18\x02 \x01(\fR\vfingerprint\x122\n" +
+	"\x05parts\x18\x03 \x03(\v2\x1c.switchyard.v1.OperationPartR\x05parts\x12\x18\n" +
+	"\afailure\x18\x04 \x01(\tR\afailure\"\xe0\x01\n" +
+	"\rOperationPart\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12#\n" +
+	"\rsticky_worker\x18\x02 \x01(\tR\fstickyWorker\x12\x10\n" +
+	"\x03uid\x18\x03 \x01(\x06R\x03uid\x12\x16\n" +
+	"\x06before\x18\x04 \x01(\x04R\x06before\x12\x1a\n" +
+	"\bexamined\x18\x05 \x01(\x03R\bexamined\x12\x18\n" +
+	"\achanged\x18\x06 \x01(\x03R\achanged\x12\x18\n" +
+	"\askipped\x18\a \x01(\x03R\askipped\x12\x12\n" +
+	"\x04done\x18\b \x01(\bR\x04done\"\x98\x01\n" +
+	"\x16ChangeOperationRequest\x129\n" +
+	"\x05start\x18\x01 \x01(\v2!.switchyard.v1.UpdateTasksRequestH\x00R\x05start\x129\n" +
+	"\x04stop\x18\x02 \x01(\v2#.switchyard.v1.StopOperationRequestH\x00R\x04stopB\b\n" +
+	"\x06change\"Q\n" +
+	"\x17ChangeOperationResponse\x126\n" +
+	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xeb\x01\n" +
+	"\x14StepOperationRequest\x126\n" +
+	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x06R\x06number\x120\n" +
+	"\x04part\x18\x03 \x01(\v2\x1c.switchyard.v1.OperationPartR\x04part\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12;\n" +
+	"\ftime_to_live\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"timeToLive\"I\n" +
+	"\x15StepOperationResponse\x120\n" +
+	"\x04part\x18\x01 \x01(\v2\x1c.switchyard.v1.OperationPartR\x04part*O\n" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xa1\x1c\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xdf\x1d\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -5580,6 +6034,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\n" +
 	"GrantSlots\x12 .switchyard.v1.GrantSlotsRequest\x1a!.switchyard.v1.GrantSlotsResponse\x12]\n" +
 	"\x0eChangeSchedule\x12$.switchyard.v1.ChangeScheduleRequest\x1a%.switchyard.v1.ChangeScheduleResponse\x12`\n" +
+	"\x0fChangeOperation\x12%.switchyard.v1.ChangeOperationRequest\x1a&.switchyard.v1.ChangeOperationResponse\x12Z\n" +
+	"\rStepOperation\x12#.switchyard.v1.StepOperationRequest\x1a$.switchyard.v1.StepOperationResponse\x12`\n" +
 	"\x0fDeliverMessages\x12%.switchyard.v1.DeliverMessagesRequest\x1a&.switchyard.v1.DeliverMessagesResponse\x12Q\n" +
 	"\n" +
 	"CancelPoll\x12 .switchyard.v1.CancelPollRequest\x1a!.switchyard.v1.CancelPollResponse\x12f\n" +
@@ -5614,7 +6070,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                            // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                 // 1: switchyard.v1.PartitionCounts
@@ -5696,195 +6152,217 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*PastPartitions)(nil),                  // 77: switchyard.v1.PastPartitions
 	(*RepairPartitionRequest)(nil),          // 78: switchyard.v1.RepairPartitionRequest
 	(*RepairPartitionResponse)(nil),         // 79: switchyard.v1.RepairPartitionResponse
-	(*DeliverMessagesRequest_Message)(nil),  // 80: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil), // 81: switchyard.v1.DeliverMessagesResponse.Refusal
-	(*AddTasksRequest)(nil),                 // 82: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                // 83: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                // 84: switchyard.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),               // 85: switchyard.v1.PollTasksResponse
-	(*CompleteTasksRequest)(nil),            // 86: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),           // 87: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                // 88: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),               // 89: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),             // 90: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),            // 91: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),             // 92: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),            // 93: switchyard.v1.ReleaseTasksResponse
-	(*GetTaskRequest)(nil),                  // 94: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                 // 95: switchyard.v1.GetTaskResponse
-	(*RescheduleTaskRequest)(nil),           // 96: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),          // 97: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),               // 98: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),              // 99: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),             // 100: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                    // 101: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                        // 102: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),            // 103: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                      // 104: switchyard.v1.QueueStats
-	(*Poller)(nil),                          // 105: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),              // 106: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),            // 107: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),           // 108: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),         // 109: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                     // 110: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                    // 111: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                // 112: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),               // 113: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),              // 114: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),             // 115: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                     // 116: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),           // 117: google.protobuf.Timestamp
-	(*RepairReport)(nil),                    // 118: switchyard.v1.RepairReport
-	(*ItemError)(nil),                       // 119: switchyard.v1.ItemError
+	(*StoredOperation)(nil),                 // 80: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                   // 81: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),          // 82: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),         // 83: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),            // 84: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),           // 85: switchyard.v1.StepOperationResponse
+	(*DeliverMessagesRequest_Message)(nil),  // 86: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil), // 87: switchyard.v1.DeliverMessagesResponse.Refusal
+	(*AddTasksRequest)(nil),                 // 88: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                // 89: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                // 90: switchyard.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),               // 91: switchyard.v1.PollTasksResponse
+	(*CompleteTasksRequest)(nil),            // 92: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),           // 93: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                // 94: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),               // 95: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),             // 96: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),            // 97: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),             // 98: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),            // 99: switchyard.v1.ReleaseTasksResponse
+	(*GetTaskRequest)(nil),                  // 100: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                 // 101: switchyard.v1.GetTaskResponse
+	(*RescheduleTaskRequest)(nil),           // 102: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),          // 103: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),               // 104: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),              // 105: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),             // 106: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                    // 107: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                        // 108: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),            // 109: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                      // 110: switchyard.v1.QueueStats
+	(*Poller)(nil),                          // 111: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),              // 112: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),            // 113: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),           // 114: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),         // 115: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                     // 116: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                    // 117: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                // 118: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),               // 119: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),              // 120: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),             // 121: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                     // 122: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),           // 123: google.protobuf.Timestamp
+	(*RepairReport)(nil),                    // 124: switchyard.v1.RepairReport
+	(*Operation)(nil),                       // 125: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),              // 126: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),            // 127: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                       // 128: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	82,  // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	83,  // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	88,  // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	89,  // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	84,  // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	85,  // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	90,  // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	91,  // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 9: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 10: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	86,  // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	87,  // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	92,  // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	93,  // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 13: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	88,  // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	89,  // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	94,  // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	95,  // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 16: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	90,  // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	91,  // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	96,  // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	97,  // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 19: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	92,  // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	93,  // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	98,  // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	99,  // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 22: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	94,  // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	95,  // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	100, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	101, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,   // 25: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	96,  // 26: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	97,  // 27: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	102, // 26: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	103, // 27: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
 	2,   // 28: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	98,  // 29: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	99,  // 30: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	100, // 31: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	100, // 32: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	104, // 29: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	105, // 30: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	106, // 31: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	106, // 32: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
 	27,  // 33: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	100, // 34: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	106, // 34: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
 	27,  // 35: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	101, // 36: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	102, // 37: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	80,  // 38: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	81,  // 39: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	107, // 36: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	108, // 37: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	86,  // 38: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	87,  // 39: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
 	1,   // 40: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	103, // 41: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	104, // 42: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	105, // 43: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	109, // 41: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	110, // 42: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	111, // 43: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
 	1,   // 44: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	106, // 45: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	107, // 46: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	108, // 47: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	109, // 48: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	112, // 45: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	113, // 46: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	114, // 47: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	115, // 48: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
 	2,   // 49: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	110, // 50: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	111, // 51: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	116, // 50: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	117, // 51: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
 	1,   // 52: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 53: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	112, // 54: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	113, // 55: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	118, // 54: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	119, // 55: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
 	1,   // 56: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 57: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	114, // 58: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	115, // 59: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	116, // 60: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	117, // 61: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	117, // 62: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	120, // 58: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	121, // 59: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	122, // 60: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	123, // 61: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	123, // 62: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
 	77,  // 63: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
 	75,  // 64: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
 	76,  // 65: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	117, // 66: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	117, // 67: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	118, // 68: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	119, // 69: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 70: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 71: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 72: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 73: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 74: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 75: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	15,  // 76: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	21,  // 77: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
-	23,  // 78: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	17,  // 79: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	25,  // 80: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	28,  // 81: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	30,  // 82: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	36,  // 83: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	38,  // 84: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	40,  // 85: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	32,  // 86: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	34,  // 87: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	42,  // 88: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	44,  // 89: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	46,  // 90: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	48,  // 91: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	50,  // 92: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	52,  // 93: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	54,  // 94: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	56,  // 95: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	58,  // 96: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	78,  // 97: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	60,  // 98: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	62,  // 99: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	19,  // 100: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	64,  // 101: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	66,  // 102: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	68,  // 103: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	70,  // 104: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	72,  // 105: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 106: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 107: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 108: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 109: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 110: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 111: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	16,  // 112: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	22,  // 113: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	24,  // 114: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	18,  // 115: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	26,  // 116: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	29,  // 117: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	31,  // 118: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	37,  // 119: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	39,  // 120: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	41,  // 121: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	33,  // 122: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	35,  // 123: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	43,  // 124: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	45,  // 125: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	47,  // 126: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	49,  // 127: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	51,  // 128: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	53,  // 129: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	55,  // 130: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	57,  // 131: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	59,  // 132: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	79,  // 133: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	61,  // 134: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	63,  // 135: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	20,  // 136: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	65,  // 137: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	67,  // 138: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	69,  // 139: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	71,  // 140: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	73,  // 141: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	106, // [106:142] is the sub-list for method output_type
-	70,  // [70:106] is the sub-list for method input_type
-	70,  // [70:70] is the sub-list for extension type_name
-	70,  // [70:70] is the sub-list for extension extendee
-	0,   // [0:70] is the sub-list for field type_name
+	123, // 66: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	123, // 67: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	124, // 68: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	125, // 69: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	81,  // 70: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	126, // 71: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	127, // 72: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	125, // 73: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	125, // 74: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	81,  // 75: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	106, // 76: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	81,  // 77: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	128, // 78: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 79: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 80: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 81: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 82: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 83: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 84: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	15,  // 85: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	21,  // 86: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	23,  // 87: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	17,  // 88: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	25,  // 89: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	28,  // 90: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	30,  // 91: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	36,  // 92: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	38,  // 93: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	40,  // 94: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	32,  // 95: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	82,  // 96: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	84,  // 97: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	34,  // 98: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	42,  // 99: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	44,  // 100: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	46,  // 101: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	48,  // 102: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	50,  // 103: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	52,  // 104: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	54,  // 105: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	56,  // 106: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	58,  // 107: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	78,  // 108: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	60,  // 109: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	62,  // 110: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	19,  // 111: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	64,  // 112: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	66,  // 113: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	68,  // 114: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	70,  // 115: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	72,  // 116: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 117: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 118: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 119: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 120: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 121: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 122: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	16,  // 123: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	22,  // 124: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	24,  // 125: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	18,  // 126: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	26,  // 127: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	29,  // 128: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	31,  // 129: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	37,  // 130: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	39,  // 131: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	41,  // 132: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	33,  // 133: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	83,  // 134: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	85,  // 135: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	35,  // 136: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	43,  // 137: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	45,  // 138: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	47,  // 139: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	49,  // 140: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	51,  // 141: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	53,  // 142: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	55,  // 143: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	57,  // 144: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	59,  // 145: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	79,  // 146: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	61,  // 147: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	63,  // 148: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	20,  // 149: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	65,  // 150: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	67,  // 151: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	69,  // 152: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	71,  // 153: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	73,  // 154: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	117, // [117:155] is the sub-list for method output_type
+	79,  // [79:117] is the sub-list for method input_type
+	79,  // [79:79] is the sub-list for extension type_name
+	79,  // [79:79] is the sub-list for extension extendee
+	0,   // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -5893,6 +6371,7 @@ func file_switchyard_v1_matching_proto_init() {
 		return
 	}
 	file_switchyard_v1_call_proto_init()
+	file_switchyard_v1_operation_proto_init()
 	file_switchyard_v1_queue_proto_init()
 	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_schedule_proto_init()
@@ -5903,14 +6382,18 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Run)(nil),
 		(*ChangeScheduleRequest_Delete)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[80].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[81].OneofWrappers = []any{
+		(*ChangeOperationRequest_Start)(nil),
+		(*ChangeOperationRequest_Stop)(nil),
+	}
+	file_switchyard_v1_matching_proto_msgTypes[86].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   81,
+			NumMessages:   87,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

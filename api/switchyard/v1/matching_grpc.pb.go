@@ -36,6 +36,8 @@ const (
 	MatchingService_CollectSlots_FullMethodName            = "/switchyard.v1.MatchingService/CollectSlots"
 	MatchingService_GrantSlots_FullMethodName              = "/switchyard.v1.MatchingService/GrantSlots"
 	MatchingService_ChangeSchedule_FullMethodName          = "/switchyard.v1.MatchingService/ChangeSchedule"
+	MatchingService_ChangeOperation_FullMethodName         = "/switchyard.v1.MatchingService/ChangeOperation"
+	MatchingService_StepOperation_FullMethodName           = "/switchyard.v1.MatchingService/StepOperation"
 	MatchingService_DeliverMessages_FullMethodName         = "/switchyard.v1.MatchingService/DeliverMessages"
 	MatchingService_CancelPoll_FullMethodName              = "/switchyard.v1.MatchingService/CancelPoll"
 	MatchingService_CancelWorkerPolls_FullMethodName       = "/switchyard.v1.MatchingService/CancelWorkerPolls"
@@ -95,6 +97,10 @@ type MatchingServiceClient interface {
 	GrantSlots(ctx context.Context, in *GrantSlotsRequest, opts ...grpc.CallOption) (*GrantSlotsResponse, error)
 	// ChangeSchedule changes a schedule in the root of its queue.
 	ChangeSchedule(ctx context.Context, in *ChangeScheduleRequest, opts ...grpc.CallOption) (*ChangeScheduleResponse, error)
+	// ChangeOperation starts or stops an operation in the root of its queue. The root then calls
+	// StepOperation, which changes the next tasks of one partition, until all of them are done.
+	ChangeOperation(ctx context.Context, in *ChangeOperationRequest, opts ...grpc.CallOption) (*ChangeOperationResponse, error)
+	StepOperation(ctx context.Context, in *StepOperationRequest, opts ...grpc.CallOption) (*StepOperationResponse, error)
 	// DeliverMessages brings messages from the outbox of another partition.
 	DeliverMessages(ctx context.Context, in *DeliverMessagesRequest, opts ...grpc.CallOption) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
@@ -307,6 +313,26 @@ func (c *matchingServiceClient) ChangeSchedule(ctx context.Context, in *ChangeSc
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ChangeScheduleResponse)
 	err := c.cc.Invoke(ctx, MatchingService_ChangeSchedule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) ChangeOperation(ctx context.Context, in *ChangeOperationRequest, opts ...grpc.CallOption) (*ChangeOperationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeOperationResponse)
+	err := c.cc.Invoke(ctx, MatchingService_ChangeOperation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) StepOperation(ctx context.Context, in *StepOperationRequest, opts ...grpc.CallOption) (*StepOperationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StepOperationResponse)
+	err := c.cc.Invoke(ctx, MatchingService_StepOperation_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -541,6 +567,10 @@ type MatchingServiceServer interface {
 	GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error)
 	// ChangeSchedule changes a schedule in the root of its queue.
 	ChangeSchedule(context.Context, *ChangeScheduleRequest) (*ChangeScheduleResponse, error)
+	// ChangeOperation starts or stops an operation in the root of its queue. The root then calls
+	// StepOperation, which changes the next tasks of one partition, until all of them are done.
+	ChangeOperation(context.Context, *ChangeOperationRequest) (*ChangeOperationResponse, error)
+	StepOperation(context.Context, *StepOperationRequest) (*StepOperationResponse, error)
 	// DeliverMessages brings messages from the outbox of another partition.
 	DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error)
 	// CancelPoll ends a waiting poll by its id: the poll returns empty, or with
@@ -639,6 +669,12 @@ func (UnimplementedMatchingServiceServer) GrantSlots(context.Context, *GrantSlot
 }
 func (UnimplementedMatchingServiceServer) ChangeSchedule(context.Context, *ChangeScheduleRequest) (*ChangeScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeSchedule not implemented")
+}
+func (UnimplementedMatchingServiceServer) ChangeOperation(context.Context, *ChangeOperationRequest) (*ChangeOperationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeOperation not implemented")
+}
+func (UnimplementedMatchingServiceServer) StepOperation(context.Context, *StepOperationRequest) (*StepOperationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StepOperation not implemented")
 }
 func (UnimplementedMatchingServiceServer) DeliverMessages(context.Context, *DeliverMessagesRequest) (*DeliverMessagesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeliverMessages not implemented")
@@ -1020,6 +1056,42 @@ func _MatchingService_ChangeSchedule_Handler(srv interface{}, ctx context.Contex
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).ChangeSchedule(ctx, req.(*ChangeScheduleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_ChangeOperation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeOperationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).ChangeOperation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_ChangeOperation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).ChangeOperation(ctx, req.(*ChangeOperationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_StepOperation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StepOperationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).StepOperation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_StepOperation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).StepOperation(ctx, req.(*StepOperationRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1440,6 +1512,14 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ChangeSchedule",
 			Handler:    _MatchingService_ChangeSchedule_Handler,
+		},
+		{
+			MethodName: "ChangeOperation",
+			Handler:    _MatchingService_ChangeOperation_Handler,
+		},
+		{
+			MethodName: "StepOperation",
+			Handler:    _MatchingService_StepOperation_Handler,
 		},
 		{
 			MethodName: "DeliverMessages",

@@ -2551,7 +2551,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xa2\a\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\"\xa2\a\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
 	"lease_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12!\n" +
@@ -2765,7 +2765,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\".\n" +
 	"\x16EndWorkerPollsResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xdb\a\n" +
+	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xc5\n" +
+	"\n" +
 	"\fQueueService\x12T\n" +
 	"\vCreateQueue\x12!.switchyard.v1.CreateQueueRequest\x1a\".switchyard.v1.CreateQueueResponse\x12T\n" +
 	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12T\n" +
@@ -2779,7 +2780,11 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"PurgeQueue\x12 .switchyard.v1.PurgeQueueRequest\x1a!.switchyard.v1.PurgeQueueResponse\x12Z\n" +
 	"\rListDeadTasks\x12#.switchyard.v1.ListDeadTasksRequest\x1a$.switchyard.v1.ListDeadTasksResponse\x12c\n" +
-	"\x10RedriveDeadTasks\x12&.switchyard.v1.RedriveDeadTasksRequest\x1a'.switchyard.v1.RedriveDeadTasksResponse\x12]\n" +
+	"\x10RedriveDeadTasks\x12&.switchyard.v1.RedriveDeadTasksRequest\x1a'.switchyard.v1.RedriveDeadTasksResponse\x12T\n" +
+	"\vUpdateTasks\x12!.switchyard.v1.UpdateTasksRequest\x1a\".switchyard.v1.UpdateTasksResponse\x12W\n" +
+	"\fGetOperation\x12\".switchyard.v1.GetOperationRequest\x1a#.switchyard.v1.GetOperationResponse\x12]\n" +
+	"\x0eListOperations\x12$.switchyard.v1.ListOperationsRequest\x1a%.switchyard.v1.ListOperationsResponse\x12Z\n" +
+	"\rStopOperation\x12#.switchyard.v1.StopOperationRequest\x1a$.switchyard.v1.StopOperationResponse\x12]\n" +
 	"\x0eEndWorkerPolls\x12$.switchyard.v1.EndWorkerPollsRequest\x1a%.switchyard.v1.EndWorkerPollsResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
@@ -2838,6 +2843,14 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),    // 38: google.protobuf.Timestamp
 	(*fieldmaskpb.FieldMask)(nil),    // 39: google.protobuf.FieldMask
 	(*Task)(nil),                     // 40: switchyard.v1.Task
+	(*UpdateTasksRequest)(nil),       // 41: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),      // 42: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),    // 43: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),     // 44: switchyard.v1.StopOperationRequest
+	(*UpdateTasksResponse)(nil),      // 45: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),     // 46: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),   // 47: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),    // 48: switchyard.v1.StopOperationResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	36, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
@@ -2890,20 +2903,28 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	26, // 47: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
 	28, // 48: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
 	30, // 49: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	32, // 50: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	8,  // 51: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	10, // 52: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	12, // 53: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	14, // 54: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	21, // 55: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	23, // 56: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	25, // 57: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	27, // 58: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	29, // 59: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	31, // 60: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	33, // 61: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	51, // [51:62] is the sub-list for method output_type
-	40, // [40:51] is the sub-list for method input_type
+	41, // 50: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	42, // 51: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	43, // 52: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	44, // 53: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	32, // 54: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	8,  // 55: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	10, // 56: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	12, // 57: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	14, // 58: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	21, // 59: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	23, // 60: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	25, // 61: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	27, // 62: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	29, // 63: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	31, // 64: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	45, // 65: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	46, // 66: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	47, // 67: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	48, // 68: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	33, // 69: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	55, // [55:70] is the sub-list for method output_type
+	40, // [40:55] is the sub-list for method input_type
 	40, // [40:40] is the sub-list for extension type_name
 	40, // [40:40] is the sub-list for extension extendee
 	0,  // [0:40] is the sub-list for field type_name
@@ -2914,6 +2935,7 @@ func file_switchyard_v1_queue_proto_init() {
 	if File_switchyard_v1_queue_proto != nil {
 		return
 	}
+	file_switchyard_v1_operation_proto_init()
 	file_switchyard_v1_task_proto_init()
 	file_switchyard_v1_queue_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}

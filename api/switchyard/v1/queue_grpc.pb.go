@@ -29,6 +29,10 @@ const (
 	QueueService_PurgeQueue_FullMethodName       = "/switchyard.v1.QueueService/PurgeQueue"
 	QueueService_ListDeadTasks_FullMethodName    = "/switchyard.v1.QueueService/ListDeadTasks"
 	QueueService_RedriveDeadTasks_FullMethodName = "/switchyard.v1.QueueService/RedriveDeadTasks"
+	QueueService_UpdateTasks_FullMethodName      = "/switchyard.v1.QueueService/UpdateTasks"
+	QueueService_GetOperation_FullMethodName     = "/switchyard.v1.QueueService/GetOperation"
+	QueueService_ListOperations_FullMethodName   = "/switchyard.v1.QueueService/ListOperations"
+	QueueService_StopOperation_FullMethodName    = "/switchyard.v1.QueueService/StopOperation"
 	QueueService_EndWorkerPolls_FullMethodName   = "/switchyard.v1.QueueService/EndWorkerPolls"
 )
 
@@ -56,6 +60,15 @@ type QueueServiceClient interface {
 	ListDeadTasks(ctx context.Context, in *ListDeadTasksRequest, opts ...grpc.CallOption) (*ListDeadTasksResponse, error)
 	// RedriveDeadTasks makes dead tasks ready again, with all their attempts.
 	RedriveDeadTasks(ctx context.Context, in *RedriveDeadTasksRequest, opts ...grpc.CallOption) (*RedriveDeadTasksResponse, error)
+	// UpdateTasks starts an operation that changes the selected tasks of a queue, and returns once that
+	// is stored. The server carries it out by itself, also after a crash, and changes no task twice.
+	UpdateTasks(ctx context.Context, in *UpdateTasksRequest, opts ...grpc.CallOption) (*UpdateTasksResponse, error)
+	// GetOperation returns the progress of an operation. A queue remembers its last 100 operations.
+	GetOperation(ctx context.Context, in *GetOperationRequest, opts ...grpc.CallOption) (*GetOperationResponse, error)
+	ListOperations(ctx context.Context, in *ListOperationsRequest, opts ...grpc.CallOption) (*ListOperationsResponse, error)
+	// StopOperation makes an operation end early, and returns at once. It has no effect on one that has
+	// ended.
+	StopOperation(ctx context.Context, in *StopOperationRequest, opts ...grpc.CallOption) (*StopOperationResponse, error)
 	// EndWorkerPolls ends all waiting polls of a worker, identified by its identity, in all
 	// partitions of a queue and in its sticky queues. They return without tasks, or with the tasks
 	// that they already have. New polls are rejected with WORKER_CANCELLED for 30 s. Use it for a
@@ -171,6 +184,46 @@ func (c *queueServiceClient) RedriveDeadTasks(ctx context.Context, in *RedriveDe
 	return out, nil
 }
 
+func (c *queueServiceClient) UpdateTasks(ctx context.Context, in *UpdateTasksRequest, opts ...grpc.CallOption) (*UpdateTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateTasksResponse)
+	err := c.cc.Invoke(ctx, QueueService_UpdateTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) GetOperation(ctx context.Context, in *GetOperationRequest, opts ...grpc.CallOption) (*GetOperationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetOperationResponse)
+	err := c.cc.Invoke(ctx, QueueService_GetOperation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) ListOperations(ctx context.Context, in *ListOperationsRequest, opts ...grpc.CallOption) (*ListOperationsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListOperationsResponse)
+	err := c.cc.Invoke(ctx, QueueService_ListOperations_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) StopOperation(ctx context.Context, in *StopOperationRequest, opts ...grpc.CallOption) (*StopOperationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StopOperationResponse)
+	err := c.cc.Invoke(ctx, QueueService_StopOperation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queueServiceClient) EndWorkerPolls(ctx context.Context, in *EndWorkerPollsRequest, opts ...grpc.CallOption) (*EndWorkerPollsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EndWorkerPollsResponse)
@@ -205,6 +258,15 @@ type QueueServiceServer interface {
 	ListDeadTasks(context.Context, *ListDeadTasksRequest) (*ListDeadTasksResponse, error)
 	// RedriveDeadTasks makes dead tasks ready again, with all their attempts.
 	RedriveDeadTasks(context.Context, *RedriveDeadTasksRequest) (*RedriveDeadTasksResponse, error)
+	// UpdateTasks starts an operation that changes the selected tasks of a queue, and returns once that
+	// is stored. The server carries it out by itself, also after a crash, and changes no task twice.
+	UpdateTasks(context.Context, *UpdateTasksRequest) (*UpdateTasksResponse, error)
+	// GetOperation returns the progress of an operation. A queue remembers its last 100 operations.
+	GetOperation(context.Context, *GetOperationRequest) (*GetOperationResponse, error)
+	ListOperations(context.Context, *ListOperationsRequest) (*ListOperationsResponse, error)
+	// StopOperation makes an operation end early, and returns at once. It has no effect on one that has
+	// ended.
+	StopOperation(context.Context, *StopOperationRequest) (*StopOperationResponse, error)
 	// EndWorkerPolls ends all waiting polls of a worker, identified by its identity, in all
 	// partitions of a queue and in its sticky queues. They return without tasks, or with the tasks
 	// that they already have. New polls are rejected with WORKER_CANCELLED for 30 s. Use it for a
@@ -249,6 +311,18 @@ func (UnimplementedQueueServiceServer) ListDeadTasks(context.Context, *ListDeadT
 }
 func (UnimplementedQueueServiceServer) RedriveDeadTasks(context.Context, *RedriveDeadTasksRequest) (*RedriveDeadTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RedriveDeadTasks not implemented")
+}
+func (UnimplementedQueueServiceServer) UpdateTasks(context.Context, *UpdateTasksRequest) (*UpdateTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateTasks not implemented")
+}
+func (UnimplementedQueueServiceServer) GetOperation(context.Context, *GetOperationRequest) (*GetOperationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetOperation not implemented")
+}
+func (UnimplementedQueueServiceServer) ListOperations(context.Context, *ListOperationsRequest) (*ListOperationsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListOperations not implemented")
+}
+func (UnimplementedQueueServiceServer) StopOperation(context.Context, *StopOperationRequest) (*StopOperationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StopOperation not implemented")
 }
 func (UnimplementedQueueServiceServer) EndWorkerPolls(context.Context, *EndWorkerPollsRequest) (*EndWorkerPollsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EndWorkerPolls not implemented")
@@ -454,6 +528,78 @@ func _QueueService_RedriveDeadTasks_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueueService_UpdateTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).UpdateTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_UpdateTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).UpdateTasks(ctx, req.(*UpdateTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_GetOperation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetOperationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).GetOperation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_GetOperation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).GetOperation(ctx, req.(*GetOperationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_ListOperations_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListOperationsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).ListOperations(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_ListOperations_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).ListOperations(ctx, req.(*ListOperationsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_StopOperation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StopOperationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).StopOperation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_StopOperation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).StopOperation(ctx, req.(*StopOperationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _QueueService_EndWorkerPolls_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(EndWorkerPollsRequest)
 	if err := dec(in); err != nil {
@@ -518,6 +664,22 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RedriveDeadTasks",
 			Handler:    _QueueService_RedriveDeadTasks_Handler,
+		},
+		{
+			MethodName: "UpdateTasks",
+			Handler:    _QueueService_UpdateTasks_Handler,
+		},
+		{
+			MethodName: "GetOperation",
+			Handler:    _QueueService_GetOperation_Handler,
+		},
+		{
+			MethodName: "ListOperations",
+			Handler:    _QueueService_ListOperations_Handler,
+		},
+		{
+			MethodName: "StopOperation",
+			Handler:    _QueueService_StopOperation_Handler,
 		},
 		{
 			MethodName: "EndWorkerPolls",

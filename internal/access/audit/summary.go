@@ -50,6 +50,15 @@ func (w *summaryWriter) message(m protoreflect.Message) {
 	switch known := m.Interface().(type) {
 	case *v1.TaskSpec:
 		m = (&v1.TaskSpec{Kind: known.GetKind()}).ProtoReflect()
+	case *v1.TaskFilter:
+		// The values of headers are as private as payloads.
+		if len(known.GetHeaders()) > 0 {
+			known = proto.CloneOf(known)
+			for name := range known.GetHeaders() {
+				known.Headers[name] = ""
+			}
+			m = known.ProtoReflect()
+		}
 	case *fieldmaskpb.FieldMask:
 		// Without repetitions, every valid mask fits.
 		paths := slices.Compact(slices.Sorted(slices.Values(known.GetPaths())))

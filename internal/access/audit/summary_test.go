@@ -40,3 +40,10 @@ func TestSummary_paddingHidesNoField(t *testing.T) {
 	require.Equal(t, `{"queue":"q","toQueue":"out"}`, summary(redrive, false))
 	require.Equal(t, `{"queue":"q","config":{"deadLetterQueue":"out"}}`, summary(update, false))
 }
+
+func TestSummary_hasTheNamesOfHeadersInAFilterButNotTheirValues(t *testing.T) {
+	req := &v1.UpdateTasksRequest{Filter: &v1.TaskFilter{Headers: map[string]string{"token": "secret"}}}
+	if got, want := summary(req, true), `{"filter":{"headers":{"token":""}}}`; got != want || req.GetFilter().GetHeaders()["token"] != "secret" {
+		t.Errorf("the summary is %s, want %s; the request is now %v", got, want, req)
+	}
+}

@@ -248,3 +248,13 @@ func (c *Client) PartitionPollCalls(ctx context.Context, req *v1.PartitionPollCa
 func (c *Client) PartitionAnswerCalls(ctx context.Context, req *v1.PartitionAnswerCallsRequest) (*v1.PartitionAnswerCallsResponse, error) {
 	return call(ctx, CallTimeout, c.client.PartitionAnswerCalls, req)
 }
+
+// ChangeOperation implements v1.MatchingServiceServer.
+func (c *Client) ChangeOperation(ctx context.Context, req *v1.ChangeOperationRequest) (*v1.ChangeOperationResponse, error) {
+	return change(ctx, CallTimeout, c.client.ChangeOperation, req)
+}
+
+// StepOperation implements v1.MatchingServiceServer.
+func (c *Client) StepOperation(ctx context.Context, req *v1.StepOperationRequest) (*v1.StepOperationResponse, error) {
+	return change(ctx, CallTimeout, c.client.StepOperation, req)
+}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// Starting an operation and following it to its end.
+
+// startOperation sends a request under an ID, so that the user can find the operation if the answer is lost.
+func (a *app) startOperation(ctx context.Context, conn *conn, req *v1.UpdateTasksRequest) (*v1.Operation, error) {
+	req.Namespace, req.OperationId = a.namespace, cmp.Or(req.GetOperationId(), switchyard.NewID())
+	resp, err := conn.queues.UpdateTasks(ctx, req)
+	if r := reason.From(err); err != nil && (r.Reason() == reason.OutcomeUnknown || r.Reason() == reason.DeadlineExceeded) {
+		fmt.Fprintf(a.stderr, "The operation may have started all the same; see: switchyard operation get %s %s\n", req.GetQueue(), req.GetOperationId())
+	}
+	return resp.GetOperation(), err
+}
+
+// runOperation starts an operation and waits for its end. An interrupt stops it. If it has ended, it is returned, with an
+// error unless it is done.
+func (a *app) runOperation(parent context.Context, req *v1.UpdateTasksRequest, showProgress bool) (op *v1.Operation, err error) {
+	graceful, now, release := interrupts(parent)
+	defer release()
+	err = a.withConn(func(conn *conn) error {
+		// The first interrupt must not cancel this call, or the operation could start with nobody left to stop it.
+		ctx, cancel := context.WithTimeout(now, a.timeout)
+		defer cancel()
+		started, err := a.startOperation(ctx, conn, req)
+		if err == nil {
+			op, err = a.followOperation(now, conn, started, showProgress, graceful)
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case op.GetState() == v1.Operation_STATE_STOPPED && graceful.Err() != nil:
+		return op, &exitError{code: exitInterrupted, err: fmt.Errorf("interrupted; the operation was stopped after %s", plural(op.GetChanged(), "task"))}
+	}
+	return op, unfinished(op)
+}
+
+// unfinished returns an error if an operation has ended before it was done.
+func unfinished(op *v1.Operation) error {
+	switch op.GetState() {
+	case v1.Operation_STATE_STOPPED:
+		return &exitError{code: exitPartly, err: fmt.Errorf("operation %s was stopped after %s", op.GetId(), plural(op.GetChanged(), "task"))}
+	case v1.Operation_STATE_FAILED:
+		return &exitError{code: exitFailed, err: fmt.Errorf("operation %s failed after %s: %s", op.GetId(), plural(op.GetChanged(), "task"), op.GetProblem())}
+	}
+	return nil
+}
+
+// followOperation shows the progress of an operation until it has ended. Once stop has ended, it stops the operation.
+func (a *app) followOperation(ctx context.Context, conn *conn, op *v1.Operation, showProgress bool, stop context.Context) (*v1.Operation, error) {
+	var latest atomic.Pointer[v1.Operation]
+	latest.Store(op)
+	p := a.startProgress(showProgress, 500*time.Millisecond, 250*time.Millisecond, func() string { return progressText(latest.Load()) })
+	answered := time.Now()
+	var err error
+	for pause := pace.Doubling(2*time.Millisecond, 250*time.Millisecond); op.GetEndedAt() == nil && err == nil; {
+		if !pause.Sleep(ctx) {
+			err = ctx.Err()
+			break
+		}
+		var next *v1.Operation
+		if next, err = a.askOperation(ctx, conn, op, stop.Err() != nil && op.GetState() == v1.Operation_STATE_RUNNING); err == nil {
+			op, answered = next, time.Now()
+			latest.Store(op)
+		} else if code := reason.From(err).Code(); (code == codes.Unavailable || code == codes.ResourceExhausted) && time.Since(answered) < a.timeout {
+			err = nil // The operation outlives its node, and so should this command.
+		}
+	}
+	if p.end(); err != nil && reason.From(err).Code() != codes.NotFound {
+		fmt.Fprintf(a.stderr, "The operation goes on; see: switchyard operation get %s %s --wait\n", op.GetQueue(), op.GetId())
+	}
+	return op, err
+}
+
+// askOperation returns an operation as it is now.
+func (a *app) askOperation(ctx context.Context, conn *conn, op *v1.Operation, stop bool) (*v1.Operation, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	if stop {
+		resp, err := conn.queues.StopOperation(ctx, &v1.StopOperationRequest{Namespace: a.namespace, Queue: op.GetQueue(), Id: op.GetId()})
+		return resp.GetOperation(), err
+	}
+	resp, err := conn.queues.GetOperation(ctx, &v1.GetOperationRequest{Namespace: a.namespace, Queue: op.GetQueue(), Id: op.GetId()})
+	return resp.GetOperation(), err
+}
+
+func progressText(op *v1.Operation) string {
+	changed := "changed"
+	if op.GetRequest().GetDryRun() {
+		changed = "to change"
+	}
+	text := fmt.Sprintf("%s %s, %s of about %s looked at", count(op.GetChanged()), changed, count(op.GetExamined()), count(op.GetTotal()))
+	if op.GetState() == v1.Operation_STATE_STOPPING {
+		text += "; stopping"
+	}
+	if problem := op.GetProblem(); problem != "" {
+		text += "; " + printable(problem, 120)
+	}
+	return text
+}

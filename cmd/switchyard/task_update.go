@@ -1,0 +1,197 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// updateFlags are the flags of the commands that start an operation, apart from its action.
+type updateFlags struct {
+	filter                             filterFlags
+	all, dryRun, noWait, yes, progress bool
+	rate                               float64
+	id                                 string
+}
+
+func (f *updateFlags) add(c *cobra.Command) {
+	f.filter.add(c)
+	c.Flags().BoolVar(&f.all, "all", false, "select all tasks of the queue")
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the tasks that would be changed")
+	c.Flags().Float64Var(&f.rate, "rate", 0, "change at most `N` tasks per second; 0 for no limit")
+	c.Flags().StringVar(&f.id, "operation-id", "", "`ID` of the operation; repeating the command with the same one starts nothing new")
+	c.Flags().BoolVar(&f.noWait, "no-wait", false, "return as soon as the operation has started")
+	c.Flags().BoolVar(&f.progress, "progress", false, "show progress even if standard error is not a terminal")
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before tasks are removed")
+}
+
+// queueAndIDs accepts a queue and any number of IDs.
+func queueAndIDs(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return exactArgs("QUEUE")(c, args)
+	}
+	return nil
+}
+
+func newTaskUpdateCommand(a *app) *cobra.Command {
+	var flags updateFlags
+	var delay time.Duration
+	var at time.Time
+	req := &v1.UpdateTasksRequest{}
+	c := &cobra.Command{
+		Use:   "update QUEUE [ID...] ACTION",
+		Short: "Change many tasks: cancel, redrive, run now, delay, reprioritise, move or drop them",
+		Long: `Change the tasks that IDs, a filter or --all select. ACTION is one of --cancel,
+--redrive, --run-now, --delay, --run-at, --priority, --move-to and --drop. The
+filter flags are those of "task list". Tasks that are added later are left alone.
+
+The server carries the change out as an operation, which survives the loss of a
+node or of this command and changes no task twice. The command shows its
+progress; Ctrl-C stops it. "switchyard operation" shows it from elsewhere.
+
+Only --cancel applies to leased tasks. To cancel or drop tasks without naming
+them, the command asks for confirmation; scripts need --yes.`,
+		Example: `  switchyard task update mail --state dead --error timeout --redrive --dry-run
+  switchyard task update mail --state dead --error timeout --redrive --rate 200
+  switchyard task update mail --kind newsletter --delay 2h
+  switchyard task update mail --header customer=acme --priority 1
+  switchyard task update mail --all --move-to mail-v2 --no-wait`,
+		Args: queueAndIDs,
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if req.Action, err = actionOf(c); err != nil {
+				return usageOf(c, err)
+			}
+			if delay != 0 {
+				req.Delay = durationpb.New(delay)
+			}
+			if !at.IsZero() {
+				req.RunAt = timestamppb.New(at)
+			}
+			return a.updateTasks(c, args, &flags, req)
+		},
+	}
+	c.Flags().Bool("cancel", false, "cancel the tasks, leased ones too")
+	c.Flags().Bool("redrive", false, "make dead tasks ready again, with all their attempts")
+	c.Flags().Bool("run-now", false, "end the wait of delayed and retrying tasks")
+	c.Flags().DurationVar(&delay, "delay", 0, "let waiting tasks start no earlier than this long from now")
+	c.Flags().TimeVar(&at, "run-at", time.Time{}, []string{time.RFC3339}, "let waiting tasks start no earlier than this `TIME` (RFC 3339)")
+	c.Flags().Int32Var(&req.Priority, "priority", 0, "give the tasks priority `N`, 1 (first) to 5")
+	c.Flags().StringVar(&req.ToQueue, "move-to", "", "move the tasks to this `QUEUE`")
+	c.Flags().Bool("drop", false, "remove waiting and dead tasks, with their dependents in this queue")
+	flags.add(c)
+	return c
+}
+
+var actionFlags = map[string]v1.TaskAction{
+	"cancel": v1.TaskAction_TASK_ACTION_CANCEL, "redrive": v1.TaskAction_TASK_ACTION_REDRIVE, "run-now": v1.TaskAction_TASK_ACTION_RUN_NOW,
+	"delay": v1.TaskAction_TASK_ACTION_DELAY, "run-at": v1.TaskAction_TASK_ACTION_DELAY, "priority": v1.TaskAction_TASK_ACTION_SET_PRIORITY,
+	"move-to": v1.TaskAction_TASK_ACTION_MOVE, "drop": v1.TaskAction_TASK_ACTION_DROP,
+}
+
+func actionOf(c *cobra.Command) (v1.TaskAction, error) {
+	var given []string
+	for name := range actionFlags {
+		// --drop=false must not drop anything.
+		if f := c.Flag(name); f.Changed && (f.Value.Type() != "bool" || f.Value.String() == "true") {
+			given = append(given, name)
+		}
+	}
+	switch slices.Sort(given); len(given) {
+	case 0:
+		return 0, errors.New("say what to do: --cancel, --redrive, --run-now, --delay, --run-at, --priority, --move-to or --drop")
+	case 1:
+		return actionFlags[given[0]], nil
+	}
+	return 0, fmt.Errorf("give one action, not --%s", strings.Join(given, " and --"))
+}
+
+// updateTasks completes a request that has its action, and carries it out.
+func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *v1.UpdateTasksRequest) (err error) {
+	req.Queue, req.All, req.DryRun, req.RateLimit, req.OperationId = args[0], f.all, f.dryRun, f.rate, f.id
+	req.Ids = slices.Compact(slices.Sorted(slices.Values(args[1:])))
+	if req.Filter, err = f.filter.filter(time.Now()); err != nil {
+		return usageOf(c, err)
+	}
+	switch named := len(req.Ids) > 0 || proto.Size(req.Filter) > 0; {
+	case named && f.all:
+		return usageOf(c, errors.New("give IDs or a filter, or --all, not both"))
+	case !named && !f.all:
+		return usageOf(c, errors.New("say which tasks: give IDs, a filter such as --state dead, or --all"))
+	}
+	removes := req.Action == v1.TaskAction_TASK_ACTION_CANCEL || req.Action == v1.TaskAction_TASK_ACTION_DROP
+	if removes && len(req.Ids) == 0 && !f.dryRun {
+		which := "all tasks"
+		if !f.all {
+			which = "the tasks with " + filterText(req.Filter)
+		}
+		if err := a.confirm(f.yes, fmt.Sprintf("Remove %s of queue %q in namespace %q?", printable(which, 300), req.Queue, a.namespace)); err != nil {
+			return err
+		}
+	}
+	if f.noWait {
+		return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
+			op, err := a.startOperation(ctx, conn, req)
+			if err != nil {
+				return err
+			}
+			if a.json() {
+				return a.printJSON(viewOperation(op))
+			}
+			_, err = fmt.Fprintln(a.stdout, op.GetId())
+			return err
+		})
+	}
+	op, err := a.runOperation(c.Context(), req, f.progress)
+	if op == nil {
+		return err
+	}
+	if err := a.printOutcome(op); err != nil {
+		return err
+	}
+	if missing := int64(op.GetIdCount()) - op.GetExamined(); err == nil && missing > 0 {
+		return &exitError{code: exitPartly, err: fmt.Errorf("found no task for %s; it may have ended", plural(missing, "ID"))}
+	}
+	return err
+}
+
+// outcomes say what an action has done to a number of tasks of a queue, and what it would do.
+var outcomes = map[v1.TaskAction][2]string{
+	v1.TaskAction_TASK_ACTION_CANCEL:       {"cancelled", "cancel"},
+	v1.TaskAction_TASK_ACTION_REDRIVE:      {"redrove", "redrive"},
+	v1.TaskAction_TASK_ACTION_RUN_NOW:      {"brought forward", "bring forward"},
+	v1.TaskAction_TASK_ACTION_DELAY:        {"delayed", "delay"},
+	v1.TaskAction_TASK_ACTION_SET_PRIORITY: {"changed the priority of", "change the priority of"},
+	v1.TaskAction_TASK_ACTION_MOVE:         {"moved", "move"},
+	v1.TaskAction_TASK_ACTION_DROP:         {"dropped", "drop"},
+}
+
+// printOutcome reports what an operation has done.
+func (a *app) printOutcome(op *v1.Operation) error {
+	if a.json() {
+		return a.printJSON(viewOperation(op))
+	}
+	req := op.GetRequest()
+	verb := outcomes[req.GetAction()][0]
+	if req.GetDryRun() {
+		verb = "would " + outcomes[req.GetAction()][1]
+	}
+	text := fmt.Sprintf("%s %s of queue %s", verb, plural(op.GetChanged(), "task"), op.GetQueue())
+	if to := req.GetToQueue(); to != "" {
+		text += " to queue " + to
+	}
+	if n := op.GetSkipped(); n > 0 {
+		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))
+	}
+	_, err := fmt.Fprintln(a.stdout, text)
+	return err
+}

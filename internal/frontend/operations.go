@@ -1,0 +1,132 @@
+package frontend
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+)
+
+// UpdateTasks implements v1.QueueServiceServer.
+func (f *Frontend) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) (*v1.UpdateTasksResponse, error) {
+	return serve(ctx, f, mUpdateTasks, req, f.backend.UpdateTasks, func() error {
+		l := f.limits.Load()
+		if req.OperationId == "" {
+			req.OperationId = uuid.Must(uuid.NewV7()).String()
+		}
+		// A newer client may mean something by them that narrows or softens the change.
+		if len(req.ProtoReflect().GetUnknown()) > 0 {
+			return invalid(reason.InvalidRequest, "", "the request has a field that this server does not know; upgrade the server")
+		}
+		// This form of the comparison also refuses NaN.
+		if r := req.RateLimit; r != 0 && !(r >= api.MinOperationRate && r < math.Inf(1)) {
+			return invalid(reason.InvalidRequest, "rate_limit", "rate_limit is %v; it must be at least %v, or 0 for no limit", r, api.MinOperationRate)
+		}
+		return cmp.Or(l.address(&req.Namespace, req.Queue), l.checkOperationID("operation_id", req.OperationId), l.checkSelection(req), l.checkAction(req))
+	})
+}
+
+func (l *limits) checkOperationID(field, id string) error {
+	return l.checkName(reason.InvalidRequest, field, id)
+}
+
+// checkSelection makes sure that a request says which tasks it means. A list or a filter that has come out empty by
+// mistake must not select everything.
+func (l *limits) checkSelection(req *v1.UpdateTasksRequest) error {
+	filtered := proto.Size(req.Filter) > 0
+	switch named := filtered || len(req.Ids) > 0; {
+	case req.All && named:
+		return invalid(reason.InvalidRequest, "all", "the request has a filter or ids and also asks for all tasks; send one of the two")
+	case !req.All && !named:
+		return invalid(reason.InvalidRequest, "filter", "the request selects no tasks; send a filter with a condition, or ids, or set all")
+	case len(req.Ids) > api.MaxOperationIDs:
+		return tooLarge(reason.BatchTooLarge, "ids", api.MaxOperationIDs, "the request has %d ids, but at most %d are allowed; split it, or use a filter", len(req.Ids), api.MaxOperationIDs)
+	}
+	for i := range req.Ids {
+		if err := checkID("ids", &req.Ids[i]); err != nil {
+			return err
+		}
+	}
+	for _, s := range req.Filter.GetStates() {
+		switch s {
+		case v1.TaskState_TASK_STATE_COMPLETED, v1.TaskState_TASK_STATE_CANCELLED, v1.TaskState_TASK_STATE_EXPIRED, v1.TaskState_TASK_STATE_MOVED:
+			return invalid(reason.InvalidFilter, "filter.states", "filter.states has %v, but a task that has ended cannot be changed", s)
+		}
+	}
+	return l.checkFilter(req.Filter)
+}
+
+// checkAction makes sure that the action has its argument, and that there is none for another action.
+func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
+	if req.Action == v1.TaskAction_TASK_ACTION_UNSPECIFIED {
+		return invalid(reason.InvalidRequest, "action", "the request has no action; set it to what should be done to the tasks")
+	}
+	if _, ok := v1.TaskAction_name[int32(req.Action)]; !ok {
+		return invalidEnum(reason.InvalidRequest, "action", req.Action)
+	}
+	for _, arg := range []struct {
+		field  string
+		set    bool
+		action v1.TaskAction
+	}{
+		{"delay", req.RunAt != nil || req.Delay.AsDuration() != 0, v1.TaskAction_TASK_ACTION_DELAY},
+		{"priority", req.Priority != 0, v1.TaskAction_TASK_ACTION_SET_PRIORITY},
+		{"to_queue", req.ToQueue != "", v1.TaskAction_TASK_ACTION_MOVE},
+	} {
+		if needed := req.Action == arg.action; needed && !arg.set {
+			return invalid(reason.InvalidRequest, arg.field, "the action %v needs %s", req.Action, arg.field)
+		} else if arg.set && !needed {
+			return invalid(reason.InvalidRequest, arg.field, "%s is only for the action %v", arg.field, arg.action)
+		}
+	}
+	switch {
+	case req.Priority < 0 || req.Priority > 5:
+		return invalid(reason.InvalidPriority, "priority", "priority is %d; it must be between 1 and 5", req.Priority)
+	case req.ToQueue != "" && req.ToQueue == req.Queue:
+		return invalid(reason.InvalidRequest, "to_queue", "to_queue is the queue that the tasks are in; name another one")
+	}
+	return cmp.Or(l.checkStart(req.RunAt, req.Delay, time.Now()), l.checkOtherQueue("to_queue", req.ToQueue))
+}
+
+// GetOperation implements v1.QueueServiceServer.
+func (f *Frontend) GetOperation(ctx context.Context, req *v1.GetOperationRequest) (*v1.GetOperationResponse, error) {
+	return serve(ctx, f, mGetOperation, req, f.backend.GetOperation, func() error {
+		l := f.limits.Load()
+		return cmp.Or(l.address(&req.Namespace, req.Queue), l.checkOperationID("id", req.Id))
+	})
+}
+
+// StopOperation implements v1.QueueServiceServer.
+func (f *Frontend) StopOperation(ctx context.Context, req *v1.StopOperationRequest) (*v1.StopOperationResponse, error) {
+	return serve(ctx, f, mStopOperation, req, f.backend.StopOperation, func() error {
+		l := f.limits.Load()
+		return cmp.Or(l.address(&req.Namespace, req.Queue), l.checkOperationID("id", req.Id))
+	})
+}
+
+// ListOperations implements v1.QueueServiceServer.
+func (f *Frontend) ListOperations(ctx context.Context, req *v1.ListOperationsRequest) (*v1.ListOperationsResponse, error) {
+	return serve(ctx, f, mListOperations, req, f.backend.ListOperations, func() error {
+		l := f.limits.Load()
+		return cmp.Or(l.namespace(&req.Namespace), l.checkOtherQueue("queue", req.Queue), l.page(&req.PageSize, req.PageToken))
+	})
+}
+
+// hideFilters empties the values of headers by which operations select tasks, since they tell what tasks carry.
+func hideFilters(id *access.Identity, operations ...*v1.Operation) {
+	for _, op := range operations {
+		if headers := op.GetRequest().GetFilter().GetHeaders(); !id.May(access.Payloads, op.GetNamespace(), op.GetQueue()) {
+			for name := range headers {
+				headers[name] = ""
+			}
+		}
+	}
+}

@@ -1,0 +1,194 @@
+package matching
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// arrivalTime is how long a step of a move waits for the previous page to arrive.
+const arrivalTime = 2 * time.Second
+
+var errOperationEnded = reason.New(codes.NotFound, reason.OperationNotFound, nil, "the operation has ended")
+
+// StepOperation implements v1.MatchingServiceServer. Repeating a request takes another step, and never the same one again.
+func (e *Engine) StepOperation(ctx context.Context, req *v1.StepOperationRequest) (*v1.StepOperationResponse, error) {
+	op, known := req.GetOperation(), req.GetPart()
+	id, err := partitionOf(&v1.PartitionHeader{Partition: known.GetPartition(), StickyWorker: known.GetStickyWorker()}, op.GetNamespace(), op.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	plan, err := planOf(op)
+	if err != nil {
+		return nil, err
+	}
+	// A partition is given up only when it is empty, and not while the counts of a running operation are there.
+	part := rows.OperationPart{Examined: known.GetExamined(), Changed: known.GetChanged(), Skipped: known.GetSkipped(), Done: true}
+	m, ok, err := e.StoredMeta(ctx, id)
+	if err == nil && ok && m.UID == known.GetUid() {
+		err = e.retryUnloaded(ctx, id, false, func(o *runner) error {
+			if o.uid != known.GetUid() {
+				return nil
+			}
+			next, err := o.step(ctx, req, *plan)
+			if err == nil {
+				part = next
+			}
+			return err
+		})
+		if givenUp(err, id) && m.Counts.Tasks() == 0 {
+			err = nil // Only the ids of its ended tasks are left.
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &v1.StepOperationResponse{Part: &v1.OperationPart{
+		Partition: id.Number, StickyWorker: id.Sticky, Uid: known.GetUid(), Before: known.GetBefore(),
+		Examined: part.Examined, Changed: part.Changed, Skipped: part.Skipped, Done: part.Done,
+	}}, nil
+}
+
+// step applies the next page of an operation, or ends its part if it is stopping. It returns the part as it is stored.
+func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bulk.Plan) (part rows.OperationPart, err error) {
+	e, op := o.engine, req.GetOperation()
+	to, stopping := op.GetRequest().GetToQueue(), op.GetState() != v1.Operation_STATE_RUNNING
+	// Users cannot see tasks in the outbox, so there is one page at most. It also means that "done" is "arrived".
+	if plan.Action == bulk.Move && !plan.DryRun && !stopping {
+		if err := o.awaitOutbox(ctx, to, arrivalTime); err == errLater {
+			return part, reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": to},
+				"queue %q has not accepted the tasks that were moved to it; check whether it is full", to)
+		} else if err != nil {
+			return part, err
+		}
+	}
+	plan.Before, plan.TimeToLive, plan.Ordered = req.GetPart().GetBefore(), int64(req.GetTimeToLive().AsDuration()), o.settings.Load().Ordered
+	plan.Sticky = o.id.Sticky != ""
+	type lookup struct {
+		bulk.Page
+		stored *rows.OperationPart   // nil before the first step
+		others []*rows.OperationPart // read only then
+	}
+	look := func(v *storage.View) (l lookup, err error) {
+		l.Part.Number = req.GetNumber()
+		if ok, err := rows.Get(v, o.uid, &l.Part); err != nil {
+			return l, err
+		} else if stored := l.Part; ok {
+			l.stored = &stored
+		} else if l.others, err = rows.OperationParts(v, o.uid); err != nil {
+			return l, err
+		}
+		l.Part.Done = l.Part.Done || stopping
+		plan.Now = e.now()
+		plan.Drift = partition.Drift(plan.Now, e.monotonic()+o.ahead)
+		l.Page, err = plan.Read(v, o.uid, l.Part, int(req.GetLimit()))
+		return l, err
+	}
+	for stale := true; stale && err == nil; {
+		err = e.withPage(ctx, func() error {
+			var u *partition.UpdateTasks
+			var refusal error
+			_, err := lookAndDo(ctx, e, o, look, func(l lookup, look uint64) partition.AnyRequest {
+				u = &partition.UpdateTasks{Look: look, Plan: &plan, Page: l.Page, Queue: to}
+				if l.stored == nil {
+					u.Forget, refusal = e.beginPart(ctx, o.id.Sibling(0), l.Part.Number, l.others)
+				}
+				if plan.Action == bulk.Move && refusal == nil {
+					u.Specs, refusal = movedSpecs(&plan, l.Tasks, o.id.Queue)
+				}
+				if refusal != nil || l.stored != nil && l.stored.Done {
+					return nil
+				}
+				return u
+			})
+			if err = cmp.Or(err, refusal); err == nil {
+				part, stale = u.Part, u.Stale
+			}
+			return err
+		})
+	}
+	return part, err
+}
+
+// beginPart makes sure that an operation is running, and returns those of some parts whose operations have ended. The
+// parts must have been read before.
+func (e *Engine) beginPart(ctx context.Context, root routing.Partition, number uint64, parts []*rows.OperationPart) ([]*rows.OperationPart, error) {
+	running, err := e.runningOperations(ctx, root)
+	if err != nil || !running[number] {
+		return nil, cmp.Or(err, error(errOperationEnded))
+	}
+	return slices.DeleteFunc(parts, func(p *rows.OperationPart) bool { return running[p.Number] }), nil
+}
+
+// runningOperations returns the numbers of the operations of a queue that have not ended.
+func (e *Engine) runningOperations(ctx context.Context, root routing.Partition) (map[uint64]bool, error) {
+	all, err := viewStored(ctx, e, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) { return rows.RunningOperations(v, uid) })
+	numbers := map[uint64]bool{}
+	for _, o := range all {
+		numbers[o.Number] = true
+	}
+	return numbers, err
+}
+
+// countsForOperation reports whether a partition has a part that its root may still ask for.
+func (e *Engine) countsForOperation(ctx context.Context, id routing.Partition) (bool, error) {
+	parts, err := viewStored(ctx, e, id, func(v *storage.View, uid uint64) ([]*rows.OperationPart, error) { return rows.OperationParts(v, uid) })
+	if err != nil || len(parts) == 0 {
+		return false, err
+	}
+	running, err := e.runningOperations(ctx, id.Sibling(0))
+	return slices.ContainsFunc(parts, func(p *rows.OperationPart) bool { return running[p.Number] }), err
+}
+
+// planOf returns the plan of an operation, without what depends on the partition and the time.
+func planOf(op *v1.Operation) (*bulk.Plan, error) {
+	req := op.GetRequest()
+	p := &bulk.Plan{Action: bulk.Action(req.GetAction()), Priority: uint8(req.GetPriority()), DryRun: req.GetDryRun()}
+	// A newer frontend may have accepted more. Ignoring a condition would change too many tasks.
+	unknown := len(req.ProtoReflect().GetUnknown())+len(req.GetFilter().ProtoReflect().GetUnknown()) > 0
+	badPriority := p.Action == bulk.SetPriority && (p.Priority < 1 || p.Priority > rows.MaxPriority)
+	if unknown || badPriority || p.Action < bulk.Cancel || p.Action > bulk.Drop {
+		return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
+			"a node that owns the queue does not understand this operation; check that all nodes have the same version")
+	}
+	if p.Action == bulk.Delay {
+		p.At = startOf(req.GetRunAt(), req.GetDelay(), op.GetStartedAt().AsTime().UnixNano())
+	}
+	var err error
+	p.Filter = queues.FilterOf(req.GetFilter())
+	p.IDs, err = parseIDs(req.GetIds())
+	return p, err
+}
+
+// movedSpecs returns the messages for tasks that an operation moves. Unlike dead letters, they may still have a time to
+// wait for and a time to live.
+func movedSpecs(p *bulk.Plan, tasks []rows.Found, origin string) (specs [][]byte, err error) {
+	specs = make([][]byte, len(tasks))
+	for i := range tasks {
+		f := &tasks[i]
+		s, start := movedSpec(f, origin, false), p.Start(f)
+		s.RunAt = queues.Timestamp(start)
+		if f.Body.ExpiresAt != 0 && !f.Started() {
+			// The destination refuses a task that can never start, and would do so for ever.
+			s.TimeToLive = durationpb.New(time.Duration(max(f.Body.ExpiresAt, start+1, p.Now+1) - p.Now))
+		}
+		if specs[i], err = proto.Marshal(s); err != nil {
+			return nil, err
+		}
+	}
+	return specs, nil
+}

@@ -1,0 +1,212 @@
+package matching
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"math/rand/v2"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// The root's rows of operations. update_run.go has the job that drives one, and update_step.go the side of the other
+// partitions; package bulk describes the protocol.
+
+// ChangeOperation implements v1.MatchingServiceServer. Repeating a request is safe.
+func (e *Engine) ChangeOperation(ctx context.Context, req *v1.ChangeOperationRequest) (*v1.ChangeOperationResponse, error) {
+	var stored *v1.StoredOperation
+	var err error
+	if stop := req.GetStop(); stop != nil {
+		stored, err = e.stopOperation(ctx, stop)
+	} else {
+		stored, err = e.startOperation(ctx, req.GetStart())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &v1.ChangeOperationResponse{Operation: queues.ShowOperation(stored)}, nil
+}
+
+func (e *Engine) startOperation(ctx context.Context, req *v1.UpdateTasksRequest) (stored *v1.StoredOperation, err error) {
+	root := routing.Root(req.GetNamespace(), req.GetQueue())
+	wire, err := proto.MarshalOptions{Deterministic: true}.Marshal(req)
+	if err != nil {
+		return nil, err
+	}
+	fingerprint := sha256.Sum256(wire)
+	// This comes first, so that a repetition succeeds even if the queue to move to has been deleted since.
+	if stored, err = e.StoredOperation(ctx, root, req.GetOperationId()); err == nil && stored == nil {
+		var fresh *v1.StoredOperation
+		if fresh, err = e.newOperation(ctx, root, req); err != nil {
+			return nil, err
+		}
+		fresh.Fingerprint = fingerprint[:]
+		err = e.retryUnloaded(ctx, root, false, func(o *runner) (err error) {
+			stored, err = o.insertOperation(ctx, fresh)
+			return err
+		})
+	}
+	if err == nil && !bytes.Equal(stored.GetFingerprint(), fingerprint[:]) {
+		err = reason.New(codes.AlreadyExists, reason.OperationExists, map[string]string{"queue": root.Queue, "operation": req.GetOperationId()},
+			"queue %q has an operation %q that was started by a different request; choose another ID", root.Queue, req.GetOperationId())
+	}
+	return stored, err
+}
+
+// newOperation fixes which tasks an operation can select: in each partition, those that are stored now.
+func (e *Engine) newOperation(ctx context.Context, root routing.Partition, req *v1.UpdateTasksRequest) (*v1.StoredOperation, error) {
+	op := &v1.Operation{
+		Id: req.GetOperationId(), Namespace: root.Namespace, Queue: root.Queue, Request: req, IdCount: int32(len(req.GetIds())),
+		State: v1.Operation_STATE_RUNNING, StartedAt: queues.Timestamp(e.now()),
+	}
+	plan, err := planOf(op)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := e.partitionsToUpdate(ctx, root, req)
+	if err != nil {
+		return nil, err
+	}
+	// Reading the store loads no partition. Every add that was acknowledged is there.
+	metas := make([]rows.Meta, len(ids))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(fanOut)
+	for i, id := range ids {
+		g.Go(func() (err error) {
+			defer e.Catch(&err)
+			metas[i], _, err = e.StoredMeta(ctx, id)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	stored := &v1.StoredOperation{Operation: op}
+	for i := range metas {
+		if m := &metas[i]; m.Counts.Tasks() > 0 {
+			stored.Parts = append(stored.Parts, &v1.OperationPart{Partition: ids[i].Number, StickyWorker: ids[i].Sticky, Uid: m.UID, Before: m.NextSeq})
+			op.Total += plan.Estimate(m.Counts)
+		}
+	}
+	if op.GetIdCount() > 0 {
+		op.Total = int64(op.GetIdCount())
+	}
+	return stored, nil
+}
+
+func (e *Engine) partitionsToUpdate(ctx context.Context, root routing.Partition, req *v1.UpdateTasksRequest) ([]routing.Partition, error) {
+	row, err := e.GetRow(ctx, root.Namespace, root.Queue)
+	if err != nil {
+		return nil, err
+	}
+	if to := req.GetToQueue(); to != "" {
+		// A mistyped name must not create a queue that nobody polls.
+		if _, err := e.GetRow(ctx, root.Namespace, to); err != nil {
+			return nil, err
+		}
+	}
+	return e.TaskPartitions(ctx, row)
+}
+
+// insertOperation stores a new operation and returns it, or else the one that has its ID.
+func (o *runner) insertOperation(ctx context.Context, fresh *v1.StoredOperation) (stored *v1.StoredOperation, err error) {
+	type known struct{ running, ended []*rows.Operation }
+	id := fresh.GetOperation().GetId()
+	err = putOperation(ctx, o, func(v *storage.View) (k known, err error) {
+		if k.running, err = rows.RunningOperations(v, o.uid); err == nil {
+			k.ended, err = rows.EndedOperations(v, o.uid)
+		}
+		return k, err
+	}, func(k known) (_ *partition.PutOperation, err error) {
+		for _, row := range slices.Concat(k.running, k.ended) {
+			if row.ID == id {
+				stored, err = queues.DecodeOperation(row)
+				return nil, err
+			}
+		}
+		forget, room := bulk.MakeRoom(k.ended, o.engine.now())
+		switch meta := map[string]string{"queue": o.id.Queue}; {
+		case len(k.running) >= api.MaxRunningOperations:
+			return nil, reason.New(codes.FailedPrecondition, reason.TooManyOperations, meta,
+				"queue %q has %d running operations, which is its limit; wait for one to end, or stop one", o.id.Queue, len(k.running))
+		case !room:
+			return nil, reason.New(codes.FailedPrecondition, reason.TooManyOperations, meta,
+				"queue %q has had too many operations in the last 10 minutes; wait, and select more tasks with each", o.id.Queue)
+		}
+		stored = fresh
+		row, err := encodeOperation(rand.Uint64(), fresh)
+		return &partition.PutOperation{Operation: row, New: true, Forget: forget}, err
+	})
+	return stored, err
+}
+
+func (e *Engine) stopOperation(ctx context.Context, req *v1.StopOperationRequest) (stored *v1.StoredOperation, err error) {
+	err = e.retryUnloaded(ctx, routing.Root(req.GetNamespace(), req.GetQueue()), false, func(o *runner) (err error) {
+		stored, err = o.editOperation(ctx, req.GetId(), func(s *v1.StoredOperation) { s.Operation.State = v1.Operation_STATE_STOPPING })
+		return err
+	})
+	return stored, err
+}
+
+// editOperation changes an operation unless it has ended, and returns it as it is afterwards. edit may run more than once.
+func (o *runner) editOperation(ctx context.Context, id string, edit func(*v1.StoredOperation)) (stored *v1.StoredOperation, err error) {
+	err = putOperation(ctx, o, func(v *storage.View) (*rows.Operation, error) {
+		return rows.GetOperation(v, o.uid, id)
+	}, func(old *rows.Operation) (_ *partition.PutOperation, err error) {
+		if old == nil {
+			return nil, queues.OperationNotFound(o.id.Queue, id)
+		}
+		if stored, err = queues.DecodeOperation(old); err != nil || old.EndedAt != 0 {
+			return nil, err
+		}
+		edit(stored)
+		row, err := encodeOperation(old.Number, stored)
+		if row == *old {
+			return nil, err
+		}
+		return &partition.PutOperation{Operation: row}, err
+	})
+	return stored, err
+}
+
+// putOperation writes what decide makes of a lookup, if anything, and starts over if another write has come first.
+func putOperation[T any](ctx context.Context, o *runner, look func(*storage.View) (T, error), decide func(T) (*partition.PutOperation, error)) error {
+	for {
+		var put *partition.PutOperation
+		var refusal error
+		_, err := lookAndDo(ctx, o.engine, o, look, func(found T, look uint64) partition.AnyRequest {
+			if put, refusal = decide(found); put == nil || refusal != nil {
+				return nil
+			}
+			put.Look = look
+			return put
+		})
+		if err = cmp.Or(err, refusal); err != nil || put == nil || !put.Stale {
+			return err
+		}
+	}
+}
+
+func encodeOperation(number uint64, s *v1.StoredOperation) (rows.Operation, error) {
+	// The same content must have the same bytes, so that an unchanged row is not written.
+	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(s)
+	row := rows.Operation{ID: s.GetOperation().GetId(), Number: number, Data: string(data)}
+	if at := s.GetOperation().GetEndedAt(); at != nil {
+		row.EndedAt = at.AsTime().UnixNano()
+	}
+	return row, err
+}
