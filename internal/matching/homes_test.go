@@ -261,7 +261,13 @@ func TestQueue_with_fewer_partitions_still_says_how_tasks_ended_in_the_others(t 
 		require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, f.get("q", cancelled[i].GetId()).GetState())
 		_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: cancelled[i].GetId()})
 		require.Equal(t, reason.TaskCancelled, reason.Of(err))
-		require.Equal(t, []string{reason.TaskAlreadyCompleted}, f.complete("q", leases[i]))
+		// A call that meets a partition on its way out is repeated, and then cannot tell whose completion it has found.
+		var answer string
+		await.True(t, "the answer is definite", func() bool {
+			answer = f.complete("q", leases[i])[0]
+			return answer != reason.OutcomeUnknown
+		})
+		require.Equal(t, reason.TaskAlreadyCompleted, answer)
 	}
 }
 
