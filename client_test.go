@@ -220,3 +220,11 @@ func TestQueues_repeatedCallsThatTheFirstTryDid(t *testing.T) {
 		t.Errorf("cancel: %v", err)
 	}
 }
+
+func TestWithTLS_encryptsWithoutAConfig(t *testing.T) {
+	var o dialOptions
+	WithTLS(nil)(&o)
+	if o.tls == nil || o.tls() == nil {
+		t.Error("the connection would not be encrypted")
+	}
+}

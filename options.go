@@ -121,10 +121,11 @@ func WithLogger(logger *slog.Logger) DialOption {
 	return func(o *dialOptions) { o.logger = logger }
 }
 
-// WithTLS encrypts the connection with TLS. By default it is not encrypted.
+// WithTLS encrypts the connection with TLS. By default it is not encrypted. With a
+// nil config, the system's certificate authorities are trusted.
 func WithTLS(config *tls.Config) DialOption {
 	if config == nil {
-		return WithTLSSource(nil)
+		config = &tls.Config{}
 	}
 	config = config.Clone()
 	return WithTLSSource(func() *tls.Config { return config })

@@ -146,6 +146,9 @@ func malformed(err error) bool {
 	return false
 }
 
+// ErrNotEncrypted is wrapped by the error of an https request for which an http endpoint was picked. Nothing was sent.
+var ErrNotEncrypted = errors.New("httpclient: the request needs TLS, but the URL of the endpoint does not begin with https://")
+
 // timeoutError names what has timed out. Like the timeouts of net/http, it is a net.Error.
 type timeoutError string
 

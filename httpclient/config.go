@@ -19,7 +19,8 @@ import (
 // Endpoint is a server.
 type Endpoint struct {
 	// URL is the scheme and host, such as "http://10.0.0.1:8080". The default
-	// scheme is http. A path or query is an error.
+	// scheme is http, which fails https requests with ErrNotEncrypted. A path or
+	// query is an error.
 	URL string
 	// Weight is the share of requests relative to other endpoints. 0 means 1.
 	Weight float64

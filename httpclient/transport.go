@@ -420,7 +420,7 @@ func (c *call) once(parent context.Context, limit time.Duration, own bool, avoid
 	if errors.Is(err, context.DeadlineExceeded) && !a.Unconnected && ticket.excuse() {
 		outcome = balance.Ignored
 	}
-	if errors.Is(err, errNoBody) || malformed(err) {
+	if errors.Is(err, errNoBody) || errors.Is(err, ErrNotEncrypted) || malformed(err) {
 		outcome, a.class = balance.Ignored, retry.Failed
 	} else if outcome != balance.Success && a.upload.atFault(err) {
 		outcome = balance.Ignored
@@ -458,6 +458,13 @@ func endableFor(parent context.Context) (context.Context, context.CancelCauseFun
 func (t *Transport) roundTrip(ctx context.Context, c *call, body io.ReadCloser, p balance.Pick) (*http.Response, error) {
 	at := p.Value().(*pool)
 	r := c.request.WithContext(ctx)
+	if r.URL.Scheme == "https" && at.scheme != "https" {
+		// A RoundTripper closes the body even if it fails.
+		if body != nil {
+			_ = body.Close()
+		}
+		return nil, fmt.Errorf("%w: %s", ErrNotEncrypted, at.host)
+	}
 	u := *r.URL
 	u.Scheme, u.Host = at.scheme, at.host
 	r.URL = &u

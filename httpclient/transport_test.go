@@ -2,6 +2,7 @@ package httpclient
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"testing"
@@ -44,6 +45,14 @@ func TestTransport_otherHostsGoToTheBase(t *testing.T) {
 	}
 	if outside.calls.Load() != 1 {
 		t.Errorf("the redirection was followed %d times", outside.calls.Load())
+	}
+}
+
+func TestTransport_neverSendsAnHTTPSRequestInTheClear(t *testing.T) {
+	plain := start(t, nil)
+	client, _, _ := newClient(t, Config{Service: "catalog", Endpoints: urls(plain)})
+	if _, err := client.Get("https://user:secret@catalog/"); !errors.Is(err, ErrNotEncrypted) || plain.calls.Load() != 0 {
+		t.Errorf("the error is %v, and the server got %d requests", err, plain.calls.Load())
 	}
 }
 
