@@ -85,31 +85,35 @@ func (l *limits) checkDependencies(t *v1.TaskSpec) error {
 	if t.Batch == nil && len(t.After) == 0 {
 		return nil
 	}
-	// Naming the final task of its own batch in after would make the two wait for each other, so both fields share the set.
 	seen := make(map[[2]string]bool, len(t.After))
-	check := func(field string, ref *v1.TaskRef) error {
+	check := func(field string, ref *v1.TaskRef) (again bool, err error) {
 		if err := l.checkRef(field, ref); err != nil {
-			return err
+			return false, err
 		}
 		name := [2]string{ref.Queue, ref.Id}
-		switch {
-		case name == [2]string{"", t.Id}:
-			return invalid(r, field, "%s names the task itself, which would wait forever", field)
-		case seen[name]:
-			return invalid(r, field, "task %s is named twice in after and batch", ref.Id)
+		if name == [2]string{"", t.Id} {
+			return false, invalid(r, field, "%s names the task itself, which would wait forever", field)
 		}
-		seen[name] = true
+		again, seen[name] = seen[name], true
+		return again, nil
+	}
+	// Adds that were merged by a unique value have the same id, so a producer cannot avoid naming a parent twice.
+	parents := make([]*v1.TaskRef, 0, len(t.After))
+	for _, ref := range t.After {
+		if again, err := check("after", ref); err != nil {
+			return err
+		} else if !again {
+			parents = append(parents, ref)
+		}
+	}
+	if t.After = parents; t.Batch == nil {
 		return nil
 	}
-	for _, ref := range t.After {
-		if err := check("after", ref); err != nil {
-			return err
-		}
+	again, err := check("batch", t.Batch)
+	if again {
+		return invalid(r, "batch", "task %s is named in both after and batch, so the two tasks would wait for each other", t.Batch.Id)
 	}
-	if t.Batch != nil {
-		return check("batch", t.Batch)
-	}
-	return nil
+	return err
 }
 
 // checkRef checks a reference to a task, and puts its id into lower case.

@@ -53,7 +53,7 @@ func TestAdd_keysUniqueValuesAndDependenciesAreChecked(t *testing.T) {
 			`unique {value: "v" mode: MODE_DEBOUNCE debounce {seconds: 2} max_delay {seconds: 1}}`,
 		},
 		reason.InvalidDependency: {
-			`batch_size: -2`, `ID after {ID queue: "q"}`, `after: [{ID}, {ID queue: "q"}]`, `after {ID} batch {ID}`,
+			`batch_size: -2`, `ID after {ID queue: "q"}`, `after {ID} batch {ID}`,
 			`batch {ID} unique {value: "v"}`, `batch_size: 1 unique {value: "v"}`, strings.Repeat(`after {} `, api.MaxDependencies+1),
 		},
 		reason.InvalidTaskID:      {`after {}`, `batch {id: "x"}`},
@@ -67,6 +67,10 @@ func TestAdd_keysUniqueValuesAndDependenciesAreChecked(t *testing.T) {
 		}
 	}
 	assert.Equal(t, errTiedSticky, c.checkAdd(&v1.AddTasksRequest{Queue: "q", StickyWorker: "w"}, &v1.TaskSpec{Kind: "k", Key: "a"}))
+
+	twice := parsed(t, &v1.TaskSpec{}, `kind: "k" after: [{ID}, {ID queue: "q"}]`)
+	assert.NoError(t, c.checkAdd(&v1.AddTasksRequest{Queue: "q"}, twice))
+	assert.Len(t, twice.GetAfter(), 1, "a parent that is named twice counts once")
 }
 
 func TestCheckConfig_concurrencyAndRetention(t *testing.T) {
