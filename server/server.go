@@ -74,6 +74,7 @@ type Server struct {
 	http     *http.Server
 	tls      *tls.Config // nil when clients' connections are not encrypted
 	registry prometheus.Registerer
+	expiry   expiryWatch
 
 	listeners []*listener // the public one, then the admin one if it is separate
 
@@ -150,6 +151,9 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		health: health.NewServer(), failedStopLimit: failedStopLimit,
 	}
 	s.current.Store(&config)
+	if s.expiry, err = newExpiryWatch(config, registry); err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
 	gate, err := newGate(config, node.Keys(), s.AdminAddr(), logger)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -256,6 +260,9 @@ func (s *Server) Run(ctx context.Context) error {
 
 	watch := time.NewTicker(watchInterval)
 	defer watch.Stop()
+	expiry := time.NewTicker(expiryCheckInterval)
+	defer expiry.Stop()
+	s.expiry.check(time.Now(), s.logger)
 	var failure error
 	running := cap(ended)
 	for failure == nil && ctx.Err() == nil {
@@ -264,6 +271,8 @@ func (s *Server) Run(ctx context.Context) error {
 		case err := <-ended:
 			running--
 			failure = fmt.Errorf("server: a listener stopped unexpectedly: %w", err)
+		case now := <-expiry.C:
+			s.expiry.check(now, s.logger)
 		case <-watch.C:
 			switch err := s.look(); reason.Of(err) {
 			case "", reason.NotReady, reason.ShuttingDown:

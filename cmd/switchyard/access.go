@@ -83,6 +83,9 @@ only to those of --queue. The first key must have the right admin.`,
 			if len(grant.Rights) == 0 {
 				return usageOf(c, errors.New("--can is missing"))
 			}
+			if len(queues) > 0 && access.GrantOf(grant).Rights&(access.Operate|access.Admin) != 0 {
+				return usageOf(c, errors.New("operate and admin apply to the whole cluster, so --queue cannot limit them"))
+			}
 			req.Grants = []*v1.Grant{grant}
 			if c.Flags().Changed("valid-for") {
 				req.ValidFor = durationpb.New(valid)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -94,6 +95,8 @@ func parseNodeAddress(address string) nodeAddress {
 }
 
 func threeFrom(address string) []string {
+	// It may come from a profile, which can have a scheme and several nodes.
+	address, _, _ = strings.Cut(strings.TrimPrefix(address, "https://"), ",")
 	first := parseNodeAddress(address)
 	return []string{address, first.plus(10), first.plus(20)}
 }

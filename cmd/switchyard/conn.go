@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -57,6 +59,31 @@ func (a *app) tlsSource() (func() *tls.Config, error) {
 	}
 	return func() *tls.Config { return source.Client(tls.VersionTLS12) }, nil
 }
+
+// certificateProblem says why the server refuses this client's certificate, if it does. With TLS 1.3, the refusal comes after
+// the client has finished its handshake, and gRPC reports only the write that then fails. So this connects again, and only reads.
+func (a *app) certificateProblem() string {
+	source, err := a.tlsSource()
+	if err != nil || !strings.Contains(a.address, "https://") && a.ca == "" && a.cert == "" {
+		return ""
+	}
+	address, _, _ := strings.Cut(strings.TrimPrefix(a.address, "https://"), ",")
+	deadline := time.Now().Add(min(a.timeout, certificateProbeTime))
+	c, err := tls.DialWithDialer(&net.Dialer{Deadline: deadline}, "tcp", address, source())
+	if err == nil {
+		defer c.Close()
+		_ = c.SetDeadline(deadline)
+		_, err = c.Read(make([]byte, 1))
+	}
+	// crypto/tls has no type for the alerts that it receives.
+	if op := (*net.OpError)(nil); !errors.As(err, &op) || op.Op != "remote error" {
+		return ""
+	}
+	return fmt.Sprintf("it refused the TLS connection (%v); use --client-cert and --client-key with a valid certificate of its authority", errors.Unwrap(err))
+}
+
+// certificateProbeTime bounds how long certificateProblem delays an error message.
+const certificateProbeTime = 5 * time.Second
 
 // reach returns an error at once when no server answers at the address, or when
 // most of its store is missing. The client itself would wait.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +83,7 @@ func (a *app) explain(err error) (code int, text string) {
 	e := reason.From(err)
 	switch {
 	case unreachable(e):
-		text = fmt.Sprintf("cannot reach a server at %s: %s", a.address, dialProblem(e.Message()))
+		text = fmt.Sprintf("cannot reach a server at %s: %s", a.address, cmp.Or(a.certificateProblem(), dialProblem(e.Message())))
 		if a.getenv("SWITCHYARD_ADDRESS") == "" && a.address == defaultAddress() { // somebody's first try
 			text += "; start one with: switchyard dev"
 		}

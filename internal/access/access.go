@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -186,8 +187,10 @@ func (g Grant) String() string {
 	if g.Rights&^clusterWide == 0 {
 		return g.Rights.String()
 	}
-	if len(g.Queues) == 0 {
-		return g.Rights.String() + " on " + g.Namespace + "/*"
+	text := (g.Rights &^ clusterWide).String() + " on " + g.Namespace + "/" + cmp.Or(strings.Join(g.Queues, ","), "*")
+	// These rights are not limited to the namespace, and must not look as if they were.
+	if wide := g.Rights & clusterWide; wide != 0 {
+		text += " and " + wide.String() + " on the cluster"
 	}
-	return g.Rights.String() + " on " + g.Namespace + "/" + strings.Join(g.Queues, ",")
+	return text
 }

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 )
 
@@ -37,6 +39,8 @@ type Source struct {
 type pair struct {
 	cert  tls.Certificate
 	roots *x509.CertPool // nil without a CA
+
+	firstToExpire *x509.Certificate
 }
 
 // Open reads the files. logger gets what is wrong with later versions of them.
@@ -66,7 +70,7 @@ func (s *Source) read() (data [3][]byte, err error) {
 }
 
 func (s *Source) parse(data [3][]byte) (*pair, error) {
-	p := &pair{}
+	p := &pair{firstToExpire: firstToExpire(data[0], data[2])}
 	if s.files.Cert != "" || s.files.Key != "" {
 		var err error
 		if p.cert, err = tls.X509KeyPair(data[0], data[1]); err != nil {
@@ -109,6 +113,32 @@ func (s *Source) current() *pair {
 // Leaf returns the certificate that is in use.
 func (s *Source) Leaf() (*x509.Certificate, error) {
 	return x509.ParseCertificate(s.current().cert.Certificate[0])
+}
+
+// FirstToExpire returns the certificate whose end makes the files unusable: one of the chain, or the authority that lasts
+// longest, since an old one may stay in the file while it is being replaced. The Source must have a certificate.
+func (s *Source) FirstToExpire() *x509.Certificate { return s.current().firstToExpire }
+
+func firstToExpire(chain, authorities []byte) *x509.Certificate {
+	byEnd := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
+	needed := parseAll(chain)
+	if all := parseAll(authorities); len(all) > 0 {
+		needed = append(needed, slices.MaxFunc(all, byEnd))
+	}
+	if len(needed) == 0 {
+		return nil
+	}
+	return slices.MinFunc(needed, byEnd)
+}
+
+// parseAll skips what is not a certificate, as crypto/tls does.
+func parseAll(data []byte) (all []*x509.Certificate) {
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+			all = append(all, c)
+		}
+	}
+	return all
 }
 
 func sameFiles(a, b [3][]byte) bool {

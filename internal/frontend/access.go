@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -67,8 +68,16 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 		need.Scope == access.ToNamespace && id.MaySome(need.Right, namespace) || need.Scope == access.ToQueue && id.May(need.Right, namespace, queue) {
 		return id, mayMove(id, namespace, queue, req)
 	}
+	// The names have not been checked yet, and may be of any length.
+	where := fmt.Sprintf("in namespace %.100q", namespace)
+	switch need.Scope {
+	case access.ToCluster:
+		where = "on the cluster"
+	case access.ToQueue:
+		where = fmt.Sprintf("on queue %.100q %s", queue, where)
+	}
 	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": need.Right.String()},
-		"the %s %q does not have the right %q here", id.Credential, id.Name, need.Right)
+		"the %s %q does not have the right %q %s", id.Credential, id.Name, need.Right, where)
 }
 
 // errLapsed has metadata that tells a worker to poll again, since it may have a newer key by now.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/logthrottle"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -73,6 +75,7 @@ type Port struct {
 // New starts to accept connections. They wait until somebody accepts from the listener of
 // their protocol.
 func New(o Options) (*Port, error) {
+	o.Logger = logthrottle.New(o.Logger) // Strangers can cause all that a port logs.
 	p := &Port{
 		opts: o, metrics: newMetrics(), done: make(chan struct{}),
 		all: newGroup(), perAddress: make(map[netip.Addr]*group),
@@ -236,7 +239,12 @@ func (p *Port) greet(c *Conn) {
 	_ = c.Pause() // The handshake fails too.
 	to, err := p.protocolOf(c)
 	if err != nil {
-		p.opts.Logger.Debug("a connection ended before its first request", "address", c.address, "err", err)
+		// Anybody can hang up, but a certificate that has expired or has the wrong signer is news to an operator.
+		if bad := (*tls.CertificateVerificationError)(nil); errors.As(err, &bad) {
+			p.opts.Logger.Warn("refused a client's certificate", "address", c.address, "err", fmt.Sprintf("%.200s", bad.Err))
+		} else {
+			p.opts.Logger.Debug("a connection ended before its first request", "address", c.address, "err", err)
+		}
 		c.Close()
 		return
 	}

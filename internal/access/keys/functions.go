@@ -46,7 +46,7 @@ const (
 )
 
 var (
-	errFirst   = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "the first key must have the right admin, because only its owner can create others")
+	errFirst   = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "the first key must have the right admin, so that somebody can manage keys even without other credentials")
 	errLast    = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "this is the last key with the right admin; create another one first, or revoke all keys together")
 	errClosed  = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "somebody else has just created the first API key, so this call needs one")
 	errNoKey   = reason.New(codes.NotFound, reason.AccessKeyNotFound, nil, "there is no key with this ID")

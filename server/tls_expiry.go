@@ -1,0 +1,64 @@
+package server
+
+import (
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/switchyard-dev/switchyard/internal/certs"
+)
+
+// Open connections outlive the certificates with which they were made. A cluster whose certificates have expired therefore
+// looks healthy until a node restarts, unless something looks at the dates.
+
+const (
+	expiryCheckInterval = time.Hour
+	// A warning begins in the last tenth of a certificate's life, so that those which last only a day cause none while they
+	// are being renewed. It begins no earlier than maxExpiryNotice before the end.
+	expiryNoticeShare = 10
+	maxExpiryNotice   = 30 * 24 * time.Hour
+)
+
+// expiryWatch has the certificates of a node by the name of their setting.
+type expiryWatch map[string]*certs.Source
+
+func newExpiryWatch(c Config, registry prometheus.Registerer) (expiryWatch, error) {
+	w := expiryWatch{}
+	for setting, files := range map[string]TLSConfig{"tls": c.TLS, "cluster.tls": c.Cluster.TLS} {
+		if files.Cert == "" {
+			continue
+		}
+		// The listeners report files that cannot be used.
+		source, err := certs.Open(certs.Files(files), slog.New(slog.DiscardHandler))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", setting, err)
+		}
+		w[setting] = source
+		registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name:        "switchyard_certificate_expiry_timestamp_seconds",
+			Help:        "When the node's certificate or its authority expires, whichever is first.",
+			ConstLabels: prometheus.Labels{"setting": setting},
+		}, func() float64 { return float64(source.FirstToExpire().NotAfter.Unix()) }))
+	}
+	return w, nil
+}
+
+// check logs the certificates that have expired, or soon will.
+func (w expiryWatch) check(now time.Time, logger *slog.Logger) {
+	for setting, source := range w {
+		c := source.FirstToExpire()
+		about := []any{"setting", setting, "name", c.Subject.CommonName, "expires", c.NotAfter}
+		if left := c.NotAfter.Sub(now); left <= 0 {
+			logger.Error("a certificate has expired, so new connections fail; replace its files", about...)
+		} else if left < expiryNotice(c) {
+			logger.Warn("a certificate expires soon; replace its files", about...)
+		}
+	}
+}
+
+func expiryNotice(c *x509.Certificate) time.Duration {
+	return min(c.NotAfter.Sub(c.NotBefore)/expiryNoticeShare, maxExpiryNotice)
+}
