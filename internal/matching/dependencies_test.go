@@ -132,7 +132,6 @@ func TestAfter_everyFailureOfAParentReachesItsDependents(t *testing.T) {
 			r.set("dlq", &v1.QueueConfig{})
 			r.set("p", &v1.QueueConfig{Partitions: 2, DeadLetterQueue: "dlq"})
 			r.killNext("p")
-			r.next("dlq")
 		}, "is dead"},
 		"purged": {func(r dependencyRig, _ *v1.TaskSpec) {
 			_, err := r.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "p"})
@@ -162,6 +161,42 @@ func TestAfter_everyFailureOfAParentReachesItsDependents(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAfter_deadTasksStayOutOfTheDeadLetterQueueWhileTheyAreLinked(t *testing.T) {
+	r := newDependencyRig(t)
+	r.set("dlq", &v1.QueueConfig{})
+	r.set("p", &v1.QueueConfig{Partitions: 1, DeadLetterQueue: "dlq"})
+	r.set("q", &v1.QueueConfig{Partitions: 2, Ordered: true, DeadLetterQueue: "dlq"})
+	fail := func() (parent, child *v1.TaskSpec) {
+		parent, plain := spec(""), spec("")
+		child = specAfter("p", parent)
+		r.expect("", "p", parent, plain)
+		r.expect("", "q", child)
+		r.killNext("p")
+		r.awaitDead(child)
+		r.killNext("p")
+		r.run("dlq", plain)
+		return parent, child
+	}
+
+	parent, child := fail()
+	for _, queue := range []string{"q", "p"} {
+		resp, err := r.RedriveDeadTasks(r.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: queue, All: true})
+		require.NoError(t, err)
+		require.EqualValues(t, 1, resp.GetRedriven())
+	}
+	require.EqualValues(t, 1, r.get("q", child.GetId()).GetWaitingFor())
+	r.run("p", parent)
+	r.run("q", child)
+
+	parent, child = fail()
+	r.cancel("q", child)
+	r.run("dlq", parent)
+
+	parent, child = fail()
+	r.cancel("p", parent)
+	r.run("dlq", child)
 }
 
 func TestAfter_aParentThatExpiresNeedsNoPollToTell(t *testing.T) {

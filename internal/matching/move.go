@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -29,7 +30,8 @@ import (
 // moveTime is how long a page may take to arrive before the move counts as held up.
 const moveTime = 10 * time.Second
 
-// movePage moves the first of some tasks, as many as fit into a page, except those that rows.FindAgain rules out.
+// movePage moves the first of some tasks, as many as fit into a page, except those that rows.FindAgain rules out, and
+// dead letters that still have dependencies or dependents.
 // It returns how many it has dealt with, which can be none, and how many of those it has moved.
 func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue string, deadLetters bool) (done, moved int, err error) {
 	if err := o.awaitOutbox(ctx, queue, moveTime); err == errLater {
@@ -43,8 +45,9 @@ func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue st
 		done int
 	}
 	look := func(v *storage.View) (*page, error) {
-		p := &page{Move: partition.Move{Queue: queue}}
+		p := &page{Move: partition.Move{Queue: queue, DeadLetters: deadLetters}}
 		ahead := rows.ReadAhead(v, len(tasks), func(v rows.View, i int) { _, _, _ = rows.FindAgain(v, o.uid, &tasks[i]) })
+		links := depend.Links{View: v, UID: o.uid}
 		for size := 0; p.done < len(tasks) && size < pageBytes; p.done++ {
 			f, ok, err := rows.FindAgain(ahead, o.uid, &tasks[p.done])
 			if err != nil {
@@ -52,6 +55,13 @@ func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue st
 			}
 			if !ok {
 				continue
+			}
+			if deadLetters {
+				if linked, err := links.Has(&f.StoredTask); err != nil {
+					return nil, err
+				} else if linked {
+					continue
+				}
 			}
 			spec, err := proto.Marshal(movedSpec(&f, o.id.Queue, deadLetters))
 			if err != nil {

@@ -166,6 +166,9 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 			c.leaveState(b, t)
 			c.countBytes(-t.ErrorSize)
 			c.failDependent(b, refOf(t), e.Failure)
+		} else if t.State == rows.StoredDead {
+			// This may have been the last link that kept it out of the dead-letter queue.
+			c.deadLetter(t.Seq)
 		}
 	}
 	c.answerOnceDurable(l)

@@ -101,7 +101,7 @@ func (q *Queues) ApplyNotes(ctx context.Context, namespace string, notes []depen
 			return err
 		}
 		for _, i := range open {
-			if f, ok, err := q.leftBehind(ctx, namespace, root.Queue, notes[i].To.ID); err != nil {
+			if f, ok, err := q.leftBehind(ctx, namespace, root.Queue, notes[i].To.ID, counts.GetRead()); err != nil {
 				return err
 			} else if ok {
 				replies[i] = depend.Ended(notes[i].Verb, notes[i].To, f.Ended)

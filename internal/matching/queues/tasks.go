@@ -384,7 +384,7 @@ func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.
 	}
 	if reason.Of(err) == reason.TaskNotFound {
 		id, _ := ParseUUID(req.GetId()) // find has parsed it
-		if f, ok, _ := q.leftBehind(ctx, req.GetNamespace(), req.GetQueue(), id); ok {
+		if f, ok, _ := q.leftBehind(ctx, req.GetNamespace(), req.GetQueue(), id, 1); ok {
 			return &v1.GetTaskResponse{Task: EndedTask(&f, routing.Root(req.GetNamespace(), req.GetQueue()))}, nil
 		}
 	}
@@ -422,7 +422,7 @@ func (q *Queues) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskReque
 func (q *Queues) orGone(ctx context.Context, namespace, queue, task string, err error) error {
 	if reason.Of(err) == reason.TaskNotFound {
 		id, _ := ParseUUID(task) // find has parsed it
-		if f, ok, _ := q.leftBehind(ctx, namespace, queue, id); ok {
+		if f, ok, _ := q.leftBehind(ctx, namespace, queue, id, 1); ok {
 			return GoneError(task, f.Ended)
 		}
 	}

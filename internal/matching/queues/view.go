@@ -93,12 +93,15 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 // elsewhere.
 
 // leftBehind finds a task that ended in a partition that the queue has given up.
-func (q *Queues) leftBehind(ctx context.Context, namespace, queue string, task routing.TaskID) (f rows.Found, ok bool, err error) {
+// The caller has searched the partitions below from.
+func (q *Queues) leftBehind(ctx context.Context, namespace, queue string, task routing.TaskID, from int32) (f rows.Found, ok bool, err error) {
 	if q.router == nil {
 		return f, false, nil
 	}
 	row, err := q.GetRow(ctx, namespace, queue)
-	for n := CountsOf(row).GetRead(); n < row.GetLeftPartitions() && err == nil && !ok; n++ {
+	// The queue may have given up or taken back partitions since the caller's search began.
+	read := CountsOf(row).GetRead()
+	for n := min(from, read); n < max(row.GetLeftPartitions(), read) && err == nil && !ok; n++ {
 		f, ok, err = q.endedIn(ctx, routing.Partition{Namespace: namespace, Queue: queue, Number: n}, task)
 	}
 	return f, ok, err

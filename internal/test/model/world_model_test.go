@@ -263,6 +263,11 @@ func (w *world) follow(j *job, seen state) bool {
 	return true
 }
 
+// linked reports whether a job waits for others, or others wait for it.
+func (w *world) linked(j *job) bool {
+	return j.waitingFor() != 0 || slices.ContainsFunc(w.jobs, func(o *job) bool { return o.stored() && slices.Contains(o.parents, j) })
+}
+
 // owed says what the server still has to do with a job by itself.
 func (w *world) owed(j *job) string {
 	switch {
@@ -276,7 +281,7 @@ func (w *world) owed(j *job) string {
 		return "die of its parent"
 	case j.state == waiting && j.purged, w.overLimit(j):
 		return "be removed"
-	case j.state == dead && j.site.DeadLetterQueue != "":
+	case j.state == dead && j.site.DeadLetterQueue != "" && !w.linked(j):
 		return "move to the dead-letter queue"
 	}
 	return ""
