@@ -239,8 +239,15 @@ func fill(ctx context.Context, r *router.Router, bytes int) error {
 			n = bytes / len(value)
 		}
 		for i := range n {
-			if _, err := r.CallIdempotent(ctx, b, storage.KVPut, storage.KVPutArgs(0, fmt.Appendf(nil, "fill/%d", i), value)); err != nil {
-				return err
+			// On a machine that is starved of processor time, members look dead to each other even without faults.
+			for {
+				_, err := r.CallIdempotent(ctx, b, storage.KVPut, storage.KVPutArgs(0, fmt.Appendf(nil, "fill/%d", i), value))
+				if err == nil {
+					break
+				}
+				if recorded.Pause(ctx, 50*time.Millisecond); ctx.Err() != nil {
+					return err
+				}
 			}
 		}
 	}
