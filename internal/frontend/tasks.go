@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access/audit"
 )
 
 // AddTasks implements v1.TaskServiceServer.
@@ -30,8 +31,14 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 	var bad faults
 	var size int64
 	var dependencies int
+	audited := f.audit == nil
 	for i, t := range req.Tasks {
 		if err := c.checkAdd(req, t); err != nil {
+			// The call as a whole is allowed, so the audit log would not hear of a task that names a forbidden queue.
+			if !audited && audit.Refusal(err) {
+				f.audit(ctx, c.identity, methodNames[mAddTasks], req)(err)
+				audited = true
+			}
 			bad.add(i, len(req.Tasks), err)
 			continue
 		}

@@ -92,6 +92,10 @@ func TestMaxLength_deadLettersWaitForRoom(t *testing.T) {
 			f.add("q", spec("p"))
 			f.failNext(true)
 		}
+		time.Sleep(3 * jobPause)
+		usage, err := f.Usage(f.ctx, "default")
+		require.NoError(f, err)
+		require.EqualValues(f, 4, usage.Tasks, "those on their way count towards the quotas")
 		for range 4 {
 			time.Sleep(3 * jobPause)
 			require.Equal(f, []string{""}, f.complete("dlq", f.poll("dlq", 9, time.Minute, 0)...))

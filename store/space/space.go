@@ -23,6 +23,7 @@ type Option struct{ apply func(format) }
 // Fields of T can be bools, numbers, strings, byte slices and arrays, time.Time, and pointers,
 // slices, maps and structs of these. Times are read back in UTC, and empty slices and maps as nil.
 // NaN cannot be stored. A row can have 256 fields and 1 MiB, a key 4 KiB, and a space 32 indexes.
+// Zero bytes in strings and byte slices count twice.
 //
 //	Name  string `space:"title"`    // stored and queried under another name
 //	Email string `space:",since=2"` // added in version 2 of the schema; zero in older rows

@@ -9,6 +9,9 @@ import (
 // JSONCopies counts the body, and the copies that are made of it to convert payloads and to locate errors.
 const JSONCopies = 8
 
+// dependencyDepth is the depth of the innermost object in {"tasks": [{"after": [{}]}]}.
+const dependencyDepth = 5
+
 // JSON weighs a request of the HTTP API.
 func JSON(data []byte, l *api.Limits) Weight {
 	w := Weight{limits: l, size: len(data), copies: JSONCopies * len(data)}
@@ -38,6 +41,10 @@ func JSON(data []byte, l *api.Limits) Weight {
 		case '{', '[':
 			if depth++; payload == 0 && last == ':' && string(key) == "json" {
 				payload = depth
+			}
+			// Going by the name would miss one that is written with escapes. No other objects of an add are so deep.
+			if depth == dependencyDepth && payload == 0 && c == '{' {
+				w.dependencies++
 			}
 			if depth == 2 {
 				if batch = c == '['; batch {

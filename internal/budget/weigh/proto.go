@@ -78,6 +78,9 @@ func (s *Shape) add(w *Weight, data []byte, top bool) {
 		case f.list, f.message != nil:
 			w.parts++
 		}
+		if f.list && string(f.name) == "after" {
+			w.dependencies++
+		}
 		if f.message != nil {
 			f.message.add(w, value, false)
 		}

@@ -67,3 +67,16 @@ func TestWeight_everyTaskCanHaveAllItsDependencies(t *testing.T) {
 	w := JSON([]byte(`{"tasks":[`+strings.Repeat(task+",", 20)+task+`]}`), &limits)
 	require.NoError(t, w.Check())
 }
+
+func TestWeight_countsWhatRegisteringDependenciesTakes(t *testing.T) {
+	limits := api.DefaultLimits()
+	req := &v1.AddTasksRequest{Tasks: []*v1.TaskSpec{{After: []*v1.TaskRef{{}, {}, {}}, Retry: &v1.RetryPolicy{}}}}
+	wire, err := proto.Marshal(req)
+	require.NoError(t, err)
+	for _, w := range []Weight{
+		ShapeOf(req.ProtoReflect().Descriptor()).Proto(wire, &limits),
+		JSON([]byte(`{"tasks":[{"aft\u0065r":[{},{},{}],"retry":{},"json":[{}]}]}`), &limits),
+	} {
+		require.Equal(t, 3, w.Bytes()/dependencyBytes)
+	}
+}

@@ -13,6 +13,8 @@ const (
 	// itemBytes is the memory of an item and its result, and partBytes that of a part, both without their strings.
 	itemBytes = 512
 	partBytes = 96
+	// dependencyBytes is the memory of an entry in a task's field after, while its partition registers it: notes, replies and rows.
+	dependencyBytes = 4 << 10
 	// partsPerItem is more than an item has besides its headers, and spareParts more than the settings of a queue have.
 	partsPerItem = 32
 	spareParts   = 16 * api.MaxFairnessKeys
@@ -28,12 +30,17 @@ type Weight struct {
 	items  int    // elements of the request's own lists
 	parts  int    // everything else that is allocated separately, such as headers
 	copies int    // bytes of the copies that are made of the content
+	// dependencies counts the entries in the field after of all tasks. They are among the parts too.
+	dependencies int
 	// group is set by a protobuf group. The API has none, and skipping nested ones takes a stack frame for each byte.
 	group bool
 }
 
 // Bytes returns the memory that the request needs until it is answered.
-func (w *Weight) Bytes() int { return w.copies + w.items*itemBytes + w.parts*partBytes }
+func (w *Weight) Bytes() int {
+	// A request with more dependencies is refused before any of them is registered.
+	return w.copies + w.items*itemBytes + w.parts*partBytes + min(w.dependencies, api.MaxRequestDependencies)*dependencyBytes
+}
 
 func (w *Weight) maxParts() int {
 	dependencies := min(w.items*api.MaxDependencies*dependencyParts, w.size/dependencyPartBytes)

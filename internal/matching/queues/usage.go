@@ -22,7 +22,7 @@ type Usage struct {
 	Partitions, StickyQueues int64
 }
 
-// Usage counts what a namespace stores, including sticky queues. It reads one row of each partition and loads none.
+// Usage counts what a namespace stores, including sticky queues. It reads little of each partition and loads none.
 func (q *Queues) Usage(ctx context.Context, namespace string) (Usage, error) {
 	// Whole rows can be large, with their fairness keys.
 	type queue struct {
@@ -58,11 +58,11 @@ func (q *Queues) Usage(ctx context.Context, namespace string) (Usage, error) {
 			}
 			var tasks, size int64
 			for _, id := range ids {
-				m, _, err := q.StoredMeta(ctx, id)
+				p, err := q.partitionUsage(ctx, id)
 				if err != nil {
 					return err
 				}
-				tasks, size = tasks+m.Counts.Tasks(), size+m.Bytes
+				tasks, size = tasks+p.Tasks, size+p.Bytes
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -73,6 +73,19 @@ func (q *Queues) Usage(ctx context.Context, namespace string) (Usage, error) {
 	}
 	err = g.Wait()
 	return u, err
+}
+
+// partitionUsage includes the outbox, where a tenant could otherwise keep tasks for as long as their destination is full.
+func (q *Queues) partitionUsage(ctx context.Context, id routing.Partition) (Usage, error) {
+	u, err := ViewRows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (Usage, error) {
+		m, err := ViewMeta(v, id)
+		if err != nil || m == nil {
+			return Usage{}, err
+		}
+		tasks, size, err := rows.TasksInOutbox(v, m.UID)
+		return Usage{Tasks: m.Counts.Tasks() + tasks, Bytes: m.Bytes + size}, err
+	})
+	return u, q.StoreError(err)
 }
 
 func scanQueues(v rows.View, namespace string, fn func(key, value []byte) bool) error {

@@ -161,6 +161,20 @@ func Messages(v View, uid uint64, l OutboxLane, from uint64, limit, maxBytes int
 	return out, cmp.Or(err, bad)
 }
 
+// TasksInOutbox counts the tasks that are on their way to a queue, and their bytes. The meta row counts neither.
+func TasksInOutbox(v View, uid uint64) (tasks, size int64, err error) {
+	lanes, err := Lanes(v, uid)
+	for _, l := range lanes {
+		if l.Tasks && err == nil {
+			err = v.Scan(SpaceOutbox, l.messageKey(uid, 0), l.messageKey(uid, seqLimit), false, func(_, value []byte) bool {
+				tasks, size = tasks+1, size+int64(len(value))
+				return true
+			})
+		}
+	}
+	return tasks, size, err
+}
+
 // HasMessages reports whether a lane has a message with a number in [from, to).
 func HasMessages(v View, uid uint64, l OutboxLane, from, to uint64) (bool, error) {
 	return anyRow(v, SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, to))
