@@ -75,6 +75,7 @@ type Server struct {
 	tls      *tls.Config // nil when clients' connections are not encrypted
 	registry prometheus.Registerer
 	spans    *spans // nil without tracing
+	expiry   expiryWatch
 
 	listeners []*listener // the public one, then the admin one if it is separate
 
@@ -160,6 +161,9 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		health: health.NewServer(), failedStopLimit: failedStopLimit,
 	}
 	s.current.Store(&config)
+	if s.expiry, err = newExpiryWatch(config, registry); err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
 	gate, err := newGate(config, node.Keys(), s.AdminAddr(), logger)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -268,6 +272,9 @@ func (s *Server) Run(ctx context.Context) error {
 
 	watch := time.NewTicker(watchInterval)
 	defer watch.Stop()
+	expiry := time.NewTicker(expiryCheckInterval)
+	defer expiry.Stop()
+	s.expiry.check(time.Now(), s.logger)
 	var failure error
 	running := cap(ended)
 	for failure == nil && ctx.Err() == nil {
@@ -276,6 +283,8 @@ func (s *Server) Run(ctx context.Context) error {
 		case err := <-ended:
 			running--
 			failure = fmt.Errorf("server: a listener stopped unexpectedly: %w", err)
+		case now := <-expiry.C:
+			s.expiry.check(now, s.logger)
 		case <-watch.C:
 			switch err := s.look(); reason.Of(err) {
 			case "", reason.NotReady, reason.ShuttingDown:
