@@ -62,7 +62,10 @@ func TestKill_anOperationGoesOnAndChangesEachDeadTaskOnce(t *testing.T) {
 	described, err := client.QueueService().DescribeQueue(ctx, &v1.DescribeQueueRequest{Queue: "q"})
 	require.NoError(t, err)
 	require.Zero(t, described.GetCounts().GetDead())
-	require.EqualValues(t, size, described.GetCounts().GetReady())
+	// Due tasks count as delayed until their timers have been read.
+	require.EqualValues(t, size, described.GetCounts().GetReady()+described.GetCounts().GetDelayed())
+	n.kill()
+	t.Logf("since its restart, the server has used %v of processor time", n.cmd.ProcessState.UserTime()+n.cmd.ProcessState.SystemTime())
 }
 
 // makeDead gives the queue "q" n dead tasks of 100 bytes.
