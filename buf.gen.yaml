@@ -7,11 +7,15 @@ plugins:
     out: api
     opt: paths=source_relative
   - local: [go, tool, -modfile=tools/go.mod, protoc-gen-grpc-gateway]
+    strategy: all
+    exclude_types: [externalscaler]
     out: api
     opt:
       - paths=source_relative
       - grpc_api_configuration=proto/gateway.yaml
   - local: [go, tool, -modfile=tools/go.mod, protoc-gen-openapiv2]
+    strategy: all
+    exclude_types: [externalscaler]
     out: api
     opt:
       - grpc_api_configuration=proto/gateway.yaml

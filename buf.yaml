@@ -4,6 +4,9 @@ modules:
 lint:
   use:
     - STANDARD
+  # Its names are KEDA's.
+  ignore:
+    - proto/externalscaler
 breaking:
   use:
     - FILE

@@ -45,6 +45,9 @@ const MaxFilterErrorBytes = 1024
 // DescribedPollers is how many pollers the partitions of a queue list together. Each has an equal share, and at least one.
 const DescribedPollers = 2000
 
+// ListedHistories is the most queues in one answer of ListQueueHistories.
+const ListedHistories = 100
+
 // Limits limits requests, and the work in progress on a node or on a frontend
 // in another process. The yaml names are the names of the settings.
 type Limits struct {

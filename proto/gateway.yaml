@@ -23,6 +23,9 @@ http:
     - {selector: switchyard.v1.QueueService.DeleteQueue, delete: "/v1/namespaces/{namespace}/queues/{queue}"}
     - {selector: switchyard.v1.QueueService.ListQueues, get: "/v1/namespaces/{namespace}/queues"}
     - {selector: switchyard.v1.QueueService.DescribeQueue, get: "/v1/namespaces/{namespace}/queues/{queue}"}
+    - {selector: switchyard.v1.QueueService.ExplainQueue, get: "/v1/namespaces/{namespace}/queues/{queue}/explanation"}
+    - {selector: switchyard.v1.QueueService.GetQueueHistory, get: "/v1/namespaces/{namespace}/queues/{queue}/history"}
+    - {selector: switchyard.v1.QueueService.ListQueueHistories, get: "/v1/namespaces/{namespace}/histories"}
     - {selector: switchyard.v1.QueueService.PauseQueue, post: "/v1/namespaces/{namespace}/queues/{queue}:pause", body: "*"}
     - {selector: switchyard.v1.QueueService.ResumeQueue, post: "/v1/namespaces/{namespace}/queues/{queue}:resume", body: "*"}
     - {selector: switchyard.v1.QueueService.PurgeQueue, post: "/v1/namespaces/{namespace}/queues/{queue}:purge", body: "*"}

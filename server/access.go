@@ -288,13 +288,13 @@ func (g gate) authorize(ctx context.Context, method string, right access.Right) 
 }
 
 // admission returns the right that a method needs before its handler runs, by its full name,
-// "/service/method". The frontend checks its own methods, and health checks are for everybody.
+// "/service/method". The frontend checks its own methods and those of KEDA, and health checks are for everybody.
 func admission(method string) (right access.Right, needed bool) {
 	need, ok := access.Needs[method]
 	switch {
 	case ok && !ofFrontend(method):
 		return need.Right, true
-	case ok, isHealth(method):
+	case ok, isHealth(method), isScaler(method):
 		return 0, false
 	}
 	return access.Operate, true // reflection

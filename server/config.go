@@ -140,6 +140,9 @@ type MatchingConfig struct {
 	// MetricBacklogs is the number of queues whose tasks are counted by name:
 	// those with the most tasks. The others are summed up.
 	MetricBacklogs int `yaml:"metric_backlogs"`
+	// HistoryQueues is the number of queues whose last hour is kept in memory. Queues
+	// without tasks or workers do not count. 0 turns the history off.
+	HistoryQueues int `yaml:"history_queues"`
 	// Leases is the maximum number of tasks of a partition that workers can
 	// hold at the same time. Further polls wait.
 	Leases int `yaml:"leases"`
@@ -205,6 +208,7 @@ func DefaultConfig() Config {
 			IdleTime:      5 * time.Minute,
 			MaxPartitions: 100_000,
 			MetricQueues:  1000,
+			HistoryQueues: 10_000,
 			Leases:        100_000,
 			Keys:          1_000_000,
 			WaitingPolls:  10_000,
@@ -307,6 +311,7 @@ func (c Config) validateRanges() error {
 		between("matching.max_partitions", c.Matching.MaxPartitions, 1, 10_000_000),
 		between("matching.metric_queues", c.Matching.MetricQueues, 0, 1_000_000),
 		between("matching.metric_backlogs", c.Matching.MetricBacklogs, 0, 1_000_000),
+		between("matching.history_queues", c.Matching.HistoryQueues, 0, 200_000),
 		between("matching.leases", c.Matching.Leases, 1, 100_000_000),
 		between("matching.keys", c.Matching.Keys, 1, 100_000_000),
 		between("matching.waiting_polls", c.Matching.WaitingPolls, 1, 10_000_000),

@@ -23,10 +23,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/externalscaler"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/keda"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
@@ -73,6 +75,7 @@ func newGRPCServer(f *frontend.Frontend, cluster v1.ClusterServiceServer, gate g
 	r := registerAPI(meteredServer{s}, f, gate, logger)
 	gate.register(r)
 	healthpb.RegisterHealthServer(r, checker)
+	externalscaler.RegisterExternalScalerServer(r, keda.Scaler{Frontend: f})
 	if cluster != nil {
 		v1.RegisterClusterServiceServer(r, cluster)
 	}

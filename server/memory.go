@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/externalscaler"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
@@ -65,6 +66,9 @@ func countWaste(ctx context.Context, err error, n int) {
 // healthBytes limits the requests of health checks, which anybody may send.
 const healthBytes = 1 << 10
 
+// scalerBytes limits the requests of KEDA. They are read before their caller is known, because they may contain its key.
+const scalerBytes = 16 << 10
+
 // pollBytes limits the request of a poll. A poll holds its memory while it waits, so padded ones could use up the budget.
 func pollBytes(l *api.Limits) int { return min(l.RequestBytes, 2<<10+2*(l.NameBytes+l.IdentityBytes)) }
 
@@ -84,6 +88,8 @@ func costOf(method string, limits api.Limits) *cost {
 	switch {
 	case isHealth(method):
 		limits.RequestBytes = healthBytes
+	case isScaler(method):
+		limits.RequestBytes = scalerBytes
 	case method == v1.TaskService_PollTasks_FullMethodName, method == v1.CallService_PollCalls_FullMethodName:
 		limits.RequestBytes = pollBytes(&limits)
 	case !ofFrontend(method):
@@ -94,6 +100,8 @@ func costOf(method string, limits api.Limits) *cost {
 }
 
 func isHealth(method string) bool { return strings.HasPrefix(method, "/grpc.health.") }
+
+func isScaler(method string) bool { return strings.HasPrefix(method, "/externalscaler.") }
 
 // ofFrontend returns whether the frontend serves a method.
 func ofFrontend(method string) bool {
@@ -108,6 +116,8 @@ const (
 	fanOutBytes = 256 << 10
 	// pollerBytes is the memory of a described poller without its identity.
 	pollerBytes = 128
+	// historyBytes is the memory of the last hour of a queue, on its way from the keeper and in the response.
+	historyBytes = 32 << 10
 )
 
 // responseBytes returns the room that a call needs in advance because it gathers much more than its request has.
@@ -129,6 +139,11 @@ func responseBytes(method string, l *api.Limits) int {
 		return 3*api.PageBytes + fanOutBytes // all operations that a queue remembers
 	case v1.QueueService_GetOperation_FullMethodName, v1.QueueService_StopOperation_FullMethodName:
 		return fanOutBytes
+	case v1.QueueService_ExplainQueue_FullMethodName, v1.QueueService_GetQueueHistory_FullMethodName,
+		externalscaler.ExternalScaler_IsActive_FullMethodName, externalscaler.ExternalScaler_GetMetricSpec_FullMethodName, externalscaler.ExternalScaler_GetMetrics_FullMethodName:
+		return fanOutBytes + historyBytes
+	case v1.QueueService_ListQueueHistories_FullMethodName:
+		return 4*fanOutBytes + api.ListedHistories*historyBytes
 	case v1.QueueService_ListQueues_FullMethodName:
 		return 2*api.PageBytes + fanOutBytes
 	case v1.QueueService_DescribeQueue_FullMethodName:

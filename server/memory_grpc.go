@@ -81,7 +81,7 @@ func meterStreaming(limits api.Limits, g gate) grpc.StreamServerInterceptor {
 		from := originOf(stream.Context())
 		defer from.streaming.Add(-1)
 		limit := int32(maxStreamingCalls)
-		if from.stranger() && isHealth(info.FullMethod) {
+		if from.stranger() && (isHealth(info.FullMethod) || isScaler(info.FullMethod)) {
 			limit = maxStrangerWatches
 		}
 		if from.streaming.Add(1) > limit {

@@ -81,6 +81,9 @@ var readers = []struct{ verb, pattern, method string }{
 	{"DELETE", "/*", v1.NamespaceService_DeleteNamespace_FullMethodName},
 	{"GET", "/*/queues", v1.QueueService_ListQueues_FullMethodName},
 	{"GET", "/*/queues/*", v1.QueueService_DescribeQueue_FullMethodName},
+	{"GET", "/*/queues/*/explanation", v1.QueueService_ExplainQueue_FullMethodName},
+	{"GET", "/*/queues/*/history", v1.QueueService_GetQueueHistory_FullMethodName},
+	{"GET", "/*/histories", v1.QueueService_ListQueueHistories_FullMethodName},
 	{"PATCH", "/*/queues/*", v1.QueueService_UpdateQueue_FullMethodName},
 	{"DELETE", "/*/queues/*", v1.QueueService_DeleteQueue_FullMethodName},
 	{"POST", "/*/queues/*:pause", v1.QueueService_PauseQueue_FullMethodName},
@@ -119,7 +122,8 @@ func readerAt(r *http.Request) string {
 func isLargeRead(response proto.Message) bool {
 	switch response.(type) {
 	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse, *v1.DescribeQueueResponse, *v1.ListNamespacesResponse,
-		*v1.ListOperationsResponse, *v1.GetScheduleResponse, *v1.ListSchedulesResponse, *v1.ListTasksResponse:
+		*v1.ListOperationsResponse, *v1.GetQueueHistoryResponse, *v1.ListQueueHistoriesResponse,
+		*v1.GetScheduleResponse, *v1.ListSchedulesResponse, *v1.ListTasksResponse:
 		return proto.Size(response) > budget.Small
 	}
 	return false

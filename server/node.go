@@ -132,6 +132,7 @@ func matchingOptions(c Config, logger *slog.Logger, reg prometheus.Registerer) m
 		Registerer:       reg,
 		MetricQueues:     cmp.Or(c.Matching.MetricQueues, -1), // in the options, 0 is the default
 		MetricBacklogs:   cmp.Or(c.Matching.MetricBacklogs, -1),
+		HistoryQueues:    cmp.Or(c.Matching.HistoryQueues, -1),
 		AutoCreateQueues: c.AutoCreateQueues,
 		Partitions:       c.Matching.Partitions,
 		IdleTime:         c.Matching.IdleTime,

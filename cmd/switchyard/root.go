@@ -85,7 +85,7 @@ interrupted.`,
 	for group, cmds := range map[string][]*cobra.Command{
 		"server":  {newDevCommand(a), newServerCommand(a), newReloadCommand(a), newCheckCommand(a), newRecoverCommand(a), newCertCommand(a), newAccessCommand(a)},
 		"tasks":   {newAddCommand(a), newWorkCommand(a), newCallCommand(a), newTaskCommand(a), newOperationCommand(a), newScheduleCommand(a)},
-		"manage":  {newQueueCommand(a), newNamespaceCommand(a), newBenchCommand(a), newSimulateCommand(a)},
+		"manage":  {newQueueCommand(a), newTopCommand(a), newExplainCommand(a), newNamespaceCommand(a), newBenchCommand(a), newSimulateCommand(a)},
 		"cluster": {newClusterCommand(a), newShardCommand(a)},
 	} {
 		for _, c := range cmds {

@@ -55,6 +55,10 @@ var Needs = map[string]Need{
 	v1.QueueService_RedriveDeadTasks_FullMethodName: {Manage, ToQueue},
 	v1.QueueService_EndWorkerPolls_FullMethodName:   {Manage, ToQueue},
 
+	v1.QueueService_ExplainQueue_FullMethodName:       {Read, ToQueue},
+	v1.QueueService_GetQueueHistory_FullMethodName:    {Read, ToQueue},
+	v1.QueueService_ListQueueHistories_FullMethodName: {Read, ToNamespace},
+
 	// The frontend also asks for Add to put a schedule, and for Read on the queue if a list names one.
 	v1.ScheduleService_PutSchedule_FullMethodName:    {Manage, ToQueue},
 	v1.ScheduleService_GetSchedule_FullMethodName:    {Read, ToQueue},

@@ -119,6 +119,9 @@ func (f *Frontend) SetUnavailable(err error) { f.unavailable.Store(reason.From(e
 // so that workers can still hand in what they have done.
 func (f *Frontend) Drain() { f.drain() }
 
+// Draining returns a channel that Drain closes.
+func (f *Frontend) Draining() <-chan struct{} { return f.draining.Done() }
+
 // InFlight returns the number of calls in progress, polls included.
 func (f *Frontend) InFlight() int64 { return f.requests.Load() + f.polls.Load() }
 
@@ -247,7 +250,7 @@ func serve[Req, Resp any](ctx context.Context, f *Frontend, m method, req *Req,
 	if err := check(); err != nil {
 		return nil, err
 	}
-	if m == mListQueues || m == mListSchedules || m == mListOperations {
+	if m == mListQueues || m == mListQueueHistories || m == mListSchedules || m == mListOperations {
 		ctx = access.WithViewer(ctx, c.identity)
 	}
 	if r, ok := any(req).(*v1.ListTasksRequest); ok && !c.identity.May(access.Payloads, r.Namespace, r.Queue) {

@@ -40,6 +40,9 @@ const (
 	mGetOperation
 	mListOperations
 	mStopOperation
+	mExplainQueue
+	mGetQueueHistory
+	mListQueueHistories
 	mCreateNamespace
 	mUpdateNamespace
 	mDescribeNamespace
@@ -56,5 +59,6 @@ var methodNames = [methodCount]string{
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
 	"PutSchedule", "GetSchedule", "ListSchedules", "PauseSchedule", "ResumeSchedule", "RunSchedule", "DeleteSchedule",
 	"UpdateTasks", "GetOperation", "ListOperations", "StopOperation",
+	"ExplainQueue", "GetQueueHistory", "ListQueueHistories",
 	"CreateNamespace", "UpdateNamespace", "DescribeNamespace", "ListNamespaces", "DeleteNamespace",
 }

@@ -28,6 +28,9 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	describe := func(to *runner, use bool) error {
 		partitions := max(1, int(to.partitionCounts().GetRead()))
 		o, d = to, &partition.Describe{MaxPollers: max(1, api.DescribedPollers/partitions)}
+		if req.GetWithActivity() {
+			d.MaxPollers, d.Workers = 1, &partition.Workers{}
+		}
 		expect(d)
 		if err := o.submit(d, use); err != nil {
 			return err
@@ -58,6 +61,9 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: o.partitionCounts()}
 	resp.Partition, resp.Stats, resp.Pollers = describeProto(d, id)
 	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())
+	if d.Workers != nil {
+		resp.Activity, resp.LeaseExpiryRate = workersProto(*d.Workers), d.Rates[partition.StatLeaseExpired]
+	}
 	if s := o.scaler.Load(); s != nil {
 		resp.Scaling = s.status.Load()
 	}

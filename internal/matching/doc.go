@@ -39,7 +39,7 @@
 //
 // Metrics have three places: events of the partitions in memory are counted in metrics.go, for each queue by
 // package activity; how many tasks a queue has is read from the store by package depth; and requests are
-// counted in package frontend.
+// counted in package frontend. Package trend keeps the last hour of every queue, to which trends.go contributes.
 //
 // Many callers share a turn of the runner, a batch and a sync. docs/how-a-task-survives.md follows
 // a task through all these steps, and docs/one-owner.md follows its lease.

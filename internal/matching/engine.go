@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/trend"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/retry"
@@ -37,6 +38,8 @@ type Options struct {
 	MetricQueues int
 	// MetricBacklogs is the same for the numbers of tasks and their age, which take far fewer series. Default 20,000.
 	MetricBacklogs int
+	// HistoryQueues is how many queues have a history of their last hour. Default 10,000, negative for none.
+	HistoryQueues int
 	// OnDispatch is called for each task that a partition of this node has leased, from the goroutine of the poll; nil
 	// for nothing. It must be quick.
 	OnDispatch func(Dispatch)
@@ -107,6 +110,7 @@ type Engine struct {
 	workers     sync.WaitGroup // of loads and changes of ownership
 	changed     chan struct{}  // ownership may have changed
 	alarms      *alarm.Clock
+	trends      *trend.Recorder
 	pages       chan struct{} // has an element for each page of a background job; see withPage
 
 	mu       sync.Mutex
@@ -185,25 +189,27 @@ func New(o Options) (*Engine, error) {
 	}
 	e.polls.init(rand.Uint64())
 	e.forwards, e.endForwards = context.WithCancel(context.Background())
+	e.trends = e.newRecorder()
 	m := depth.New(depth.Options{
 		Router: e.router, Logger: e.log, Queues: o.MetricBacklogs, Chosen: func() bool { return e.owns(counted) },
-		Load: e.LoadPartitions, Reclaim: e.ReclaimPartitions,
+		Load: e.LoadPartitions, Reclaim: e.ReclaimPartitions, Counted: e.tasksCounted,
 	})
 	if o.Registerer != nil {
-		if err := o.Registerer.Register(m); err != nil {
+		if err := errors.Join(o.Registerer.Register(m), o.Registerer.Register(e.trends)); err != nil {
 			return nil, fmt.Errorf("matching: metrics: %w", err)
 		}
 	}
 	e.alarms = alarm.New(alarm.Options{Router: e.router, Logger: e.log, Owns: e.owns, Load: e.wakeUp})
 	e.background(e.alarms.Run)
 	e.background(m.Run)
+	e.background(e.trends.Run)
 	go e.janitor()
 	return e, nil
 }
 
 // counted is a partition that no queue has. Its owner counts the tasks of all queues for the metrics, so that exactly one
 // node of a cluster does, and another one when that is gone.
-var counted = routing.Root("_all", "_all")
+var counted = trend.Home
 
 // early is like that of a partition: what is judged by it is not forgotten because the wall
 // clock is ahead for a while.

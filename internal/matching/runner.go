@@ -73,6 +73,7 @@ type runner struct {
 	leased       atomic.Bool  // there are leases
 	dueAt        atomic.Int64 // see Partition.DueAt; 0 until the first turn
 	inbox        inbox
+	unreported   unreported
 	dependencies dependencyState
 	backlog      atomic.Int64 // tasks that are ready
 	added        atomic.Int64 // tasks taken since the partition was loaded
@@ -180,7 +181,9 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 		stopped := o.stopped
 		o.mu.Unlock()
 
-		c.Advance(o.engine.monotonic(), o.engine.now())
+		now := o.engine.monotonic()
+		o.unreported.beginTurn(now, c.Leases())
+		c.Advance(now, o.engine.now())
 		for i, ev := range t.results {
 			o.handle(c, ev)
 			t.results[i] = nil
@@ -198,6 +201,7 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 		o.engine.metrics.update(o, c.Observe())
 
 		if (stopped || t.work.Failure != nil) && t.work.Idle && o.exit() {
+			o.report(c, true)
 			o.engine.metrics.unloaded(o)
 			return nil
 		}
@@ -263,6 +267,9 @@ func (o *runner) exit() bool {
 // handle gives one event to the partition.
 func (o *runner) handle(c *partition.Partition, ev any) {
 	switch ev.(type) {
+	case reportActivity:
+		o.report(c, false)
+		return
 	case countsChanged:
 		ev = partition.SetShare{Share: o.share()}
 	case partition.Close:

@@ -35,6 +35,9 @@ const (
 	MatchingService_ShareSlots_FullMethodName              = "/switchyard.v1.MatchingService/ShareSlots"
 	MatchingService_CollectSlots_FullMethodName            = "/switchyard.v1.MatchingService/CollectSlots"
 	MatchingService_GrantSlots_FullMethodName              = "/switchyard.v1.MatchingService/GrantSlots"
+	MatchingService_ReportActivity_FullMethodName          = "/switchyard.v1.MatchingService/ReportActivity"
+	MatchingService_RankQueues_FullMethodName              = "/switchyard.v1.MatchingService/RankQueues"
+	MatchingService_ReadTrends_FullMethodName              = "/switchyard.v1.MatchingService/ReadTrends"
 	MatchingService_ChangeSchedule_FullMethodName          = "/switchyard.v1.MatchingService/ChangeSchedule"
 	MatchingService_ChangeOperation_FullMethodName         = "/switchyard.v1.MatchingService/ChangeOperation"
 	MatchingService_StepOperation_FullMethodName           = "/switchyard.v1.MatchingService/StepOperation"
@@ -95,6 +98,11 @@ type MatchingServiceClient interface {
 	ShareSlots(ctx context.Context, in *ShareSlotsRequest, opts ...grpc.CallOption) (*ShareSlotsResponse, error)
 	CollectSlots(ctx context.Context, in *CollectSlotsRequest, opts ...grpc.CallOption) (*CollectSlotsResponse, error)
 	GrantSlots(ctx context.Context, in *GrantSlotsRequest, opts ...grpc.CallOption) (*GrantSlotsResponse, error)
+	// ReportActivity tells the node that keeps the history of queues what a node's partitions have
+	// done. RankQueues asks it which queues need attention. ReadTrends reads any node's copy.
+	ReportActivity(ctx context.Context, in *ReportActivityRequest, opts ...grpc.CallOption) (*ReportActivityResponse, error)
+	RankQueues(ctx context.Context, in *RankQueuesRequest, opts ...grpc.CallOption) (*RankQueuesResponse, error)
+	ReadTrends(ctx context.Context, in *ReadTrendsRequest, opts ...grpc.CallOption) (*ReadTrendsResponse, error)
 	// ChangeSchedule changes a schedule in the root of its queue.
 	ChangeSchedule(ctx context.Context, in *ChangeScheduleRequest, opts ...grpc.CallOption) (*ChangeScheduleResponse, error)
 	// ChangeOperation starts or stops an operation in the root of its queue. The root then calls
@@ -303,6 +311,36 @@ func (c *matchingServiceClient) GrantSlots(ctx context.Context, in *GrantSlotsRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GrantSlotsResponse)
 	err := c.cc.Invoke(ctx, MatchingService_GrantSlots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) ReportActivity(ctx context.Context, in *ReportActivityRequest, opts ...grpc.CallOption) (*ReportActivityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportActivityResponse)
+	err := c.cc.Invoke(ctx, MatchingService_ReportActivity_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) RankQueues(ctx context.Context, in *RankQueuesRequest, opts ...grpc.CallOption) (*RankQueuesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RankQueuesResponse)
+	err := c.cc.Invoke(ctx, MatchingService_RankQueues_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) ReadTrends(ctx context.Context, in *ReadTrendsRequest, opts ...grpc.CallOption) (*ReadTrendsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadTrendsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_ReadTrends_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -565,6 +603,11 @@ type MatchingServiceServer interface {
 	ShareSlots(context.Context, *ShareSlotsRequest) (*ShareSlotsResponse, error)
 	CollectSlots(context.Context, *CollectSlotsRequest) (*CollectSlotsResponse, error)
 	GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error)
+	// ReportActivity tells the node that keeps the history of queues what a node's partitions have
+	// done. RankQueues asks it which queues need attention. ReadTrends reads any node's copy.
+	ReportActivity(context.Context, *ReportActivityRequest) (*ReportActivityResponse, error)
+	RankQueues(context.Context, *RankQueuesRequest) (*RankQueuesResponse, error)
+	ReadTrends(context.Context, *ReadTrendsRequest) (*ReadTrendsResponse, error)
 	// ChangeSchedule changes a schedule in the root of its queue.
 	ChangeSchedule(context.Context, *ChangeScheduleRequest) (*ChangeScheduleResponse, error)
 	// ChangeOperation starts or stops an operation in the root of its queue. The root then calls
@@ -666,6 +709,15 @@ func (UnimplementedMatchingServiceServer) CollectSlots(context.Context, *Collect
 }
 func (UnimplementedMatchingServiceServer) GrantSlots(context.Context, *GrantSlotsRequest) (*GrantSlotsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GrantSlots not implemented")
+}
+func (UnimplementedMatchingServiceServer) ReportActivity(context.Context, *ReportActivityRequest) (*ReportActivityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportActivity not implemented")
+}
+func (UnimplementedMatchingServiceServer) RankQueues(context.Context, *RankQueuesRequest) (*RankQueuesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RankQueues not implemented")
+}
+func (UnimplementedMatchingServiceServer) ReadTrends(context.Context, *ReadTrendsRequest) (*ReadTrendsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadTrends not implemented")
 }
 func (UnimplementedMatchingServiceServer) ChangeSchedule(context.Context, *ChangeScheduleRequest) (*ChangeScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeSchedule not implemented")
@@ -1038,6 +1090,60 @@ func _MatchingService_GrantSlots_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).GrantSlots(ctx, req.(*GrantSlotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_ReportActivity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportActivityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).ReportActivity(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_ReportActivity_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).ReportActivity(ctx, req.(*ReportActivityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_RankQueues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RankQueuesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).RankQueues(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_RankQueues_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).RankQueues(ctx, req.(*RankQueuesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_ReadTrends_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadTrendsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).ReadTrends(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_ReadTrends_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).ReadTrends(ctx, req.(*ReadTrendsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1508,6 +1614,18 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GrantSlots",
 			Handler:    _MatchingService_GrantSlots_Handler,
+		},
+		{
+			MethodName: "ReportActivity",
+			Handler:    _MatchingService_ReportActivity_Handler,
+		},
+		{
+			MethodName: "RankQueues",
+			Handler:    _MatchingService_RankQueues_Handler,
+		},
+		{
+			MethodName: "ReadTrends",
+			Handler:    _MatchingService_ReadTrends_Handler,
 		},
 		{
 			MethodName: "ChangeSchedule",

@@ -2551,7 +2551,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\"\xa2\a\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\a\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
 	"lease_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12!\n" +
@@ -2765,15 +2765,17 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\".\n" +
 	"\x16EndWorkerPollsResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xc5\n" +
-	"\n" +
+	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xeb\f\n" +
 	"\fQueueService\x12T\n" +
 	"\vCreateQueue\x12!.switchyard.v1.CreateQueueRequest\x1a\".switchyard.v1.CreateQueueResponse\x12T\n" +
 	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12T\n" +
 	"\vDeleteQueue\x12!.switchyard.v1.DeleteQueueRequest\x1a\".switchyard.v1.DeleteQueueResponse\x12Q\n" +
 	"\n" +
 	"ListQueues\x12 .switchyard.v1.ListQueuesRequest\x1a!.switchyard.v1.ListQueuesResponse\x12Z\n" +
-	"\rDescribeQueue\x12#.switchyard.v1.DescribeQueueRequest\x1a$.switchyard.v1.DescribeQueueResponse\x12Q\n" +
+	"\rDescribeQueue\x12#.switchyard.v1.DescribeQueueRequest\x1a$.switchyard.v1.DescribeQueueResponse\x12W\n" +
+	"\fExplainQueue\x12\".switchyard.v1.ExplainQueueRequest\x1a#.switchyard.v1.ExplainQueueResponse\x12`\n" +
+	"\x0fGetQueueHistory\x12%.switchyard.v1.GetQueueHistoryRequest\x1a&.switchyard.v1.GetQueueHistoryResponse\x12i\n" +
+	"\x12ListQueueHistories\x12(.switchyard.v1.ListQueueHistoriesRequest\x1a).switchyard.v1.ListQueueHistoriesResponse\x12Q\n" +
 	"\n" +
 	"PauseQueue\x12 .switchyard.v1.PauseQueueRequest\x1a!.switchyard.v1.PauseQueueResponse\x12T\n" +
 	"\vResumeQueue\x12!.switchyard.v1.ResumeQueueRequest\x1a\".switchyard.v1.ResumeQueueResponse\x12Q\n" +
@@ -2802,55 +2804,61 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_switchyard_v1_queue_proto_goTypes = []any{
-	(QueueScaling_Mode)(0),           // 0: switchyard.v1.QueueScaling.Mode
-	(*QueueConfig)(nil),              // 1: switchyard.v1.QueueConfig
-	(*KeyOverride)(nil),              // 2: switchyard.v1.KeyOverride
-	(*FairnessKey)(nil),              // 3: switchyard.v1.FairnessKey
-	(*QueueScaling)(nil),             // 4: switchyard.v1.QueueScaling
-	(*QueueScalingStatus)(nil),       // 5: switchyard.v1.QueueScalingStatus
-	(*Queue)(nil),                    // 6: switchyard.v1.Queue
-	(*CreateQueueRequest)(nil),       // 7: switchyard.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),      // 8: switchyard.v1.CreateQueueResponse
-	(*UpdateQueueRequest)(nil),       // 9: switchyard.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),      // 10: switchyard.v1.UpdateQueueResponse
-	(*DeleteQueueRequest)(nil),       // 11: switchyard.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),      // 12: switchyard.v1.DeleteQueueResponse
-	(*ListQueuesRequest)(nil),        // 13: switchyard.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),       // 14: switchyard.v1.ListQueuesResponse
-	(*QueueCounts)(nil),              // 15: switchyard.v1.QueueCounts
-	(*Poller)(nil),                   // 16: switchyard.v1.Poller
-	(*PartitionDescription)(nil),     // 17: switchyard.v1.PartitionDescription
-	(*PriorityStats)(nil),            // 18: switchyard.v1.PriorityStats
-	(*QueueStats)(nil),               // 19: switchyard.v1.QueueStats
-	(*DescribeQueueRequest)(nil),     // 20: switchyard.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),    // 21: switchyard.v1.DescribeQueueResponse
-	(*PauseQueueRequest)(nil),        // 22: switchyard.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),       // 23: switchyard.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),       // 24: switchyard.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),      // 25: switchyard.v1.ResumeQueueResponse
-	(*PurgeQueueRequest)(nil),        // 26: switchyard.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),       // 27: switchyard.v1.PurgeQueueResponse
-	(*ListDeadTasksRequest)(nil),     // 28: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),    // 29: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),  // 30: switchyard.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil), // 31: switchyard.v1.RedriveDeadTasksResponse
-	(*EndWorkerPollsRequest)(nil),    // 32: switchyard.v1.EndWorkerPollsRequest
-	(*EndWorkerPollsResponse)(nil),   // 33: switchyard.v1.EndWorkerPollsResponse
-	(*QueueScaling_Rule)(nil),        // 34: switchyard.v1.QueueScaling.Rule
-	(*ListQueuesResponse_Entry)(nil), // 35: switchyard.v1.ListQueuesResponse.Entry
-	(*durationpb.Duration)(nil),      // 36: google.protobuf.Duration
-	(*RetryPolicy)(nil),              // 37: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),    // 38: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),    // 39: google.protobuf.FieldMask
-	(*Task)(nil),                     // 40: switchyard.v1.Task
-	(*UpdateTasksRequest)(nil),       // 41: switchyard.v1.UpdateTasksRequest
-	(*GetOperationRequest)(nil),      // 42: switchyard.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),    // 43: switchyard.v1.ListOperationsRequest
-	(*StopOperationRequest)(nil),     // 44: switchyard.v1.StopOperationRequest
-	(*UpdateTasksResponse)(nil),      // 45: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),     // 46: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),   // 47: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),    // 48: switchyard.v1.StopOperationResponse
+	(QueueScaling_Mode)(0),             // 0: switchyard.v1.QueueScaling.Mode
+	(*QueueConfig)(nil),                // 1: switchyard.v1.QueueConfig
+	(*KeyOverride)(nil),                // 2: switchyard.v1.KeyOverride
+	(*FairnessKey)(nil),                // 3: switchyard.v1.FairnessKey
+	(*QueueScaling)(nil),               // 4: switchyard.v1.QueueScaling
+	(*QueueScalingStatus)(nil),         // 5: switchyard.v1.QueueScalingStatus
+	(*Queue)(nil),                      // 6: switchyard.v1.Queue
+	(*CreateQueueRequest)(nil),         // 7: switchyard.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),        // 8: switchyard.v1.CreateQueueResponse
+	(*UpdateQueueRequest)(nil),         // 9: switchyard.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),        // 10: switchyard.v1.UpdateQueueResponse
+	(*DeleteQueueRequest)(nil),         // 11: switchyard.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),        // 12: switchyard.v1.DeleteQueueResponse
+	(*ListQueuesRequest)(nil),          // 13: switchyard.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 14: switchyard.v1.ListQueuesResponse
+	(*QueueCounts)(nil),                // 15: switchyard.v1.QueueCounts
+	(*Poller)(nil),                     // 16: switchyard.v1.Poller
+	(*PartitionDescription)(nil),       // 17: switchyard.v1.PartitionDescription
+	(*PriorityStats)(nil),              // 18: switchyard.v1.PriorityStats
+	(*QueueStats)(nil),                 // 19: switchyard.v1.QueueStats
+	(*DescribeQueueRequest)(nil),       // 20: switchyard.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),      // 21: switchyard.v1.DescribeQueueResponse
+	(*PauseQueueRequest)(nil),          // 22: switchyard.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 23: switchyard.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 24: switchyard.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 25: switchyard.v1.ResumeQueueResponse
+	(*PurgeQueueRequest)(nil),          // 26: switchyard.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 27: switchyard.v1.PurgeQueueResponse
+	(*ListDeadTasksRequest)(nil),       // 28: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),      // 29: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),    // 30: switchyard.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil),   // 31: switchyard.v1.RedriveDeadTasksResponse
+	(*EndWorkerPollsRequest)(nil),      // 32: switchyard.v1.EndWorkerPollsRequest
+	(*EndWorkerPollsResponse)(nil),     // 33: switchyard.v1.EndWorkerPollsResponse
+	(*QueueScaling_Rule)(nil),          // 34: switchyard.v1.QueueScaling.Rule
+	(*ListQueuesResponse_Entry)(nil),   // 35: switchyard.v1.ListQueuesResponse.Entry
+	(*durationpb.Duration)(nil),        // 36: google.protobuf.Duration
+	(*RetryPolicy)(nil),                // 37: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),      // 38: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),      // 39: google.protobuf.FieldMask
+	(*Task)(nil),                       // 40: switchyard.v1.Task
+	(*ExplainQueueRequest)(nil),        // 41: switchyard.v1.ExplainQueueRequest
+	(*GetQueueHistoryRequest)(nil),     // 42: switchyard.v1.GetQueueHistoryRequest
+	(*ListQueueHistoriesRequest)(nil),  // 43: switchyard.v1.ListQueueHistoriesRequest
+	(*UpdateTasksRequest)(nil),         // 44: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),        // 45: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),      // 46: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),       // 47: switchyard.v1.StopOperationRequest
+	(*ExplainQueueResponse)(nil),       // 48: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 49: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 50: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 51: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 52: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 53: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 54: switchyard.v1.StopOperationResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	36, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
@@ -2898,33 +2906,39 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	11, // 42: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
 	13, // 43: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
 	20, // 44: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	22, // 45: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	24, // 46: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	26, // 47: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	28, // 48: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	30, // 49: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	41, // 50: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	42, // 51: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	43, // 52: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	44, // 53: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	32, // 54: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	8,  // 55: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	10, // 56: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	12, // 57: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	14, // 58: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	21, // 59: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	23, // 60: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	25, // 61: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	27, // 62: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	29, // 63: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	31, // 64: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	45, // 65: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	46, // 66: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	47, // 67: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	48, // 68: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	33, // 69: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	55, // [55:70] is the sub-list for method output_type
-	40, // [40:55] is the sub-list for method input_type
+	41, // 45: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	42, // 46: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	43, // 47: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	22, // 48: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	24, // 49: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	26, // 50: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	28, // 51: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	30, // 52: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	44, // 53: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	45, // 54: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	46, // 55: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	47, // 56: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	32, // 57: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	8,  // 58: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	10, // 59: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	12, // 60: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	14, // 61: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	21, // 62: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	48, // 63: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	49, // 64: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	50, // 65: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	23, // 66: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	25, // 67: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	27, // 68: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	29, // 69: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	31, // 70: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	51, // 71: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	52, // 72: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	53, // 73: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	54, // 74: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	33, // 75: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	58, // [58:76] is the sub-list for method output_type
+	40, // [40:58] is the sub-list for method input_type
 	40, // [40:40] is the sub-list for extension type_name
 	40, // [40:40] is the sub-list for extension extendee
 	0,  // [0:40] is the sub-list for field type_name
@@ -2937,6 +2951,7 @@ func file_switchyard_v1_queue_proto_init() {
 	}
 	file_switchyard_v1_operation_proto_init()
 	file_switchyard_v1_task_proto_init()
+	file_switchyard_v1_trend_proto_init()
 	file_switchyard_v1_queue_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[2].OneofWrappers = []any{}

@@ -19,21 +19,24 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	QueueService_CreateQueue_FullMethodName      = "/switchyard.v1.QueueService/CreateQueue"
-	QueueService_UpdateQueue_FullMethodName      = "/switchyard.v1.QueueService/UpdateQueue"
-	QueueService_DeleteQueue_FullMethodName      = "/switchyard.v1.QueueService/DeleteQueue"
-	QueueService_ListQueues_FullMethodName       = "/switchyard.v1.QueueService/ListQueues"
-	QueueService_DescribeQueue_FullMethodName    = "/switchyard.v1.QueueService/DescribeQueue"
-	QueueService_PauseQueue_FullMethodName       = "/switchyard.v1.QueueService/PauseQueue"
-	QueueService_ResumeQueue_FullMethodName      = "/switchyard.v1.QueueService/ResumeQueue"
-	QueueService_PurgeQueue_FullMethodName       = "/switchyard.v1.QueueService/PurgeQueue"
-	QueueService_ListDeadTasks_FullMethodName    = "/switchyard.v1.QueueService/ListDeadTasks"
-	QueueService_RedriveDeadTasks_FullMethodName = "/switchyard.v1.QueueService/RedriveDeadTasks"
-	QueueService_UpdateTasks_FullMethodName      = "/switchyard.v1.QueueService/UpdateTasks"
-	QueueService_GetOperation_FullMethodName     = "/switchyard.v1.QueueService/GetOperation"
-	QueueService_ListOperations_FullMethodName   = "/switchyard.v1.QueueService/ListOperations"
-	QueueService_StopOperation_FullMethodName    = "/switchyard.v1.QueueService/StopOperation"
-	QueueService_EndWorkerPolls_FullMethodName   = "/switchyard.v1.QueueService/EndWorkerPolls"
+	QueueService_CreateQueue_FullMethodName        = "/switchyard.v1.QueueService/CreateQueue"
+	QueueService_UpdateQueue_FullMethodName        = "/switchyard.v1.QueueService/UpdateQueue"
+	QueueService_DeleteQueue_FullMethodName        = "/switchyard.v1.QueueService/DeleteQueue"
+	QueueService_ListQueues_FullMethodName         = "/switchyard.v1.QueueService/ListQueues"
+	QueueService_DescribeQueue_FullMethodName      = "/switchyard.v1.QueueService/DescribeQueue"
+	QueueService_ExplainQueue_FullMethodName       = "/switchyard.v1.QueueService/ExplainQueue"
+	QueueService_GetQueueHistory_FullMethodName    = "/switchyard.v1.QueueService/GetQueueHistory"
+	QueueService_ListQueueHistories_FullMethodName = "/switchyard.v1.QueueService/ListQueueHistories"
+	QueueService_PauseQueue_FullMethodName         = "/switchyard.v1.QueueService/PauseQueue"
+	QueueService_ResumeQueue_FullMethodName        = "/switchyard.v1.QueueService/ResumeQueue"
+	QueueService_PurgeQueue_FullMethodName         = "/switchyard.v1.QueueService/PurgeQueue"
+	QueueService_ListDeadTasks_FullMethodName      = "/switchyard.v1.QueueService/ListDeadTasks"
+	QueueService_RedriveDeadTasks_FullMethodName   = "/switchyard.v1.QueueService/RedriveDeadTasks"
+	QueueService_UpdateTasks_FullMethodName        = "/switchyard.v1.QueueService/UpdateTasks"
+	QueueService_GetOperation_FullMethodName       = "/switchyard.v1.QueueService/GetOperation"
+	QueueService_ListOperations_FullMethodName     = "/switchyard.v1.QueueService/ListOperations"
+	QueueService_StopOperation_FullMethodName      = "/switchyard.v1.QueueService/StopOperation"
+	QueueService_EndWorkerPolls_FullMethodName     = "/switchyard.v1.QueueService/EndWorkerPolls"
 )
 
 // QueueServiceClient is the client API for QueueService service.
@@ -51,6 +54,14 @@ type QueueServiceClient interface {
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
 	// DescribeQueue returns the configuration, counts, rates and pollers of a queue.
 	DescribeQueue(ctx context.Context, in *DescribeQueueRequest, opts ...grpc.CallOption) (*DescribeQueueResponse, error)
+	// ExplainQueue says whether a queue is behind, why and since when, and how many workers it needs.
+	// It loads no partition, so autoscalers may call it all the time.
+	ExplainQueue(ctx context.Context, in *ExplainQueueRequest, opts ...grpc.CallOption) (*ExplainQueueResponse, error)
+	// GetQueueHistory returns the last hour of a queue, minute by minute.
+	GetQueueHistory(ctx context.Context, in *GetQueueHistoryRequest, opts ...grpc.CallOption) (*GetQueueHistoryResponse, error)
+	// ListQueueHistories returns the queues that need attention most, each with its explanation and
+	// its last hour.
+	ListQueueHistories(ctx context.Context, in *ListQueueHistoriesRequest, opts ...grpc.CallOption) (*ListQueueHistoriesResponse, error)
 	// PauseQueue stops the delivery of tasks. Tasks can still be added, completed and failed.
 	PauseQueue(ctx context.Context, in *PauseQueueRequest, opts ...grpc.CallOption) (*PauseQueueResponse, error)
 	ResumeQueue(ctx context.Context, in *ResumeQueueRequest, opts ...grpc.CallOption) (*ResumeQueueResponse, error)
@@ -128,6 +139,36 @@ func (c *queueServiceClient) DescribeQueue(ctx context.Context, in *DescribeQueu
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DescribeQueueResponse)
 	err := c.cc.Invoke(ctx, QueueService_DescribeQueue_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) ExplainQueue(ctx context.Context, in *ExplainQueueRequest, opts ...grpc.CallOption) (*ExplainQueueResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExplainQueueResponse)
+	err := c.cc.Invoke(ctx, QueueService_ExplainQueue_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) GetQueueHistory(ctx context.Context, in *GetQueueHistoryRequest, opts ...grpc.CallOption) (*GetQueueHistoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetQueueHistoryResponse)
+	err := c.cc.Invoke(ctx, QueueService_GetQueueHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) ListQueueHistories(ctx context.Context, in *ListQueueHistoriesRequest, opts ...grpc.CallOption) (*ListQueueHistoriesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListQueueHistoriesResponse)
+	err := c.cc.Invoke(ctx, QueueService_ListQueueHistories_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -249,6 +290,14 @@ type QueueServiceServer interface {
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
 	// DescribeQueue returns the configuration, counts, rates and pollers of a queue.
 	DescribeQueue(context.Context, *DescribeQueueRequest) (*DescribeQueueResponse, error)
+	// ExplainQueue says whether a queue is behind, why and since when, and how many workers it needs.
+	// It loads no partition, so autoscalers may call it all the time.
+	ExplainQueue(context.Context, *ExplainQueueRequest) (*ExplainQueueResponse, error)
+	// GetQueueHistory returns the last hour of a queue, minute by minute.
+	GetQueueHistory(context.Context, *GetQueueHistoryRequest) (*GetQueueHistoryResponse, error)
+	// ListQueueHistories returns the queues that need attention most, each with its explanation and
+	// its last hour.
+	ListQueueHistories(context.Context, *ListQueueHistoriesRequest) (*ListQueueHistoriesResponse, error)
 	// PauseQueue stops the delivery of tasks. Tasks can still be added, completed and failed.
 	PauseQueue(context.Context, *PauseQueueRequest) (*PauseQueueResponse, error)
 	ResumeQueue(context.Context, *ResumeQueueRequest) (*ResumeQueueResponse, error)
@@ -296,6 +345,15 @@ func (UnimplementedQueueServiceServer) ListQueues(context.Context, *ListQueuesRe
 }
 func (UnimplementedQueueServiceServer) DescribeQueue(context.Context, *DescribeQueueRequest) (*DescribeQueueResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeQueue not implemented")
+}
+func (UnimplementedQueueServiceServer) ExplainQueue(context.Context, *ExplainQueueRequest) (*ExplainQueueResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExplainQueue not implemented")
+}
+func (UnimplementedQueueServiceServer) GetQueueHistory(context.Context, *GetQueueHistoryRequest) (*GetQueueHistoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetQueueHistory not implemented")
+}
+func (UnimplementedQueueServiceServer) ListQueueHistories(context.Context, *ListQueueHistoriesRequest) (*ListQueueHistoriesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListQueueHistories not implemented")
 }
 func (UnimplementedQueueServiceServer) PauseQueue(context.Context, *PauseQueueRequest) (*PauseQueueResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseQueue not implemented")
@@ -434,6 +492,60 @@ func _QueueService_DescribeQueue_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(QueueServiceServer).DescribeQueue(ctx, req.(*DescribeQueueRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_ExplainQueue_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExplainQueueRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).ExplainQueue(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_ExplainQueue_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).ExplainQueue(ctx, req.(*ExplainQueueRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_GetQueueHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetQueueHistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).GetQueueHistory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_GetQueueHistory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).GetQueueHistory(ctx, req.(*GetQueueHistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_ListQueueHistories_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListQueueHistoriesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).ListQueueHistories(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_ListQueueHistories_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).ListQueueHistories(ctx, req.(*ListQueueHistoriesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -644,6 +756,18 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DescribeQueue",
 			Handler:    _QueueService_DescribeQueue_Handler,
+		},
+		{
+			MethodName: "ExplainQueue",
+			Handler:    _QueueService_ExplainQueue_Handler,
+		},
+		{
+			MethodName: "GetQueueHistory",
+			Handler:    _QueueService_GetQueueHistory_Handler,
+		},
+		{
+			MethodName: "ListQueueHistories",
+			Handler:    _QueueService_ListQueueHistories_Handler,
 		},
 		{
 			MethodName: "PauseQueue",

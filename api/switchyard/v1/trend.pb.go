@@ -482,7 +482,9 @@ type QueueMinute struct {
 	// Attempts that failed, or whose lease expired.
 	Failed int64 `protobuf:"varint,6,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The most workers that were present at once; see WorkerDemand.present.
-	Workers       int32 `protobuf:"varint,7,opt,name=workers,proto3" json:"workers,omitempty"`
+	Workers int32 `protobuf:"varint,7,opt,name=workers,proto3" json:"workers,omitempty"`
+	// The part of the minute that the counts cover, in steps of 15 s. Divide by it to get rates.
+	Recorded      *durationpb.Duration `protobuf:"bytes,8,opt,name=recorded,proto3" json:"recorded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -564,6 +566,13 @@ func (x *QueueMinute) GetWorkers() int32 {
 		return x.Workers
 	}
 	return 0
+}
+
+func (x *QueueMinute) GetRecorded() *durationpb.Duration {
+	if x != nil {
+		return x.Recorded
+	}
+	return nil
 }
 
 type GetQueueHistoryRequest struct {
@@ -915,7 +924,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x11to_finish_in_hour\x18\x05 \x01(\x05H\x01R\x0etoFinishInHour\x88\x01\x01\x12B\n" +
 	"\tcapped_by\x18\x06 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\bcappedByB\r\n" +
 	"\v_to_keep_upB\x14\n" +
-	"\x12_to_finish_in_hour\"\xf7\x01\n" +
+	"\x12_to_finish_in_hour\"\xae\x02\n" +
 	"\vQueueMinute\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12:\n" +
 	"\vbacklog_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -924,7 +933,8 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x05added\x18\x04 \x01(\x03R\x05added\x12\x1c\n" +
 	"\tcompleted\x18\x05 \x01(\x03R\tcompleted\x12\x16\n" +
 	"\x06failed\x18\x06 \x01(\x03R\x06failed\x12\x18\n" +
-	"\aworkers\x18\a \x01(\x05R\aworkers\"L\n" +
+	"\aworkers\x18\a \x01(\x05R\aworkers\x125\n" +
+	"\brecorded\x18\b \x01(\v2\x19.google.protobuf.DurationR\brecorded\"L\n" +
 	"\x16GetQueueHistoryRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"O\n" +
@@ -986,16 +996,17 @@ var file_switchyard_v1_trend_proto_depIdxs = []int32{
 	0,  // 8: switchyard.v1.WorkerDemand.capped_by:type_name -> switchyard.v1.QueueExplanation.Cause
 	12, // 9: switchyard.v1.QueueMinute.start:type_name -> google.protobuf.Timestamp
 	11, // 10: switchyard.v1.QueueMinute.backlog_age:type_name -> google.protobuf.Duration
-	5,  // 11: switchyard.v1.GetQueueHistoryResponse.minutes:type_name -> switchyard.v1.QueueMinute
-	11, // 12: switchyard.v1.ListQueueHistoriesRequest.late_after:type_name -> google.protobuf.Duration
-	10, // 13: switchyard.v1.ListQueueHistoriesResponse.queues:type_name -> switchyard.v1.ListQueueHistoriesResponse.Entry
-	3,  // 14: switchyard.v1.ListQueueHistoriesResponse.Entry.explanation:type_name -> switchyard.v1.QueueExplanation
-	5,  // 15: switchyard.v1.ListQueueHistoriesResponse.Entry.minutes:type_name -> switchyard.v1.QueueMinute
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	11, // 11: switchyard.v1.QueueMinute.recorded:type_name -> google.protobuf.Duration
+	5,  // 12: switchyard.v1.GetQueueHistoryResponse.minutes:type_name -> switchyard.v1.QueueMinute
+	11, // 13: switchyard.v1.ListQueueHistoriesRequest.late_after:type_name -> google.protobuf.Duration
+	10, // 14: switchyard.v1.ListQueueHistoriesResponse.queues:type_name -> switchyard.v1.ListQueueHistoriesResponse.Entry
+	3,  // 15: switchyard.v1.ListQueueHistoriesResponse.Entry.explanation:type_name -> switchyard.v1.QueueExplanation
+	5,  // 16: switchyard.v1.ListQueueHistoriesResponse.Entry.minutes:type_name -> switchyard.v1.QueueMinute
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_trend_proto_init() }

@@ -50,7 +50,7 @@ func TestRead_pages_of_any_size_have_all_queues_once(t *testing.T) {
 		for i := range 150 {
 			name := fmt.Sprintf("q%03d", i)
 			require.Equal(t, &queue{namespace: "n", name: name, exists: true, paused: i%2 == 0, dead: int64(i) + 1,
-				polled: 1, known: 1, withTasks: 2, withIDs: 2}, c.queues["n\x00"+name])
+				polled: 1, known: 1, withTasks: 2, withIDs: 2, limits: Limits{-1, -1}}, c.queues["n\x00"+name])
 		}
 	}
 }

@@ -10,5 +10,6 @@
 //	read.go      the function that reads the partitions and queues of one bucket, in pages
 //	summary.go   adds partitions up to queues, and decides which queues are shown by name
 //	monitor.go   reads all buckets again and again, at a limited rate, on one node of the cluster
+//	counts.go    what the history of queues gets
 //	metrics.go   what Prometheus gets
 package depth

@@ -2,6 +2,7 @@ package depth
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,8 @@ type Options struct {
 	// Reclaim is called with the last partition of each queue whose row does not seem to know it. Buckets are read at
 	// different times, so it has to look again. Required.
 	Reclaim func(context.Context, []routing.Partition)
+	// Counted is called after each measurement, with when it began and all queues. Optional.
+	Counted func(time.Time, iter.Seq[Count])
 	// Queues is how many queues with tasks are shown by name. The others, those with the fewest tasks, are summed up.
 	Queues int
 	// Pause is the time between two measurements, shorter at first. Default 30 seconds.
@@ -88,6 +91,9 @@ func (m *Monitor) Run(ctx context.Context) {
 				m.o.Reclaim(ctx, ids)
 			}
 			m.last.Store(&measurement{c.summary(m.o.Queues), began})
+			if m.o.Counted != nil {
+				m.o.Counted(began, c.counts(began))
+			}
 			if len(c.ownerless) > 0 {
 				m.o.Load(ctx, c.ownerless)
 			}

@@ -13,7 +13,7 @@ import (
 //
 //	arguments   version 1 | wall clock in unix nanoseconds 8 | highest cost 4 | start
 //	result      version 1 | cost 4 | length of next 2 | next | items
-//	item        length of key 2 | key | flags 1 | polled partitions 2 | known partitions 2, for a queue
+//	item        length of key 2 | key | flags 1 | polled partitions 2 | known partitions 2 | rate limit 8 | concurrency 4, for a queue
 //	            length of key 2 | key | flags 1 | ready 8 | delayed 8 | leased 8 | dead 8 | oldest 8, for a partition
 //
 // start is where the page begins: a space and a key, or nothing for the beginning of the bucket. next is where the next
@@ -25,7 +25,7 @@ const fnRead = "matching.depth"
 
 // readVersion is that of arguments and result. Nodes of another version are refused; they are there only during an
 // upgrade.
-const readVersion = 4
+const readVersion = 5
 
 const (
 	flagPaused     = 1 // of a queue
@@ -113,6 +113,7 @@ func (p *pager) queues(from []byte) error {
 		p.items = append(appendKey(p.items, key), flags)
 		p.items = binary.BigEndian.AppendUint16(p.items, uint16(queues.CountsOf(q).GetRead()))
 		p.items = binary.BigEndian.AppendUint16(p.items, uint16(queues.KnownPartitions(q)))
+		p.items = appendLimits(p.items, q.GetConfig())
 		return true
 	})
 	if err == nil {

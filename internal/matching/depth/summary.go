@@ -23,6 +23,7 @@ type queue struct {
 	// polled and known are how many partitions may have tasks and ids according to the row. withTasks and withIDs are how
 	// many do, counted up to the last one.
 	polled, known, withTasks, withIDs int32
+	limits                            Limits
 }
 
 func (q *queue) tasks() int64 { return q.ready + q.delayed + q.leased + q.dead + q.held }
@@ -63,6 +64,7 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 			q := c.of(namespace, name)
 			q.exists, q.paused = true, r.Byte()&flagPaused != 0
 			q.polled, q.known = int32(r.U16()), int32(r.U16())
+			q.limits = readLimits(&r)
 			continue
 		}
 		needsOwner := r.Byte()&flagNeedsOwner != 0

@@ -12,6 +12,8 @@ type Describe struct {
 	Request
 	// MaxPollers limits Pollers, unless it is 0.
 	MaxPollers int
+	// Workers is filled in unless it is nil.
+	Workers *Workers
 
 	Counts  StateCounts
 	RangeID uint64
@@ -92,6 +94,9 @@ func (c *Partition) describe(d *Describe) {
 		d.Rates[i] = c.stats.rate(c.now, stat(i))
 	}
 	d.SyncRate = c.stats.share(c.now, StatSyncMatched, StatDispatched)
+	if d.Workers != nil {
+		*d.Workers = c.Workers()
+	}
 	for identity, r := range c.history.by {
 		if r.waiting > 0 || c.now-r.last <= pollerTTL {
 			// The history is on the monotonic clock, but users compare with their own.

@@ -144,6 +144,21 @@ func (c *Client) ShareSlots(ctx context.Context, req *v1.ShareSlotsRequest) (*v1
 	return call(ctx, CallTimeout, c.client.ShareSlots, req)
 }
 
+// ReportActivity implements v1.MatchingServiceServer.
+func (c *Client) ReportActivity(ctx context.Context, req *v1.ReportActivityRequest) (*v1.ReportActivityResponse, error) {
+	return call(ctx, CallTimeout, c.client.ReportActivity, req)
+}
+
+// RankQueues implements v1.MatchingServiceServer.
+func (c *Client) RankQueues(ctx context.Context, req *v1.RankQueuesRequest) (*v1.RankQueuesResponse, error) {
+	return call(ctx, CallTimeout, c.client.RankQueues, req)
+}
+
+// ReadTrends implements v1.MatchingServiceServer.
+func (c *Client) ReadTrends(ctx context.Context, req *v1.ReadTrendsRequest) (*v1.ReadTrendsResponse, error) {
+	return call(ctx, CallTimeout, c.client.ReadTrends, req)
+}
+
 // CollectSlots implements v1.MatchingServiceServer.
 func (c *Client) CollectSlots(ctx context.Context, req *v1.CollectSlotsRequest) (*v1.CollectSlotsResponse, error) {
 	return call(ctx, CallTimeout, c.client.CollectSlots, req)

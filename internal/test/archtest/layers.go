@@ -65,6 +65,8 @@ var Switchyard = Rules{
 		"internal/matching/scaling":   4,
 		"internal/matching/depth":     4,
 		"internal/matching/activity":  4,
+		"internal/matching/trend":     4,
+		"internal/matching/lag":       4,
 		"internal/matching/alarm":     4,
 		"internal/matching/delivery":  4,
 		"internal/matching/repair":    4,
@@ -91,6 +93,7 @@ var Switchyard = Rules{
 
 		"internal/frontend": 5,
 		"internal/admin":    5,
+		"internal/keda":     5,
 
 		// A frontend in a producer's or worker's own process.
 		"direct": 6,
@@ -168,10 +171,12 @@ var Switchyard = Rules{
 			"internal/matching/bulk",
 			"internal/matching/search",
 			"internal/matching/activity",
+			"internal/matching/trend",
 		},
 		"internal/matching/activity":  {"internal/matching/depth", "internal/matching/partition"},
 		"internal/matching/search":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/unique":    {"internal/matching/rows"},
+		"internal/matching/trend":     {"internal/matching/lag", "internal/matching/routing"},
 		"internal/matching/depend":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/bulk":      {"internal/matching/routing", "internal/matching/rows", "internal/matching/search"},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
@@ -179,7 +184,7 @@ var Switchyard = Rules{
 		"internal/matching/schedules": {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
-		"internal/matching/queues":    {"internal/matching/search", "internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
+		"internal/matching/queues":    {"internal/matching/search", "internal/matching/lag", "internal/matching/trend", "internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/keygate":   {"internal/matching/rows"},
 		"internal/matching/partition": {"internal/matching/bulk", "internal/matching/search", "internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/keyhome", "internal/matching/allowance", "internal/matching/routing"},
@@ -199,7 +204,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/search", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/search", "internal/matching/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

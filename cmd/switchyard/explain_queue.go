@@ -1,0 +1,220 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+type demandView struct {
+	Present        int32   `json:"present"`
+	Wanted         int32   `json:"wanted"`
+	RatePerWorker  float64 `json:"rate_per_worker,omitempty"`
+	ToKeepUp       *int32  `json:"to_keep_up,omitempty"`
+	ToFinishInHour *int32  `json:"to_finish_in_hour,omitempty"`
+	CappedBy       string  `json:"capped_by"`
+}
+
+type minuteView struct {
+	Start      time.Time `json:"start"`
+	Recorded   float64   `json:"recorded_seconds"`
+	BacklogAge float64   `json:"backlog_age_seconds"`
+	Ready      int64     `json:"ready"`
+	Added      int64     `json:"added"`
+	Completed  int64     `json:"completed"`
+	Failed     int64     `json:"failed"`
+	Workers    int32     `json:"workers"`
+}
+
+type queueExplanationView struct {
+	Behind         bool       `json:"behind"`
+	Cause          string     `json:"cause"`
+	Summary        string     `json:"summary"`
+	Since          *time.Time `json:"since,omitempty"`
+	SinceOrEarlier bool       `json:"since_or_earlier,omitempty"`
+	BacklogAge     float64    `json:"backlog_age_seconds"`
+	Ready          int64      `json:"ready"`
+	Leased         int64      `json:"leased"`
+	AddRate        float64    `json:"add_rate"`
+	CompleteRate   float64    `json:"complete_rate"`
+	FailRate       float64    `json:"fail_rate"`
+	DoneIn         *float64   `json:"done_in_seconds,omitempty"`
+	Workers        demandView `json:"workers"`
+}
+
+// queueTrendView is a queue as "explain" and "top" show it. It has either an explanation or an error.
+type queueTrendView struct {
+	Queue string `json:"queue"`
+	*queueExplanationView
+	Error   string       `json:"error,omitempty"`
+	Minutes []minuteView `json:"minutes"`
+}
+
+func viewQueueTrend(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMinute) queueTrendView {
+	v := queueTrendView{Queue: queue, Minutes: make([]minuteView, len(minutes))}
+	for i, m := range minutes {
+		v.Minutes[i] = minuteView{
+			m.GetStart().AsTime(), m.GetRecorded().AsDuration().Seconds(), m.GetBacklogAge().AsDuration().Seconds(),
+			m.GetReady(), m.GetAdded(), m.GetCompleted(), m.GetFailed(), m.GetWorkers(),
+		}
+	}
+	if w := e.GetWorkers(); w != nil {
+		v.queueExplanationView = &queueExplanationView{
+			Behind: e.GetBehind(), Cause: queueCauseName(e.GetCause()), Summary: e.GetSummary(), Since: viewTime(e.GetSince()), SinceOrEarlier: e.GetSinceOrEarlier(),
+			BacklogAge: e.GetBacklogAge().AsDuration().Seconds(), Ready: e.GetReady(), Leased: e.GetLeased(),
+			AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: viewSeconds(e.GetDoneIn()),
+			Workers: demandView{w.GetPresent(), w.GetWanted(), w.GetRatePerWorker(), w.ToKeepUp, w.ToFinishInHour, queueCauseName(w.GetCappedBy())},
+		}
+	}
+	return v
+}
+
+func queueCauseName(c v1.QueueExplanation_Cause) string {
+	return strings.ToLower(strings.TrimPrefix(c.String(), "CAUSE_"))
+}
+
+// addLateAfter adds the flag that says when a queue is behind.
+func addLateAfter(c *cobra.Command, d *time.Duration) {
+	c.Flags().DurationVar(d, "late-after", time.Minute, "a queue is behind when its oldest ready task has waited longer than this")
+}
+
+// explainQueue shows why a queue is behind.
+func (a *app) explainQueue(ctx context.Context, conn *conn, req *v1.ExplainQueueRequest) error {
+	resp, err := conn.queues.ExplainQueue(ctx, req)
+	if err != nil {
+		return err
+	}
+	// The explanation is worth having even while the node with the history is being replaced.
+	wait, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	history, err := conn.queues.GetQueueHistory(wait, &v1.GetQueueHistoryRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue()})
+	if err != nil {
+		_, text := a.explain(err)
+		fmt.Fprintf(a.stderr, "cannot read the last hour: %s\n", text)
+	}
+	if a.json() {
+		return a.printJSON(viewQueueTrend(req.GetQueue(), resp.GetExplanation(), history.GetMinutes()))
+	}
+	return a.printQueueExplanation(req.GetQueue(), resp.GetExplanation(), history.GetMinutes(), time.Now())
+}
+
+func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMinute, now time.Time) error {
+	verdict := queue + " is not behind"
+	if e.GetBehind() {
+		verdict = queue + " has been behind since " + sinceText(e, now)
+	}
+	fmt.Fprintf(a.stdout, "%s: %s.\n\n", printable(verdict, unlimited), printable(e.GetSummary(), unlimited))
+
+	t, w := a.newTable(), e.GetWorkers()
+	ready := count(e.GetReady())
+	if e.GetReady() > 0 {
+		ready += ", the oldest for " + spanText(e.GetBacklogAge())
+	}
+	t.field("Ready", ready)
+	t.field("Leased", count(e.GetLeased()))
+	t.field("Rates", fmt.Sprintf("%s added, %s completed, %s failed", perSecond(e.GetAddRate()), perSecond(e.GetCompleteRate()), perSecond(e.GetFailRate())))
+	if e.GetDoneIn() != nil {
+		t.field("Done", "in "+spanText(e.GetDoneIn())+" at these rates")
+	} else if e.GetBehind() {
+		t.field("Done", "never at these rates")
+	}
+	if w.GetRatePerWorker() > 0 {
+		t.field("Workers", fmt.Sprintf("%s; a busy one completes %s", count(w.GetPresent()), perSecond(w.GetRatePerWorker())))
+		t.field("Needed", fmt.Sprintf("%s to keep up, %s to be done in an hour", count(w.GetToKeepUp()), count(w.GetToFinishInHour())))
+	} else {
+		t.field("Workers", count(w.GetPresent()))
+		t.field("Needed", "not known until workers have completed tasks")
+	}
+	wanted := count(w.GetWanted()) + " for an autoscaler"
+	if w.GetCappedBy() != v1.QueueExplanation_CAUSE_NONE {
+		wanted += "; more workers would not help"
+	}
+	t.field("Wanted", wanted)
+	t.field("Next", nextStep(queue, e))
+	if err := t.flush(); err != nil || len(minutes) == 0 {
+		return err
+	}
+	return a.printLastHour(minutes, now)
+}
+
+// nextStep returns a command that leads on from a cause.
+func nextStep(queue string, e *v1.QueueExplanation) string {
+	switch e.GetCause() {
+	case v1.QueueExplanation_CAUSE_PAUSED:
+		return "switchyard queue resume " + queue
+	case v1.QueueExplanation_CAUSE_NO_WORKERS:
+		return "switchyard work " + queue + " -- PROGRAM"
+	case v1.QueueExplanation_CAUSE_RATE_LIMIT, v1.QueueExplanation_CAUSE_CONCURRENCY_LIMIT, v1.QueueExplanation_CAUSE_WORKERS_GONE:
+		return "switchyard queue describe " + queue
+	case v1.QueueExplanation_CAUSE_FAILURES:
+		return "switchyard queue errors " + queue
+	}
+	return ""
+}
+
+// printLastHour draws each value of a history, scaled to its own maximum.
+func (a *app) printLastHour(minutes []*v1.QueueMinute, now time.Time) error {
+	fmt.Fprintln(a.stdout)
+	t := a.newTable("", fmt.Sprintf("%-57s%s", "an hour ago", "now"), "MOST")
+	for _, line := range []struct {
+		name  string
+		value func(*v1.QueueMinute) int64
+	}{
+		{"Oldest", ageSeconds}, {"Ready", (*v1.QueueMinute).GetReady}, {"Added", perMinute((*v1.QueueMinute).GetAdded)},
+		{"Completed", perMinute((*v1.QueueMinute).GetCompleted)}, {"Failed", perMinute((*v1.QueueMinute).GetFailed)},
+		{"Workers", func(m *v1.QueueMinute) int64 { return int64(m.GetWorkers()) }},
+	} {
+		var most int64
+		for _, m := range minutes {
+			most = max(most, line.value(m))
+		}
+		text := count(most)
+		switch line.name {
+		case "Oldest":
+			text = spanText(&durationpb.Duration{Seconds: most})
+		case "Added", "Completed", "Failed":
+			text += "/min"
+		}
+		t.row(line.name, sparkline(minutes, now, hourMinutes, func(m *v1.QueueMinute) float64 { return float64(line.value(m)) / float64(max(most, 1)) }), text)
+	}
+	return t.flush()
+}
+
+// perMinute scales a count up to a whole minute, so that the one that is not over does not look like a drop.
+func perMinute(n func(*v1.QueueMinute) int64) func(*v1.QueueMinute) int64 {
+	return func(m *v1.QueueMinute) int64 { return n(m) * 60 / max(m.GetRecorded().GetSeconds(), 1) }
+}
+
+func ageSeconds(m *v1.QueueMinute) int64 { return m.GetBacklogAge().GetSeconds() }
+
+// sinceText says when a queue last kept up, in the local time.
+func sinceText(e *v1.QueueExplanation, now time.Time) string {
+	since, layout := e.GetSince().AsTime().In(now.Location()), "15:04"
+	if now.Sub(since) > 12*time.Hour {
+		layout = "Jan 2 15:04"
+	}
+	if e.GetSinceOrEarlier() {
+		return since.Format(layout) + " or earlier"
+	}
+	return since.Format(layout)
+}
+
+// spanText writes a duration with its two largest units.
+func spanText(d *durationpb.Duration) string {
+	switch s := d.GetSeconds(); {
+	case s < 60:
+		return fmt.Sprintf("%ds", s)
+	case s < 3600:
+		return fmt.Sprintf("%dm%02ds", s/60, s%60)
+	case s < 48*3600:
+		return fmt.Sprintf("%dh%02dm", s/3600, s/60%60)
+	default:
+		return fmt.Sprintf("%dd%02dh", s/86400, s/3600%24)
+	}
+}

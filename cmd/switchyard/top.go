@@ -1,0 +1,221 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// top is one run of the command.
+type top struct {
+	*app
+	conn                *conn
+	prefix              string
+	limit               int
+	interval, lateAfter time.Duration
+	once, follow        bool
+}
+
+func newTopCommand(a *app) *cobra.Command {
+	t := &top{app: a}
+	c := &cobra.Command{
+		Use:   "top [PREFIX]",
+		Short: "Watch the queues, those that are behind first",
+		Long: `Show the queues of a namespace, or those whose names begin with PREFIX: how long
+the oldest ready task has waited, now and over the last hour, and why. Queues
+that are behind come first, then those that fail, then the busiest. WORKERS has
+the number that are present, and after ">" the number that an autoscaler would
+be told, if that differs.
+
+In a terminal the list is kept up to date until you press q. Otherwise it is
+printed once, unless you give --follow.`,
+		Example: `  switchyard top
+  switchyard top mail- --late-after 10s
+  switchyard top --follow --interval 1m -o json`,
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) > 1 {
+				return usageOf(c, fmt.Errorf("unexpected argument %q", args[1]))
+			}
+			return nil
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			switch {
+			case t.interval < 500*time.Millisecond:
+				return usagef("--interval must be at least 500ms, not %v", t.interval)
+			case t.limit < 0 || t.limit > api.ListedHistories:
+				return usagef("--limit must be between 1 and %d, not %d", api.ListedHistories, t.limit)
+			case t.once && t.follow:
+				return usagef("--once and --follow exclude each other")
+			}
+			if len(args) > 0 {
+				t.prefix = args[0]
+			}
+			ctx, _, stop := interrupts(c.Context())
+			defer stop()
+			return a.withConn(func(conn *conn) error {
+				t.conn = conn
+				if out, ok := a.stdout.(*os.File); ok && isTerminal(out) && !a.json() && !t.once && !t.follow && a.getenv("TERM") != "dumb" {
+					return t.live(ctx, out)
+				}
+				return t.print(ctx)
+			})
+		},
+	}
+	c.Flags().DurationVar(&t.interval, "interval", 2*time.Second, "time between two updates")
+	c.Flags().IntVar(&t.limit, "limit", 0, "show at most `N` queues, up to 100; by default as many as fit in the terminal, or 20")
+	c.Flags().BoolVar(&t.once, "once", false, "print the list once, even in a terminal")
+	c.Flags().BoolVar(&t.follow, "follow", false, "print the list again and again; as JSON, each on one line")
+	addLateAfter(c, &t.lateAfter)
+	return c
+}
+
+func (t *top) fetch(ctx context.Context, limit int) (*v1.ListQueueHistoriesResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
+	defer cancel()
+	return t.conn.queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{
+		Namespace: t.namespace, Prefix: t.prefix, Limit: int32(limit), LateAfter: durationpb.New(t.lateAfter),
+	})
+}
+
+type topView struct {
+	Time   time.Time        `json:"time"`
+	Queues []queueTrendView `json:"queues"`
+	More   bool             `json:"more"`
+}
+
+// print writes the list once, or at each interval.
+func (t *top) print(ctx context.Context) error {
+	ticker := time.NewTicker(t.interval)
+	defer ticker.Stop()
+	for first := true; ; first = false {
+		list, err := t.fetch(ctx, t.limit)
+		switch {
+		case err == nil:
+			err = t.printList(list, first)
+		case ctx.Err() != nil && t.follow:
+			return nil
+		case !first && t.passing(err):
+			_, text := t.explain(err)
+			_, err = fmt.Fprintln(t.stderr, text)
+		}
+		if err != nil || !t.follow {
+			return err
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// passing reports whether an error may go away by itself. Whoever watches wants to see the server come back.
+func (t *top) passing(err error) bool {
+	code, _ := t.explain(err)
+	return code == exitUnavailable
+}
+
+func (t *top) printList(list *v1.ListQueueHistoriesResponse, first bool) error {
+	now := time.Now()
+	if !t.json() {
+		if !first {
+			fmt.Fprintln(t.stdout)
+		}
+		_, err := fmt.Fprintln(t.stdout, strings.Join(board{namespace: t.namespace, now: now}.lines(list), "\n"))
+		return err
+	}
+	view := topView{Time: now.UTC(), Queues: []queueTrendView{}, More: list.GetMore()}
+	for _, q := range list.GetQueues() {
+		v := viewQueueTrend(q.GetQueue(), q.GetExplanation(), q.GetMinutes())
+		v.Error = q.GetError()
+		view.Queues = append(view.Queues, v)
+	}
+	if !t.follow {
+		return t.printJSON(view)
+	}
+	line, err := encodeJSON(view, "", "")
+	if err == nil {
+		_, err = fmt.Fprintln(t.stdout, line)
+	}
+	return err
+}
+
+const (
+	// enterScreen switches to the alternate screen, hides the cursor and turns off the wrapping of long lines.
+	enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l"
+	leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l"
+)
+
+// live keeps the list on the screen until the user quits.
+func (t *top) live(ctx context.Context, out *os.File) error {
+	b := board{namespace: t.namespace, colour: t.getenv("NO_COLOR") == "", hint: "Ctrl-C quits"}
+	measure := func() (limit int) {
+		if b.width, b.height, _ = term.GetSize(int(out.Fd())); b.width <= 0 || b.height <= 0 {
+			b.width, b.height = 80, 24
+		}
+		if t.limit > 0 {
+			return t.limit
+		}
+		return min(max(b.height-boardFrame, 1), api.ListedHistories)
+	}
+	// A wrong address or key is an ordinary error, and stays on the screen.
+	list, err := t.fetch(ctx, measure())
+	if err != nil {
+		return err
+	}
+	ctx, quit := context.WithCancel(ctx)
+	defer quit()
+	if in, ok := t.stdin.(*os.File); ok && isTerminal(in) {
+		if before, err := term.MakeRaw(int(in.Fd())); err == nil {
+			defer term.Restore(int(in.Fd()), before)
+			b.hint = "q quits"
+			go awaitQuit(in, quit)
+		}
+	}
+	fmt.Fprint(out, enterScreen)
+	defer fmt.Fprint(out, leaveScreen)
+
+	ticker := time.NewTicker(t.interval)
+	defer ticker.Stop()
+	for b.now = time.Now(); ; {
+		// Writing over the old lines, instead of clearing the screen first, avoids flicker.
+		if _, err := fmt.Fprint(out, "\x1b[H"+strings.Join(b.lines(list), "\x1b[K\r\n")+"\x1b[J"); err != nil {
+			return err
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return nil
+		}
+		switch next, err := t.fetch(ctx, measure()); {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			list, b.now, b.problem = next, time.Now(), ""
+		case t.passing(err):
+			_, b.problem = t.explain(err)
+		default:
+			return err
+		}
+	}
+}
+
+// awaitQuit calls quit when the user presses q or Ctrl-C, which a raw terminal does not turn into a signal.
+func awaitQuit(in io.Reader, quit func()) {
+	defer quit()
+	for key := make([]byte, 1); ; {
+		if _, err := in.Read(key); err != nil || strings.ContainsAny(string(key), "qQ\x03\x04") {
+			return
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package frontend
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// defaultListedHistories is the limit of a list of histories that has none.
+const defaultListedHistories = 20
+
+// ExplainQueue implements v1.QueueServiceServer.
+func (f *Frontend) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) (*v1.ExplainQueueResponse, error) {
+	return serve(ctx, f, mExplainQueue, req, f.backend.ExplainQueue, func() error {
+		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkHorizon("late_after", req.LateAfter), checkHorizon("drain_time", req.DrainTime))
+	})
+}
+
+// GetQueueHistory implements v1.QueueServiceServer.
+func (f *Frontend) GetQueueHistory(ctx context.Context, req *v1.GetQueueHistoryRequest) (*v1.GetQueueHistoryResponse, error) {
+	return serve(ctx, f, mGetQueueHistory, req, f.backend.GetQueueHistory, func() error {
+		return f.limits.Load().address(&req.Namespace, req.Queue)
+	})
+}
+
+// ListQueueHistories implements v1.QueueServiceServer.
+func (f *Frontend) ListQueueHistories(ctx context.Context, req *v1.ListQueueHistoriesRequest) (*v1.ListQueueHistoriesResponse, error) {
+	return serve(ctx, f, mListQueueHistories, req, f.backend.ListQueueHistories, func() error {
+		l := f.limits.Load()
+		if err := cmp.Or(l.namespace(&req.Namespace), checkHorizon("late_after", req.LateAfter)); err != nil {
+			return err
+		}
+		if req.Limit < 0 || req.Limit > api.ListedHistories {
+			return invalid(reason.InvalidRequest, "limit", "limit is %d; use 1 to %d, or 0 for %d", req.Limit, api.ListedHistories, defaultListedHistories)
+		}
+		req.Limit = cmp.Or(req.Limit, defaultListedHistories)
+		if strings.Trim(req.Prefix, ".") == "" && len(req.Prefix) <= 2 { // Names may begin with these, but not be them.
+			return nil
+		}
+		return l.checkName(reason.InvalidQueueName, "prefix", req.Prefix)
+	})
+}
+
+func checkHorizon(field string, d *durationpb.Duration) error {
+	if d == nil {
+		return nil
+	}
+	return checkDuration(reason.InvalidRequest, field, d, time.Second, 24*time.Hour)
+}

@@ -1,0 +1,55 @@
+package depth
+
+import (
+	"encoding/binary"
+	"iter"
+	"math"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Count is what a measurement has found of one queue.
+type Count struct {
+	Namespace, Queue string
+	Ready, Leased    int64
+	// Age is how long the oldest ready task had waited when the measurement began.
+	Age    time.Duration
+	Paused bool
+	Limits
+}
+
+// Limits are the rate limit of a queue, in tasks per second, and its concurrency limit. Each is -1 if it is not set.
+type Limits struct {
+	RateLimit   float64
+	Concurrency int32
+}
+
+func appendLimits(b []byte, c *v1.QueueConfig) []byte {
+	l := Limits{-1, -1}
+	if c != nil && c.RateLimit != nil {
+		l.RateLimit = c.GetRateLimit()
+	}
+	if c != nil && c.Concurrency != nil {
+		l.Concurrency = c.GetConcurrency()
+	}
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, math.Float64bits(l.RateLimit)), uint32(l.Concurrency))
+}
+
+func readLimits(r *rows.Reader) Limits { return Limits{math.Float64frombits(r.U64()), int32(r.U32())} }
+
+// counts returns all queues that exist, in no order.
+func (c *census) counts(began time.Time) iter.Seq[Count] {
+	return func(yield func(Count) bool) {
+		for _, q := range c.queues {
+			n := Count{Namespace: q.namespace, Queue: q.name, Ready: q.ready, Leased: q.leased, Paused: q.paused, Limits: q.limits}
+			if q.oldest != 0 {
+				n.Age = time.Duration(max(began.UnixNano()-q.oldest, 0))
+			}
+			if q.exists && !yield(n) {
+				return
+			}
+		}
+	}
+}

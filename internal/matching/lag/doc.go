@@ -1,0 +1,11 @@
+// Package lag decides whether a queue is behind, why and since when, and how many workers it needs.
+//
+// It is pure. Explain takes the present State of a queue and the Minutes of its last hour, and works with as many of
+// them as there are, including none.
+//
+//	state.go     the inputs, and the rates that are derived from them
+//	explain.go   behind or not, since when, and the cause
+//	workers.go   what one worker achieves, and the number of workers for an autoscaler
+//
+// docs/explain.md and docs/autoscaling.md state the rules for users.
+package lag

@@ -1,0 +1,267 @@
+package lag
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// Cause is why the tasks of a queue wait. The numbers are those of the API.
+type Cause int32
+
+// If several causes apply, Explain names the first.
+const (
+	None             Cause = iota + 1 // the queue keeps up
+	Paused                            // it is paused
+	NoWorkers                         // there has been no worker for five minutes
+	RateLimit                         // a rate limit holds tasks back
+	ConcurrencyLimit                  // the queue's concurrency limit does
+	WorkersGone                       // a quarter of the workers have gone
+	Failures                          // more than a fifth of the attempts fail
+	SlowerTasks                       // a busy worker completes a third less than before
+	MoreAdded                         // a third more is added than before
+	TooFewWorkers                     // more is added than completed
+	Backlog                           // the workers are catching up
+)
+
+// Defaults of Options.
+const (
+	DefaultLateAfter = time.Minute
+	DefaultDrainTime = 5 * time.Minute
+)
+
+// Options are what a caller of Explain may choose. Zero values select the defaults.
+type Options struct {
+	// LateAfter is the age of the oldest ready task above which a queue is behind.
+	LateAfter time.Duration
+	// DrainTime is the time in which Demand.Wanted workers would work off the ready tasks.
+	DrainTime time.Duration
+}
+
+// Explanation is the verdict on a queue.
+type Explanation struct {
+	Behind bool
+	Cause  Cause
+	// Summary is the cause with its numbers, for people.
+	Summary string
+	// Since is when a queue that is behind last kept up. OrEarlier says that it was already behind in its first minute.
+	Since     time.Time
+	OrEarlier bool
+	// The rates are per second.
+	AddRate, CompleteRate, FailRate float64
+	// DoneIn is when no task will be ready any more at these rates; 0 if there is none, or if that will never be.
+	DoneIn time.Duration
+	Demand
+}
+
+// queue is a queue under examination, with what has been found so far.
+type queue struct {
+	*State
+	Options
+	Explanation
+	minutes []Minute
+	// waiting says that tasks wait for more than the moment that any task takes to reach a poll.
+	waiting bool
+	failing bool
+	// keptUp is the index of the last minute in which the queue kept up, or -1.
+	keptUp int
+}
+
+// Explain judges a queue. The minutes are in the order of time; some may be missing.
+func Explain(s State, minutes []Minute, o Options) Explanation {
+	o.LateAfter, o.DrainTime = cmp.Or(o.LateAfter, DefaultLateAfter), cmp.Or(o.DrainTime, DefaultDrainTime)
+	q := queue{State: &s, Options: o, minutes: minutes}
+	in, out := window(&s, minutes, added), window(&s, minutes, attempts)
+	q.AddRate, q.CompleteRate, q.FailRate = in.perSecond(in.Added), out.perSecond(out.Completed), out.perSecond(out.Failed)
+	// One or two failures are no pattern, however few attempts there were.
+	q.failing = out.Failed >= 3 && out.Failed > attempts(out)/5
+	q.waiting = s.Ready > 0 && (s.Age >= time.Second || s.Workers == 0)
+	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused
+	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && s.Workers > 0 && !q.stopped() {
+		q.DoneIn = time.Duration(min(max(float64(s.Ready)/gain, 1), maxSeconds)) * time.Second
+	}
+	q.findSince()
+	q.findDemand()
+	q.Cause, q.Summary = q.findCause()
+	return q.Explanation
+}
+
+// maxSeconds keeps a prediction within a time.Duration.
+const maxSeconds = 100 * 365 * 24 * 3600
+
+// findSince looks for the last minute in which as much was completed as was added.
+func (q *queue) findSince() {
+	oldest := q.Now.Add(-q.Age)
+	for q.keptUp = len(q.minutes) - 1; q.keptUp >= 0; q.keptUp-- {
+		// A minute in which nothing was added to a backlog does not count. Hence the conditions on the age.
+		m := &q.minutes[q.keptUp]
+		if m.Start.Before(oldest) && m.Age <= q.LateAfter && (m.Completed >= m.Added || m.Age < time.Second) {
+			break
+		}
+	}
+	if !q.Behind {
+		return
+	}
+	q.Since = oldest
+	var fell time.Time
+	switch {
+	case q.keptUp >= 0:
+		fell = q.minutes[q.keptUp].Start.Add(time.Minute)
+	case len(q.minutes) > 0:
+		fell, q.OrEarlier = q.minutes[0].Start, q.minutes[0].Age > q.LateAfter
+	default:
+		fell, q.OrEarlier = oldest, true
+	}
+	if fell.Before(oldest) {
+		q.Since = fell
+	}
+}
+
+// stopped reports whether the configuration lets no task start.
+func (q *queue) stopped() bool { return q.Paused || q.RateLimit == 0 || q.Concurrency == 0 }
+
+// limit returns the part of the configuration that holds tasks back, or None.
+func (q *queue) limit() Cause {
+	// A partition that waits for a limit does not prove that the queue does: while no poll waits, workers are lacking
+	// for the tasks of other keys or partitions. And a limit that binds lets a task through now and then, so the
+	// numbers are compared too.
+	switch {
+	case q.Paused:
+		return Paused
+	case q.RateLimit == 0 && q.Ready > 0:
+		return RateLimit
+	case q.Concurrency == 0 && q.Ready > 0:
+		return ConcurrencyLimit
+	case !q.waiting || q.Workers == 0:
+		return None
+	case q.RateLimited && q.Free > 0, q.RateLimit > 0 && q.CompleteRate+q.FailRate >= 0.9*q.RateLimit:
+		return RateLimit
+	case q.OutOfSlots && q.Free > 0, q.Concurrency > 0 && q.Leased >= q.Concurrency:
+		return ConcurrencyLimit
+	}
+	return None
+}
+
+func (q *queue) findCause() (Cause, string) {
+	switch limit := q.limit(); {
+	case limit == Paused:
+		return limit, "paused"
+	case limit == RateLimit && q.RateLimit >= 0 && q.CompleteRate+q.FailRate >= q.RateLimit/2:
+		return limit, "held back by its rate limit of " + rate(q.RateLimit)
+	case limit == RateLimit:
+		return limit, "held back by a rate limit"
+	case limit == ConcurrencyLimit:
+		return limit, fmt.Sprintf("held back by its concurrency limit of %d", q.Concurrency)
+	}
+	if q.waiting {
+		if q.Workers == 0 && q.mostWorkers(q.Now.Add(-memory)) == 0 {
+			return NoWorkers, "no worker polls"
+		}
+		var from time.Time
+		if q.keptUp >= 0 {
+			from = q.minutes[q.keptUp].Start.Add(-time.Minute)
+		}
+		switch most := q.mostWorkers(from); {
+		case q.Workers == 0 && most <= 1:
+			return WorkersGone, "its worker is gone"
+		case q.Workers == 0:
+			return WorkersGone, fmt.Sprintf("all %d workers are gone", most)
+		case 4*q.Workers <= 3*most && most-q.Workers == 1:
+			return WorkersGone, fmt.Sprintf("1 of %d workers is gone", most)
+		case 4*q.Workers <= 3*most:
+			return WorkersGone, fmt.Sprintf("%d of %d workers are gone", most-q.Workers, most)
+		}
+	}
+	switch {
+	case q.failing:
+		return Failures, fmt.Sprintf("%.0f%% of the attempts fail", 100*q.FailRate/(q.FailRate+q.CompleteRate))
+	case q.waiting:
+		return q.compareRates()
+	case q.Leased == 0 && q.CompleteRate == 0 && q.Ready == 0:
+		return None, "idle"
+	}
+	return None, "keeps up"
+}
+
+// compareRates finds the cause of a queue whose workers are there and succeed.
+func (q *queue) compareRates() (Cause, string) {
+	var before Work
+	workerSeconds := 0.0
+	for _, m := range q.minutes[max(q.keptUp-4, 0) : q.keptUp+1] {
+		before.add(m.Work)
+		workerSeconds += float64(m.Workers) * m.Seconds
+	}
+	addedBefore := before.perSecond(before.Added)
+	more := before.Seconds > 0 && q.AddRate > q.CompleteRate && q.AddRate >= addedBefore*4/3
+	if before.Completed >= enough && before.Busy > 0 && q.PerWorker > 0 {
+		// Workers with spare places seem faster than they turn out to be under load. That is not news if they get
+		// through more than they did.
+		was := before.Completed / before.Busy
+		loaded := more && q.CompleteRate/float64(q.Workers) >= before.Completed/workerSeconds
+		if q.PerWorker <= was*2/3 && !loaded {
+			return SlowerTasks, fmt.Sprintf("tasks take longer: a worker completes %s, down from %s", rate(q.PerWorker), rate(was))
+		}
+	}
+	switch {
+	case more:
+		return MoreAdded, fmt.Sprintf("more is added: %s, up from %s", rate(q.AddRate), rate(addedBefore))
+	case q.AddRate > q.CompleteRate:
+		return TooFewWorkers, fmt.Sprintf("more is added (%s) than completed (%s)", rate(q.AddRate), rate(q.CompleteRate))
+	case q.CompleteRate == 0:
+		return Backlog, "its workers have completed nothing lately"
+	}
+	return Backlog, "working off a backlog at " + rate(q.CompleteRate-q.AddRate)
+}
+
+// mostWorkers returns the most workers of any minute that ended after from.
+func (q *queue) mostWorkers(from time.Time) (most int) {
+	for i := len(q.minutes) - 1; i >= 0 && q.minutes[i].Start.Add(time.Minute).After(from); i-- {
+		most = max(most, q.minutes[i].Workers)
+	}
+	return most
+}
+
+// rate writes a rate with the digits that matter.
+func rate(perSecond float64) string {
+	switch {
+	case perSecond >= 10 || perSecond == 0:
+		return strconv.FormatFloat(perSecond, 'f', 0, 64) + "/s"
+	case perSecond < 0.1:
+		return strconv.FormatFloat(perSecond*60, 'g', 2, 64) + "/min"
+	}
+	return strconv.FormatFloat(perSecond, 'g', 2, 64) + "/s"
+}
+
+// Rank is what decides the place of a queue on a list.
+type Rank struct {
+	Name   string
+	Behind bool
+	Cause  Cause
+	Age    time.Duration
+	// Rate is the sum of the tasks that are added and completed per second.
+	Rate float64
+}
+
+// Compare puts the queues that are behind first, the latest at the top; then those that fail; then those whose tasks
+// wait; then the busiest.
+func Compare(a, b Rank) int {
+	class := func(r Rank) int {
+		switch {
+		case r.Behind:
+			return 0
+		case r.Cause == Failures:
+			return 1
+		case r.Cause > None:
+			return 2
+		}
+		return 3
+	}
+	if order := cmp.Compare(class(a), class(b)); order != 0 {
+		return order
+	}
+	if a.Behind && a.Age != b.Age {
+		return cmp.Compare(b.Age, a.Age)
+	}
+	return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Name, b.Name))
+}

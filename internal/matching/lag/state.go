@@ -1,0 +1,115 @@
+package lag
+
+import (
+	"math"
+	"time"
+)
+
+// NoLimit stands for a rate limit or a concurrency limit that is not set.
+const NoLimit = -1
+
+// State is the present condition of a queue.
+type State struct {
+	Now    time.Time
+	Paused bool
+	// RateLimit is in tasks per second, and Concurrency in leases. Each is NoLimit if it is not set; 0 stops the queue.
+	RateLimit   float64
+	Concurrency int64
+
+	Ready, Leased int64
+	// Age is how long the oldest ready task has waited.
+	Age time.Duration
+	// Workers hold a task, wait for one, or have just polled. Free is how many tasks their waiting polls ask for.
+	Workers int
+	Free    int64
+	// RateLimited and OutOfSlots say that some ready tasks wait for a rate limit, or for the concurrency limit.
+	RateLimited, OutOfSlots bool
+	// Recent is what has happened in the last seconds, or zero if only the minutes are known.
+	Recent Work
+}
+
+// Work is what happened in a queue over some time.
+type Work struct {
+	// Seconds is the length of that time.
+	Seconds float64
+	// Added and Completed count tasks. Failed counts attempts that failed or whose lease expired.
+	Added, Completed, Failed float64
+	// Busy is in seconds of a fully occupied worker: a worker that uses half of its places for 60 s adds 30.
+	Busy float64
+}
+
+// Minute is one minute of a queue's history. Its Seconds are fewer than 60 if only a part of it was recorded.
+type Minute struct {
+	Start time.Time
+	Work
+	// Ready and Age are like those of State, when they were last counted.
+	Ready int64
+	Age   time.Duration
+	// Workers is the most that were present at once.
+	Workers int
+}
+
+func (w *Work) add(o Work) {
+	w.Seconds += o.Seconds
+	w.Added += o.Added
+	w.Completed += o.Completed
+	w.Failed += o.Failed
+	w.Busy += o.Busy
+}
+
+func (w Work) perSecond(n float64) float64 {
+	if w.Seconds <= 0 {
+		return 0
+	}
+	return n / w.Seconds
+}
+
+func added(w Work) float64     { return w.Added }
+func completed(w Work) float64 { return w.Completed }
+func attempts(w Work) float64  { return w.Completed + w.Failed }
+
+const (
+	// enough is the number of events from which a rate is trusted.
+	enough = 20
+	// memory is how far back a rate is followed to find that many, and how long workers are missed.
+	memory = 5 * time.Minute
+)
+
+// latest sums the newest minutes until done says that they suffice, or until they ended before from.
+func latest(minutes []Minute, from time.Time, done func(Work) bool) (sum Work) {
+	for i := len(minutes) - 1; i >= 0 && minutes[i].Start.Add(time.Minute).After(from) && !done(sum); i-- {
+		sum.add(minutes[i].Work)
+	}
+	return sum
+}
+
+// window returns the shortest recent time that has enough of some events. A queue whose tasks take minutes would
+// otherwise seem to stand still most of the time.
+func window(s *State, minutes []Minute, events func(Work) float64) Work {
+	if events(s.Recent) >= enough {
+		return s.Recent
+	}
+	w := latest(minutes, s.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 && events(w) >= enough })
+	// The minutes lack the last seconds.
+	if events(w) < events(s.Recent) {
+		return s.Recent
+	}
+	return w
+}
+
+// Busy returns the Work.Busy of some seconds, in which tasks were leased for leaseSeconds in total, and at whose end
+// the workers held leased tasks and asked for free more.
+func Busy(seconds, leaseSeconds float64, workers int, leased, free int64) float64 {
+	if leaseSeconds <= 0 {
+		return 0
+	}
+	// Between two tasks a worker neither holds nor asks for one, so the mean can exceed what is seen at one moment.
+	places := max(leaseSeconds/seconds, float64(leased+free))
+	return float64(workers) * leaseSeconds / places
+}
+
+// maxWorkers bounds all numbers of workers.
+const maxWorkers = 1_000_000
+
+// whole rounds a number of workers up, but not because of an error in the last digits.
+func whole(workers float64) int { return int(min(max(math.Ceil(workers-1e-6), 0), maxWorkers)) }

@@ -1,0 +1,111 @@
+package lag
+
+import (
+	"math"
+	"time"
+)
+
+// Demand is how many workers a queue needs. They are assumed to be alike.
+type Demand struct {
+	// PerWorker is how many tasks a fully occupied worker completes per second, or 0 if that is not known.
+	PerWorker float64
+	// KeepUp workers complete as much as is added, and InHour workers also the ready tasks within an hour, if no limit
+	// holds them back. Both are 0 if PerWorker is.
+	KeepUp, InHour int
+	// Wanted is the number for an autoscaler. It is at least 1 while a task is leased.
+	Wanted int
+	// CappedBy is why more workers would not help, or None. With a cause, Wanted is at most State.Workers, or 1.
+	CappedBy Cause
+}
+
+const (
+	// occupancy is the share of their places that workers should use. The rest absorbs bursts until more have started.
+	occupancy = 0.8
+	// arrivalTime is how long a rate of adds has to last before it is believed in full. A single large batch is a
+	// backlog, and not a rate.
+	arrivalTime = 2 * time.Minute
+)
+
+func (q *queue) findDemand() {
+	// What a worker can do is remembered for as long as the history, so that a queue which was scaled to zero gets
+	// the right number at once.
+	seen := latest(q.minutes, time.Time{}, func(w Work) bool { return w.Busy > 0 && w.Seconds >= 60 && w.Completed >= enough })
+	if seen.Completed > 0 && seen.Busy > 0 {
+		q.PerWorker = seen.Completed / seen.Busy
+	} else if busy := q.busyNow(); busy > 0 {
+		q.PerWorker = q.CompleteRate / busy
+	}
+	if q.PerWorker > 0 {
+		q.KeepUp = whole(q.AddRate / q.PerWorker)
+		q.InHour = whole((q.AddRate + float64(q.Ready)/3600) / q.PerWorker)
+	}
+	if q.CappedBy = q.limit(); q.CappedBy == None && q.failing {
+		q.CappedBy = Failures
+	}
+
+	switch {
+	case q.stopped():
+		// An autoscaler cannot choose which workers it stops, so all stay until the last task is done.
+		if q.Leased > 0 {
+			q.Wanted = q.Workers
+		}
+	case q.waiting && (q.CappedBy == None || q.CappedBy == Failures):
+		q.Wanted = q.forBacklog(seen.Completed >= enough)
+	default:
+		q.Wanted = q.forLoad()
+	}
+	if q.CappedBy != None {
+		q.Wanted = min(q.Wanted, q.Workers)
+	}
+	if q.Leased > 0 || q.Ready > 0 && !q.stopped() {
+		q.Wanted = max(q.Wanted, 1)
+	}
+}
+
+// busyNow returns how many workers it takes to hold the tasks that are leased.
+func (q *queue) busyNow() float64 { return Busy(1, float64(q.Leased), q.Workers, q.Leased, q.Free) }
+
+// forLoad returns the workers for a queue that gets as much done as it has to, or may.
+func (q *queue) forLoad() int {
+	now := q.busyNow()
+	mean := now
+	if w := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 }); w.Seconds > 0 {
+		mean = w.Busy / w.Seconds
+	}
+	// The spare part is rounded to the nearest, or a single long task would get two workers.
+	spare := func(busy float64) int { return max(whole(busy), whole(math.Round(busy/occupancy))) }
+	// The mean is still high when a burst is over. So more workers are wanted only if these are nearly full now.
+	return max(min(spare(mean), max(q.Workers, spare(now))), whole(now))
+}
+
+// forBacklog returns the workers for a queue whose tasks wait for them. sure says that PerWorker rests on enough tasks.
+func (q *queue) forBacklog(sure bool) int {
+	// Without knowing what a worker achieves, their number is doubled until it is known.
+	wanted := max(2*q.Workers, 1)
+	if q.PerWorker > 0 {
+		w := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= arrivalTime.Seconds() })
+		arrivals := min(q.AddRate, w.Added/max(w.Seconds, arrivalTime.Seconds()))
+		// As far as the workers get through what is added, it is no burst.
+		arrivals = max(arrivals, min(q.AddRate, q.CompleteRate))
+		need := arrivals/occupancy + float64(q.Ready)/q.DrainTime.Seconds()
+		if q.RateLimit > 0 {
+			need = min(need, q.RateLimit/occupancy)
+		}
+		if n := whole(need / q.PerWorker); sure || n < wanted {
+			wanted = n
+		}
+	}
+	// The number would otherwise fall with the backlog, and its end would take ever longer.
+	if q.Behind {
+		wanted = max(wanted, q.Workers)
+	}
+	// A worker without a task is of no use.
+	tasks, places := q.Ready+q.Leased, 1.0
+	if q.Concurrency > 0 {
+		tasks = min(tasks, q.Concurrency)
+	}
+	if q.Workers > 0 {
+		places = max(float64(q.Leased+q.Free)/float64(q.Workers), 1)
+	}
+	return max(min(wanted, whole(float64(tasks)/places)), whole(q.busyNow()))
+}

@@ -1,0 +1,46 @@
+package partition
+
+import "time"
+
+// presence is how long a worker counts as present after its last poll, unless it holds a task.
+const presence = int64(15 * time.Second)
+
+// Workers describes who works on a partition at one moment.
+type Workers struct {
+	// Identities are those of the workers that hold a task, wait for one or have just polled. There are at most
+	// Limits.Pollers.
+	Identities map[string]struct{}
+	// Leased is how many tasks they hold here, and Free how many more their waiting polls ask for.
+	Leased, Free int64
+	// RateLimited and OutOfSlots are like Limited and OutOfSlots of Describe.
+	RateLimited, OutOfSlots bool
+}
+
+// Workers returns who works on the partition now. It visits every lease and every poll.
+func (c *Partition) Workers() Workers {
+	w := Workers{Identities: map[string]struct{}{}, Leased: c.Leases(), OutOfSlots: c.outOfSlots() && c.ready.len() > 0}
+	_, w.RateLimited = c.ready.limitedUntil()
+	for identity, r := range c.history.by {
+		if r.waiting > 0 || c.now-r.last <= presence {
+			w.Identities[identity] = struct{}{}
+		}
+	}
+	// A worker whose places are all taken by long tasks does not poll.
+	for _, l := range c.leases.heap {
+		if len(w.Identities) < c.limits.Pollers {
+			w.Identities[l.Identity] = struct{}{}
+		}
+	}
+	for _, list := range [...]*pollList{&c.pollers, &c.fwd.away} {
+		for p := list.first; p != nil; p = p.next {
+			// A forwarded poll counts at the partition that the worker polled.
+			if p.Origin == FromWorker {
+				w.Free += int64(p.room())
+			}
+		}
+	}
+	return w
+}
+
+// Leases returns the number of leased tasks.
+func (c *Partition) Leases() int64 { return int64(c.leases.len()) }

@@ -1,0 +1,246 @@
+package queues
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/lag"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/trend"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// The present state of a queue comes from its partitions, and its last hour from the node that keeps the history.
+// Autoscalers ask all the time, so none of these calls loads a partition or keeps one in memory.
+
+const (
+	// historyWait is how long a call that can do without the history waits for it.
+	historyWait = 2 * time.Second
+	// listWait is how long a list waits for the partitions of its queues. One that is silent must not hide the others.
+	listWait = 5 * time.Second
+	// rateSeconds is the time over which partitions measure their rates.
+	rateSeconds = 30
+)
+
+// ExplainQueue says whether a queue is behind, why, and how many workers it needs; see QueueService.
+func (q *Queues) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) (*v1.ExplainQueueResponse, error) {
+	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	trends := q.trendsIfAny(ctx, req.GetNamespace(), req.GetQueue())
+	state, err := q.stateOf(ctx, row)
+	if err != nil {
+		return nil, err
+	}
+	e := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
+	return &v1.ExplainQueueResponse{Explanation: explanationProto(&state, &e)}, nil
+}
+
+// GetQueueHistory returns the last hour of a queue; see QueueService.
+func (q *Queues) GetQueueHistory(ctx context.Context, req *v1.GetQueueHistoryRequest) (*v1.GetQueueHistoryResponse, error) {
+	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	trends, err := q.trends(ctx, req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	return &v1.GetQueueHistoryResponse{Minutes: minutesProto(minutesOf(row, trends, 0))}, nil
+}
+
+// ListQueueHistories explains the queues of a namespace that need attention most; see QueueService.
+func (q *Queues) ListQueueHistories(ctx context.Context, req *v1.ListQueueHistoriesRequest) (*v1.ListQueueHistoriesResponse, error) {
+	names, more, err := q.chooseQueues(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	trends := q.trendsIfAny(ctx, req.GetNamespace(), names...)
+	resp := &v1.ListQueueHistoriesResponse{More: more}
+	var mu sync.Mutex
+	ranks := map[string]lag.Rank{}
+	wait, cancel := context.WithTimeout(ctx, listWait)
+	defer cancel()
+	err = q.each(wait, int32(len(names)), func(ctx context.Context, i int32) error {
+		entry := &v1.ListQueueHistoriesResponse_Entry{Queue: names[i]}
+		row, err := q.GetRow(ctx, req.GetNamespace(), names[i])
+		if reason.Of(err) == reason.QueueNotFound || row.GetDeleting() {
+			return nil
+		}
+		minutes := minutesOf(row, trends, int(i))
+		entry.Minutes = minutesProto(minutes)
+		var state lag.State
+		if err == nil {
+			state, err = q.stateOf(ctx, row)
+		}
+		// A queue that cannot be reached needs attention too.
+		rank := lag.Rank{Name: names[i], Behind: true}
+		if err == nil {
+			e := lag.Explain(state, minutes, lag.Options{LateAfter: req.GetLateAfter().AsDuration()})
+			entry.Explanation = explanationProto(&state, &e)
+			rank = lag.Rank{Name: names[i], Behind: e.Behind, Cause: e.Cause, Age: state.Age, Rate: e.AddRate + e.CompleteRate}
+		} else if ctx.Err() != nil {
+			entry.Error = "a partition did not answer in time"
+		} else {
+			entry.Error = reason.From(err).Message()
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		resp.Queues, ranks[names[i]] = append(resp.Queues, entry), rank
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The choice was made with numbers that are up to a minute old.
+	slices.SortFunc(resp.Queues, func(a, b *v1.ListQueueHistoriesResponse_Entry) int {
+		return lag.Compare(ranks[a.GetQueue()], ranks[b.GetQueue()])
+	})
+	return resp, ctx.Err()
+}
+
+// chooseQueues returns the queues for a list: those that the keeper of the history ranks highest, and then others by
+// their names.
+func (q *Queues) chooseQueues(ctx context.Context, req *v1.ListQueueHistoriesRequest) (names []string, more bool, err error) {
+	if q.router == nil {
+		return nil, false, errNoStore
+	}
+	ns, limit, viewer := req.GetNamespace(), int(req.GetLimit()), access.Viewer(ctx)
+	// One more than the limit shows whether there are more.
+	choose := func(names []string, name string) []string {
+		if len(names) <= limit && viewer.May(access.Read, ns, name) && !slices.Contains(names, name) {
+			return append(names, name)
+		}
+		return names
+	}
+	rank := &v1.RankQueuesRequest{Namespace: ns, Prefix: req.GetPrefix(), LateAfter: req.GetLateAfter()}
+	for left := true; left && len(names) <= limit; {
+		var page *v1.RankQueuesResponse
+		err := q.callOwner(ctx, trend.Home, func(keeper v1.MatchingServiceServer) (err error) {
+			page, err = keeper.RankQueues(ctx, rank)
+			return err
+		})
+		if err != nil {
+			return nil, false, err
+		}
+		for _, name := range page.GetQueues() {
+			names = choose(names, name)
+		}
+		left, rank.Skip = page.GetMore(), rank.Skip+int32(len(page.GetQueues()))
+	}
+	if len(names) <= limit {
+		from := queueKey(ns, req.GetPrefix())
+		names, err = ViewRows(ctx, q.router, q.NamespaceBucket(ns), router.CallMR, func(v *storage.View) ([]string, error) {
+			all := slices.Clone(names)
+			err := v.Scan(rows.SpaceQueues, from, append(slices.Clone(from), 0xff), false, func(key, _ []byte) bool {
+				all = choose(all, string(key[len(ns)+1:]))
+				return len(all) <= limit
+			})
+			return all, err
+		})
+	}
+	return names[:min(len(names), limit)], len(names) > limit, q.StoreError(err)
+}
+
+// trends reads the last hour of some queues.
+func (q *Queues) trends(ctx context.Context, namespace string, names ...string) (resp *v1.ReadTrendsResponse, err error) {
+	err = q.callOwner(ctx, trend.Home, func(keeper v1.MatchingServiceServer) (err error) {
+		resp, err = keeper.ReadTrends(ctx, &v1.ReadTrendsRequest{Namespace: namespace, Queues: names, Minutes: trend.Minutes})
+		return err
+	})
+	return resp, err
+}
+
+// trendsIfAny is like trends, but returns nil if the history cannot be read soon.
+func (q *Queues) trendsIfAny(ctx context.Context, namespace string, names ...string) *v1.ReadTrendsResponse {
+	ctx, cancel := context.WithTimeout(ctx, historyWait)
+	defer cancel()
+	resp, err := q.trends(ctx, namespace, names...)
+	if err != nil {
+		q.log.Debug("cannot read the history of queues", "err", err)
+	}
+	return resp
+}
+
+// minutesOf returns the minutes of queue i of trends. Those from before it was created may be of a deleted namesake.
+func minutesOf(row *v1.StoredQueue, trends *v1.ReadTrendsResponse, i int) []lag.Minute {
+	created := row.GetCreatedAt().AsTime().Truncate(time.Minute)
+	return slices.DeleteFunc(trend.Decode(trends, i), func(m lag.Minute) bool { return m.Start.Before(created) })
+}
+
+// stateOf asks all partitions of a queue for their present state.
+func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, error) {
+	s := lag.State{Paused: row.GetPaused(), RateLimit: lag.NoLimit, Concurrency: lag.NoLimit, Recent: lag.Work{Seconds: rateSeconds}}
+	if c := row.GetConfig(); c != nil && c.RateLimit != nil {
+		s.RateLimit = c.GetRateLimit()
+	}
+	if c := row.GetConfig(); c != nil && c.Concurrency != nil {
+		s.Concurrency = int64(c.GetConcurrency())
+	}
+	var mu sync.Mutex
+	workers := &v1.QueueActivity{}
+	err := q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+		id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: n}
+		return q.callRemaining(ctx, id, func(peer v1.MatchingServiceServer) error {
+			d, err := peer.DescribePartition(ctx, &v1.DescribePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: n, OnlyIfLoaded: true, WithActivity: true})
+			if err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			counts, a := d.GetPartition().GetCounts(), d.GetActivity()
+			s.Ready += counts.GetReady()
+			s.Leased += counts.GetLeased()
+			s.Age = max(s.Age, d.GetStats().GetBacklogAge().AsDuration())
+			s.Recent.Added += d.GetStats().GetAddRate() * rateSeconds
+			s.Recent.Completed += d.GetStats().GetCompleteRate() * rateSeconds
+			s.Recent.Failed += (d.GetStats().GetFailRate() + d.GetLeaseExpiryRate()) * rateSeconds
+			trend.Merge(workers, a)
+			return nil
+		})
+	})
+	trend.SetWorkers(&s, workers)
+	s.Now = time.Unix(0, q.now())
+	return s, err
+}
+
+func explanationProto(s *lag.State, e *lag.Explanation) *v1.QueueExplanation {
+	out := &v1.QueueExplanation{
+		Behind: e.Behind, Cause: v1.QueueExplanation_Cause(e.Cause), Summary: e.Summary, SinceOrEarlier: e.OrEarlier,
+		BacklogAge: durationpb.New(s.Age), Ready: s.Ready, Leased: s.Leased, AddRate: e.AddRate, CompleteRate: e.CompleteRate, FailRate: e.FailRate,
+		Workers: &v1.WorkerDemand{Present: int32(s.Workers), Wanted: int32(e.Wanted), RatePerWorker: e.PerWorker, CappedBy: v1.QueueExplanation_Cause(e.CappedBy)},
+	}
+	if e.Behind {
+		out.Since = timestamppb.New(e.Since)
+	}
+	if e.DoneIn > 0 {
+		out.DoneIn = durationpb.New(e.DoneIn)
+	}
+	if e.PerWorker > 0 {
+		out.Workers.ToKeepUp, out.Workers.ToFinishInHour = proto.Int32(int32(e.KeepUp)), proto.Int32(int32(e.InHour))
+	}
+	return out
+}
+
+func minutesProto(minutes []lag.Minute) []*v1.QueueMinute {
+	out := make([]*v1.QueueMinute, len(minutes))
+	for i, m := range minutes {
+		out[i] = &v1.QueueMinute{
+			Start: timestamppb.New(m.Start), Recorded: &durationpb.Duration{Seconds: int64(m.Seconds)}, BacklogAge: durationpb.New(m.Age), Ready: m.Ready,
+			Added: int64(m.Added), Completed: int64(m.Completed), Failed: int64(m.Failed), Workers: int32(m.Workers),
+		}
+	}
+	return out
+}

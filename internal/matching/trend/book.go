@@ -1,0 +1,281 @@
+package trend
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/lag"
+)
+
+const (
+	// Minutes is the length of a history.
+	Minutes = 60
+	// tick is the time between two reports.
+	tick = 15 * time.Second
+	// busyUnits is the number of units of slot.busy in a second.
+	busyUnits = 100
+)
+
+// Name is that of a queue.
+type Name struct{ Namespace, Queue string }
+
+// minute counts the minutes since 1970.
+type minute int32
+
+func minuteOf(t time.Time) minute { return minute(t.Unix() / 60) }
+func (m minute) start() time.Time { return time.Unix(int64(m)*60, 0) }
+func (m minute) index() int       { return int(uint32(m) % Minutes) }
+
+// number is a count in three bytes. It is exact below exactBelow. From there on it keeps every 4096th value, up to 34
+// billion.
+type number [3]byte
+
+const (
+	exactBelow = 1 << 23
+	coarseBits = 12
+)
+
+func pack(n int64) number {
+	if n = max(n, 0); n >= exactBelow {
+		n = exactBelow | min(n>>coarseBits, exactBelow-1)
+	}
+	return number{byte(n), byte(n >> 8), byte(n >> 16)}
+}
+
+func (p number) value() int64 {
+	n := int64(p[0]) | int64(p[1])<<8 | int64(p[2])<<16
+	if n >= exactBelow {
+		return (n - exactBelow) << coarseBits
+	}
+	return n
+}
+
+func (p *number) add(n int64)   { *p = pack(p.value() + n) }
+func (p *number) raise(n int64) { *p = pack(max(p.value(), n)) }
+
+// slot is one minute of one queue, in 20 bytes. See lag.Minute.
+type slot struct {
+	age, ready, added, completed, failed, busy number // age is in seconds
+	workers                                    uint16
+}
+
+func (s *slot) raiseWorkers(n int64) {
+	s.workers = uint16(min(max(int64(s.workers), n), math.MaxUint16))
+}
+
+// ring is the history of a queue. It must stay within 1280 bytes, or the allocator rounds it up by a tenth.
+type ring struct {
+	slots [Minutes]slot
+	// newest is the last minute that has a slot, and active the last in which the queue had something to record. The
+	// minutes before first are not known, because there was no room for the queue then.
+	newest, active, first minute
+
+	// The rest is only kept up to date on the keeper: the last count, and the last verdict.
+	count  Count
+	cause  lag.Cause
+	wanted int32
+	rate   float32
+}
+
+// at returns the slot of a minute, or nil if that is too old.
+func (r *ring) at(m minute) *slot {
+	for r.newest = max(r.newest, m-Minutes); r.newest < m; {
+		r.newest++
+		r.slots[r.newest.index()] = slot{}
+	}
+	if m <= r.newest-Minutes {
+		return nil
+	}
+	return &r.slots[m.index()]
+}
+
+// get returns the values of a minute. A queue without a ring has had nothing to record.
+func (r *ring) get(m minute) slot {
+	if r == nil || m > r.newest || m <= r.newest-Minutes {
+		return slot{}
+	}
+	return r.slots[m.index()]
+}
+
+// Count is what the store says about a queue.
+type Count struct {
+	Ready, Leased int64
+	// Age is how long the oldest ready task has waited.
+	Age time.Duration
+	// RateLimit and Concurrency are as in lag.State.
+	RateLimit   float64
+	Concurrency int32
+	Paused      bool
+}
+
+// uncounted stands in for the count of a queue that is newer than the last one.
+var uncounted = Count{RateLimit: lag.NoLimit, Concurrency: lag.NoLimit}
+
+func (c *Count) hasWork() bool { return c.Ready > 0 || c.Leased > 0 }
+
+// book has the histories of all queues that have had tasks or workers in the last hour. It reads no clock and is not
+// safe for concurrent use.
+type book struct {
+	limit int // of the rings
+	rings map[Name]*ring
+	// recorded says how many ticks of each minute were entered. Without any, the minute is not known.
+	recorded [Minutes]struct {
+		minute minute
+		ticks  int
+	}
+	// refused is the last minute in which a queue found no room, or lost its ring to another one.
+	refused minute
+	// swept is the last minute in which quiet queues had to make room.
+	swept minute
+}
+
+// ticks returns how many ticks of a minute were entered.
+func (b *book) ticks(m minute) int {
+	if r := b.recorded[m.index()]; r.minute == m {
+		return r.ticks
+	}
+	return 0
+}
+
+func (b *book) setTicks(m minute, n int) {
+	r := &b.recorded[m.index()]
+	r.minute, r.ticks = m, min(n, int(time.Minute/tick))
+}
+
+// open returns the ring of a queue that has something to record in minute now, or nil if there is no room for it.
+func (b *book) open(name Name, now minute) *ring {
+	r := b.rings[name]
+	if r == nil {
+		if len(b.rings) >= b.limit && !b.makeRoom(now) {
+			return nil
+		}
+		r = &ring{newest: now, count: uncounted}
+		if b.incomplete(now) {
+			r.first = now
+		}
+		b.rings[name] = r
+	}
+	r.active = max(r.active, now)
+	return r
+}
+
+// makeRoom gives up the queues that have nothing to do at present, and reports whether there is room now.
+func (b *book) makeRoom(now minute) bool {
+	b.refused = now
+	// A search for each of many queues that do not fit would take quadratic time.
+	if b.swept != now {
+		b.swept = now
+		b.forget(now - 1)
+	}
+	return len(b.rings) < b.limit
+}
+
+// forget drops the queues that have had nothing to record since before a minute.
+func (b *book) forget(before minute) {
+	for name, r := range b.rings {
+		if r.active < before {
+			delete(b.rings, name)
+		}
+	}
+}
+
+// incomplete reports whether a queue without a ring may have had something to record.
+func (b *book) incomplete(now minute) bool { return b.refused > now-Minutes }
+
+// setCounts takes over a count of all queues that began at some time.
+func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)) {
+	now := minuteOf(began)
+	const gone = -1
+	for _, r := range b.rings {
+		r.count.Ready = gone
+	}
+	for name, c := range all {
+		r := b.rings[name]
+		if c.hasWork() {
+			r = b.open(name, now)
+		}
+		if r != nil {
+			r.count = c
+		}
+	}
+	for name, r := range b.rings {
+		// The queue has been deleted, or else it was created while the count was under way.
+		if r.count.Ready == gone {
+			if r.count = uncounted; r.active < now {
+				delete(b.rings, name)
+			}
+		}
+	}
+}
+
+// enter writes the tick that ended at a time, and judges each queue.
+func (b *book) enter(end time.Time, reports activities) {
+	now := minuteOf(end.Add(-tick))
+	b.setTicks(now, b.ticks(now)+1)
+	for name := range reports {
+		b.open(name, now)
+	}
+	var minutes []lag.Minute
+	for name, r := range b.rings {
+		s := r.at(now)
+		if s == nil { // The clock was set back by an hour.
+			delete(b.rings, name)
+			continue
+		}
+		c := &r.count
+		if c.hasWork() {
+			r.active = max(r.active, now)
+		}
+		s.ready, s.age = pack(c.Ready), pack(int64(c.Age/time.Second))
+		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: c.Leased, Age: c.Age}
+		if a := reports[name]; a != nil {
+			SetWorkers(&state, a)
+			// A report is newer than the count, but lacks the partitions that have no owner at the moment.
+			state.Leased = max(a.GetLeased(), min(c.Leased, 1))
+			s.added.add(a.GetAdded())
+			s.completed.add(a.GetCompleted())
+			s.failed.add(a.GetFailed())
+			s.busy.add(int64(math.Ceil(busyUnits * lag.Busy(tick.Seconds(), a.GetLeaseSeconds(), state.Workers, a.GetLeased(), a.GetFree()))))
+			s.raiseWorkers(int64(state.Workers))
+		}
+		minutes = b.appendMinutes(minutes[:0], r, now)
+		e := lag.Explain(state, minutes, lag.Options{})
+		r.cause, r.wanted, r.rate = e.Cause, int32(e.Wanted), float32(e.AddRate+e.CompleteRate)
+	}
+	b.forget(now - Minutes + 1)
+}
+
+// appendMinutes appends the known minutes of a ring, up to now.
+func (b *book) appendMinutes(out []lag.Minute, r *ring, now minute) []lag.Minute {
+	for m := max(now-Minutes+1, r.first); m <= now; m++ {
+		if ticks := b.ticks(m); ticks > 0 {
+			s := r.get(m)
+			out = append(out, s.unpack(m, ticks))
+		}
+	}
+	return out
+}
+
+func (s *slot) unpack(m minute, ticks int) lag.Minute {
+	return lag.Minute{
+		Start: m.start(), Ready: s.ready.value(), Age: time.Duration(min(s.age.value(), math.MaxInt32)) * time.Second, Workers: int(s.workers),
+		Work: lag.Work{
+			Seconds: float64(ticks) * tick.Seconds(), Added: float64(s.added.value()), Completed: float64(s.completed.value()),
+			Failed: float64(s.failed.value()), Busy: float64(s.busy.value()) / busyUnits,
+		},
+	}
+}
+
+// ranking returns the queues of a namespace that pass a filter, those that need attention first.
+func (b *book) ranking(namespace string, keep func(queue string) bool, lateAfter time.Duration) []lag.Rank {
+	var all []lag.Rank
+	for name, r := range b.rings {
+		if name.Namespace == namespace && keep(name.Queue) {
+			c := &r.count
+			all = append(all, lag.Rank{Name: name.Queue, Behind: c.Age > lateAfter && !c.Paused, Cause: r.cause, Age: c.Age, Rate: float64(r.rate)})
+		}
+	}
+	slices.SortFunc(all, lag.Compare)
+	return all
+}

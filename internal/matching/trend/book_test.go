@@ -1,0 +1,193 @@
+package trend
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/lag"
+)
+
+var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
+
+func newBook(limit int) *book { return &book{limit: limit, rings: map[Name]*ring{}} }
+
+// adding returns the reports of a tick in which each queue got n tasks.
+func adding(n int64, queues ...string) activities {
+	all := activities{}
+	for _, q := range queues {
+		all.add(&v1.QueueActivity{Namespace: "default", Queue: q, Added: n})
+	}
+	return all
+}
+
+// read returns the minutes of a queue as a frontend gets them.
+func (b *book) read(queue string, now time.Time) []lag.Minute {
+	resp, name := b.header(minuteOf(now), Minutes), Name{"default", queue}
+	b.encode(resp, name, b.rings[name])
+	return Decode(resp, 0)
+}
+
+func added(minutes []lag.Minute) (all []float64) {
+	for _, m := range minutes {
+		all = append(all, m.Added)
+	}
+	return all
+}
+
+func at(minutes int) time.Time { return noon.Add(time.Duration(minutes)*time.Minute + tick) }
+
+func manyQueues(n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("invoices-of-customer-%06d", i))
+	}
+	return names
+}
+
+func TestBook_holdsAnHourOf10000BusyQueuesIn15MB(t *testing.T) {
+	heap := func() int64 {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := heap()
+	b := newBook(10_000)
+	// A ring has its full size from the start, so a few minutes show as much as sixty.
+	for _, m := range []int{0, 30, 59} {
+		reports := activities{}
+		for i, q := range manyQueues(10_000) {
+			reports.add(&v1.QueueActivity{Namespace: strings.Clone("production"), Queue: q, Added: int64(i + m), Completed: 7, Failed: 1, Workers: []uint32{1, 2}})
+		}
+		b.enter(at(m), reports)
+	}
+	used := heap() - before
+	t.Logf("%d bytes", used)
+	require.Len(t, b.rings, 10_000)
+	require.Less(t, used, int64(15_000_000))
+	require.Equal(t, []float64{9999, 10029, 10058}, added(b.appendMinutes(nil, b.rings[Name{"production", "invoices-of-customer-009999"}], minuteOf(at(59)))))
+}
+
+func TestNumber_isExactUpToMillionsAndCloseAbove(t *testing.T) {
+	for _, n := range []int64{0, 1, 255, 65_536, exactBelow - 1, exactBelow} {
+		require.Equal(t, n, pack(n).value())
+	}
+	for _, n := range []int64{exactBelow + 4095, 1e9 + 7, 34e9} {
+		require.InEpsilon(t, n, pack(n).value(), 0.0005)
+	}
+	require.Zero(t, pack(-1).value())
+	require.Greater(t, pack(1<<62).value(), int64(34e9))
+}
+
+func TestBook_keepsSixtyMinutesAndForgetsAQueueThatWasIdleForThem(t *testing.T) {
+	b := newBook(10)
+	for m := range 130 {
+		b.enter(at(m), adding(int64(m), "busy"))
+		if m == 5 {
+			b.enter(at(m).Add(tick), adding(3, "once"))
+		}
+		require.Equal(t, m >= 5 && m < 65, b.rings[Name{"default", "once"}] != nil, m)
+	}
+	got := added(b.read("busy", at(129)))
+	require.Len(t, got, Minutes)
+	require.Equal(t, []float64{70, 129}, []float64{got[0], got[59]})
+	require.Equal(t, make([]float64, Minutes), added(b.read("once", at(129))), "an idle queue has zeros, and takes no memory")
+}
+
+func TestBook_showsNoMinutesThatItHadNoRoomFor(t *testing.T) {
+	b := newBook(1)
+	b.enter(at(0), adding(1, "first"))
+	b.enter(at(1), adding(2, "second"))
+	require.Empty(t, b.read("second", at(1)), "zeros would be wrong")
+	b.enter(at(2), adding(3, "second"))
+	require.Equal(t, []float64{3}, added(b.read("second", at(2))), "a quiet queue has made room")
+	require.Empty(t, b.read("first", at(2)))
+}
+
+func TestBook_dropsADeletedQueueButNotOneThatIsNewerThanTheCount(t *testing.T) {
+	b := newBook(10)
+	b.enter(at(0), adding(1, "deleted", "kept"))
+	b.enter(at(1), adding(1, "new"))
+	b.setCounts(at(1), maps.All(map[Name]Count{{"default", "kept"}: {}, {"default", "idle"}: {}, {"default", "waiting"}: {Ready: 1, Age: time.Hour}}))
+	var names []string
+	for _, r := range b.ranking("default", func(string) bool { return true }, time.Minute) {
+		names = append(names, r.Name)
+	}
+	require.Equal(t, "waiting", names[0])
+	require.ElementsMatch(t, []string{"waiting", "kept", "new"}, names)
+}
+
+func TestBook_survivesAClockThatIsSetBack(t *testing.T) {
+	b := newBook(10)
+	for _, m := range []int{200, 199, 0, 1} {
+		b.enter(at(m), adding(1, "q"))
+	}
+	require.Equal(t, []float64{0, 1}, added(b.read("q", at(1))))
+}
+
+func newRecorder(o Options) *Recorder {
+	o.Keeper, o.Logger, o.Queues = func() bool { return true }, slog.New(slog.DiscardHandler), 10_000
+	return New(o)
+}
+
+// node is a recorder as other nodes reach it.
+type node struct {
+	v1.MatchingServiceServer
+	r *Recorder
+}
+
+func (n node) ReadTrends(ctx context.Context, req *v1.ReadTrendsRequest) (*v1.ReadTrendsResponse, error) {
+	return n.r.ReadTrends(ctx, req)
+}
+
+func TestRecorder_copiesAllPagesAndCopyingTwiceChangesNothing(t *testing.T) {
+	from, to := newRecorder(Options{}), newRecorder(Options{})
+	now, queues := time.Now().Add(-time.Minute), manyQueues(2*pageQueues+1)
+	from.book.enter(now, adding(5, queues...))
+	for range 2 {
+		_, err := to.copyFrom(t.Context(), node{r: from}, 10)
+		require.NoError(t, err)
+	}
+	for _, q := range queues {
+		require.Equal(t, []float64{5}, added(to.book.read(q, now)))
+	}
+}
+
+func TestMetric_namesTheQueuesThatWantMostAndSumsUpTheOthers(t *testing.T) {
+	r := newRecorder(Options{MetricQueues: 1, Other: "_other"})
+	r.Counted(noon, maps.All(map[Name]Count{{"default", "a"}: {Leased: 1}, {"default", "b"}: {Leased: 1}, {"default", "c"}: {Leased: 1}, {"default", "idle"}: {}}))
+	r.book.rings[Name{"default", "b"}].count = uncounted
+	r.reports.add(&v1.QueueActivity{Namespace: "default", Queue: "b", Workers: []uint32{1, 2, 3}, Leased: 3})
+	r.enter(t.Context(), at(0))
+	reg := prometheus.NewPedanticRegistry()
+	reg.MustRegister(r)
+	families, err := reg.Gather()
+	require.NoError(t, err)
+	got := map[string]float64{}
+	for _, m := range families[0].GetMetric() {
+		got[m.GetLabel()[1].GetValue()] = m.GetGauge().GetValue()
+	}
+	require.Equal(t, map[string]float64{"b": 3, "_other": 2}, got)
+}
+
+// BenchmarkTick is what the keeper does every 15 s for 10,000 busy queues with a full hour.
+func BenchmarkTick(b *testing.B) {
+	book, reports := newBook(10_000), adding(100, manyQueues(10_000)...)
+	m := 0
+	for ; m < Minutes; m++ {
+		book.enter(at(m), reports)
+	}
+	for b.Loop() {
+		book.enter(at(m), reports)
+		m++
+	}
+}

@@ -1,0 +1,306 @@
+package trend
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/lag"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// Home is a partition that no queue has. Its owner counts the tasks of all queues and keeps their history, so that
+// exactly one node of a cluster does, and another one when that is gone.
+var Home = routing.Root("_all", "_all")
+
+// Options configure a Recorder. All but Owner are required.
+type Options struct {
+	// Owner finds the owner of a partition; see queues.Peers. It is nil if there are no other nodes.
+	Owner func(routing.Partition) (service v1.MatchingServiceServer, local bool, err error)
+	// Keeper says whether this node owns Home. It must be quick.
+	Keeper func() bool
+	// Ask makes the partitions of this node call Add soon.
+	Ask func()
+	// Queues is how many queues have a history; with 0, nothing is recorded.
+	Queues int
+	// MetricQueues is how many of them have a metric of their own. The others are summed up under the name Other.
+	MetricQueues int
+	Other        string
+	Logger       *slog.Logger
+}
+
+// Recorder is one node's part in keeping the history, and a prometheus.Collector. All methods may be called from any
+// goroutine.
+type Recorder struct {
+	o Options
+
+	// ownMu is separate from mu, so that partitions never wait for the book.
+	ownMu sync.Mutex
+	own   activities // of this node's partitions, since the last report
+
+	mu      sync.Mutex
+	book    book
+	reports activities // of all nodes, since the last tick
+	// counted is when the last count of all tasks arrived, and judged when the book's verdicts were made.
+	counted, judged time.Time
+	// edition changes when the book gains minutes other than the newest. The other nodes then copy all of it.
+	edition uint64
+
+	// These belong to Run. inherited says that this keeper has fetched what the other nodes knew. copied is the minute
+	// of the last complete copy, and copiedEdition its edition.
+	inherited     bool
+	copied        minute
+	copiedEdition uint64
+	warned        minute
+}
+
+// New returns a recorder, for Run.
+func New(o Options) *Recorder {
+	return &Recorder{o: o, own: activities{}, reports: activities{}, book: book{limit: o.Queues, rings: map[Name]*ring{}}, edition: rand.Uint64()}
+}
+
+const (
+	// The steps of a tick, from its beginning; see the package comment.
+	sendAfter  = time.Second
+	enterAfter = 4 * time.Second
+	copyAfter  = 6 * time.Second
+	// callTime bounds a step that calls other nodes.
+	callTime = 2500 * time.Millisecond
+	// countLife is how long a count of all tasks stands in for the next one. After that, nothing is recorded.
+	countLife = 5 * time.Minute
+	// pageQueues is about how many queues one message has.
+	pageQueues = 1000
+	// heirSearch is how many partitions beside Home are looked up to find other nodes, and heirs how many are asked.
+	heirSearch, heirs = 16, 3
+)
+
+// Run records until ctx ends.
+func (r *Recorder) Run(ctx context.Context) {
+	if r.o.Queues == 0 {
+		return
+	}
+	for {
+		// All nodes follow the wall clock, so that their reports cover the same seconds.
+		end := time.Now().Truncate(tick).Add(tick)
+		for _, step := range [...]struct {
+			after time.Duration
+			do    func(context.Context, time.Time)
+		}{{0, r.ask}, {sendAfter, r.send}, {enterAfter, r.enter}, {copyAfter, r.follow}} {
+			if wait := min(time.Until(end.Add(step.after)), tick); wait > 0 && !pace.Sleep(ctx, wait) || ctx.Err() != nil {
+				return
+			}
+			step.do(ctx, end)
+		}
+	}
+}
+
+func (r *Recorder) ask(context.Context, time.Time) { r.o.Ask() }
+
+// Add takes the activity of a partition of this node since its last call.
+func (r *Recorder) Add(a *v1.QueueActivity) {
+	if r.o.Queues == 0 {
+		return
+	}
+	r.ownMu.Lock()
+	defer r.ownMu.Unlock()
+	r.own.add(a)
+}
+
+// send reports the activity of this node's partitions to the keeper.
+func (r *Recorder) send(ctx context.Context, _ time.Time) {
+	r.ownMu.Lock()
+	own := r.own
+	r.own = activities{}
+	r.ownMu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	for page := range slices.Chunk(slices.Collect(maps.Values(own)), pageQueues) {
+		if err := r.report(ctx, &v1.ReportActivityRequest{Queues: page}); err != nil {
+			r.o.Logger.Debug("cannot report the activity of queues", "err", err)
+			return
+		}
+	}
+}
+
+func (r *Recorder) report(ctx context.Context, req *v1.ReportActivityRequest) error {
+	if _, err := r.ReportActivity(ctx, req); err != errNotKeeper {
+		return err
+	}
+	keeper, _, err := r.o.Owner(Home)
+	if err == nil {
+		_, err = keeper.ReportActivity(ctx, req)
+	}
+	return err
+}
+
+var errNotKeeper = reason.New(codes.Unavailable, reason.PartitionMoved, nil, "another node keeps the history of queues; retry")
+
+// ReportActivity implements v1.MatchingServiceServer.
+func (r *Recorder) ReportActivity(_ context.Context, req *v1.ReportActivityRequest) (*v1.ReportActivityResponse, error) {
+	if !r.o.Keeper() {
+		return nil, errNotKeeper
+	}
+	if r.o.Queues > 0 {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for _, a := range req.GetQueues() {
+			r.reports.add(a)
+		}
+	}
+	return &v1.ReportActivityResponse{}, nil
+}
+
+// Counted takes a count of the tasks of all queues that began at some time. It must have every queue that exists.
+func (r *Recorder) Counted(began time.Time, all iter.Seq2[Name, Count]) {
+	if r.o.Queues == 0 {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.book.setCounts(began, all)
+	r.counted = time.Now()
+}
+
+// enter writes the tick that ended at a time into the book, on the keeper.
+func (r *Recorder) enter(ctx context.Context, end time.Time) {
+	keeper := r.o.Keeper()
+	// This comes first, so that the tick is added to what the former keeper has of its minute.
+	r.inherited = keeper && (r.inherited || r.o.Owner == nil || r.inherit(ctx))
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	reports := r.reports
+	r.reports = activities{}
+	now := minuteOf(end)
+	switch {
+	case !keeper:
+		r.counted, r.judged = time.Time{}, time.Time{}
+		r.book.forget(now - Minutes)
+	case time.Since(r.counted) > countLife:
+		// A gap is better than numbers that may no longer be true.
+		r.judged = time.Time{}
+	default:
+		r.book.enter(end, reports)
+		r.judged = end
+		if r.book.refused >= now-1 && r.warned <= now-Minutes {
+			r.warned = now
+			r.o.Logger.Warn("more queues are in use than have a history; raise matching.history_queues", "limit", r.o.Queues)
+		}
+	}
+}
+
+// inherit fetches the history from other nodes, and reports whether one has answered. A node that has just joined the
+// cluster can be the keeper before it has ever made a copy.
+func (r *Recorder) inherit(ctx context.Context) (ok bool) {
+	var asked []v1.MatchingServiceServer
+	for n := int32(1); n <= heirSearch && len(asked) < heirs; n++ {
+		node, local, err := r.o.Owner(Home.Sibling(n))
+		if err != nil || local || slices.Contains(asked, node) {
+			continue
+		}
+		asked = append(asked, node)
+		if _, err := r.copyFrom(ctx, node, Minutes); err == nil {
+			ok = true
+		}
+	}
+	if ok {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.edition++
+	}
+	return ok
+}
+
+// follow copies from the keeper what is new.
+func (r *Recorder) follow(ctx context.Context, end time.Time) {
+	if r.o.Keeper() {
+		return
+	}
+	keeper, _, err := r.o.Owner(Home)
+	if err != nil {
+		return
+	}
+	// The last tick of a minute is entered in the next one.
+	now := minuteOf(end)
+	minutes := int(min(max(now-r.copied, 0)+2, Minutes))
+	edition, err := r.copyFrom(ctx, keeper, minutes)
+	if err == nil && edition != r.copiedEdition && minutes < Minutes {
+		edition, err = r.copyFrom(ctx, keeper, Minutes)
+	}
+	if err == nil {
+		r.copied, r.copiedEdition = now, edition
+	}
+}
+
+// copyFrom merges the last minutes of all queues from another node into the book, and returns the edition that it had.
+func (r *Recorder) copyFrom(ctx context.Context, node v1.MatchingServiceServer, minutes int) (edition uint64, err error) {
+	for page, pages := int32(0), int32(0); page == 0 || page < pages; page++ {
+		call, cancel := context.WithTimeout(ctx, callTime)
+		resp, err := node.ReadTrends(call, &v1.ReadTrendsRequest{Minutes: int32(minutes), All: true, Page: page, Pages: pages})
+		cancel()
+		if err != nil {
+			r.o.Logger.Debug("cannot copy the history of queues", "err", err)
+			return 0, err
+		}
+		if page == 0 {
+			edition, pages = resp.GetEdition(), resp.GetPages()
+		}
+		r.mu.Lock()
+		r.book.merge(resp, minuteOf(time.Now()))
+		r.mu.Unlock()
+	}
+	return edition, nil
+}
+
+// ReadTrends implements v1.MatchingServiceServer. Any node answers with what it has.
+func (r *Recorder) ReadTrends(_ context.Context, req *v1.ReadTrendsRequest) (*v1.ReadTrendsResponse, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	b := &r.book
+	resp := b.header(minuteOf(time.Now()), int(min(max(req.GetMinutes(), 1), Minutes)))
+	for _, queue := range req.GetQueues() {
+		name := Name{req.GetNamespace(), queue}
+		b.encode(resp, name, b.rings[name])
+	}
+	if req.GetAll() {
+		// Pages by hash need no order, and stay the same while queues come and go.
+		resp.Edition, resp.Pages = r.edition, cmp.Or(max(req.GetPages(), 0), int32(len(b.rings)/pageQueues+1))
+		for name, ring := range b.rings {
+			hash := xxhash.Sum64String(name.Namespace) + xxhash.Sum64String(name.Queue)
+			if ring.active >= minute(resp.FirstMinute) && hash%uint64(resp.Pages) == uint64(req.GetPage()) {
+				b.encode(resp, name, ring)
+			}
+		}
+	}
+	return resp, nil
+}
+
+// RankQueues implements v1.MatchingServiceServer.
+func (r *Recorder) RankQueues(_ context.Context, req *v1.RankQueuesRequest) (*v1.RankQueuesResponse, error) {
+	if !r.o.Keeper() {
+		return nil, errNotKeeper
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := r.book.ranking(req.GetNamespace(), func(queue string) bool { return strings.HasPrefix(queue, req.GetPrefix()) },
+		cmp.Or(req.GetLateAfter().AsDuration(), lag.DefaultLateAfter))
+	all = all[min(max(int(req.GetSkip()), 0), len(all)):]
+	resp := &v1.RankQueuesResponse{More: len(all) > pageQueues}
+	for _, q := range all[:min(len(all), pageQueues)] {
+		resp.Queues = append(resp.Queues, q.Name)
+	}
+	return resp, nil
+}

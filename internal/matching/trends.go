@@ -1,0 +1,119 @@
+package matching
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"sync/atomic"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/depth"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/trend"
+)
+
+// What the partitions of a node contribute to the history of their queues; see package trend.
+
+func (e *Engine) newRecorder() *trend.Recorder {
+	o := trend.Options{
+		Keeper: func() bool { return e.owns(counted) }, Ask: e.askPartitions, Logger: e.log,
+		Queues: max(cmp.Or(e.options.HistoryQueues, 10_000), 0), MetricQueues: e.options.MetricBacklogs, Other: depth.OtherQueues,
+	}
+	if e.options.Owns != nil {
+		o.Owner = e.peers.Owner
+	}
+	return trend.New(o)
+}
+
+// unreported is what a partition has not reported yet. Except for turned, it belongs to the partition's goroutine.
+type unreported struct {
+	// turned says that the partition has had a turn since its last report. Idle ones are not woken for the next.
+	turned atomic.Bool
+	// leaseTime is the sum of the time that each task has been leased, in nanoseconds, up to at on the monotonic clock.
+	leaseTime float64
+	at        int64
+	// These are the totals of the partition at its last report.
+	added, completed, failed int64
+}
+
+// reportActivity asks a partition to report.
+type reportActivity struct{}
+
+// beginTurn accounts for the time since the last turn, in which the number of leases cannot have changed.
+func (a *unreported) beginTurn(now, leases int64) {
+	if a.at != 0 {
+		a.leaseTime += float64(leases) * float64(now-a.at)
+	}
+	a.at = now
+	if !a.turned.Load() {
+		a.turned.Store(true)
+	}
+}
+
+// askPartitions makes the partitions report that may have something to say.
+func (e *Engine) askPartitions() {
+	for _, o := range e.inMemory() {
+		if o.unreported.turned.Load() || o.waiting.Load() > 0 || o.leased.Load() {
+			o.internal(reportActivity{})
+		}
+	}
+}
+
+// report tells the recorder what has happened since the last report. A partition that is leaving says nothing about
+// its workers, because its next owner will.
+func (o *runner) report(c *partition.Partition, leaving bool) {
+	a := &o.unreported
+	a.turned.Store(false)
+	// A sticky queue belongs to one worker, and more workers would not help it.
+	if o.id.Sticky != "" {
+		return
+	}
+	r := &v1.QueueActivity{}
+	if !leaving {
+		r = workersProto(c.Workers())
+	}
+	events := c.Observe().Events
+	added, completed, failed := events[partition.StatAdded], events[partition.StatCompleted], events[partition.StatFailed]+events[partition.StatLeaseExpired]
+	r.Namespace, r.Queue = o.id.Namespace, o.id.Queue
+	r.Added, r.Completed, r.Failed, r.LeaseSeconds = added-a.added, completed-a.completed, failed-a.failed, a.leaseTime/1e9
+	a.added, a.completed, a.failed, a.leaseTime = added, completed, failed, 0
+	if r.Added+r.Completed+r.Failed > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 {
+		o.engine.trends.Add(r)
+	}
+}
+
+func workersProto(w partition.Workers) *v1.QueueActivity {
+	a := &v1.QueueActivity{Leased: w.Leased, Free: w.Free, RateLimited: w.RateLimited, ConcurrencyLimited: w.OutOfSlots}
+	for identity := range w.Identities {
+		a.Workers = append(a.Workers, trend.WorkerID(identity))
+	}
+	return a
+}
+
+// tasksCounted passes a count of all queues on to the recorder.
+func (e *Engine) tasksCounted(began time.Time, all iter.Seq[depth.Count]) {
+	e.trends.Counted(began, func(yield func(trend.Name, trend.Count) bool) {
+		for c := range all {
+			count := trend.Count{Ready: c.Ready, Leased: c.Leased, Age: c.Age, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: c.Concurrency}
+			if !yield(trend.Name{Namespace: c.Namespace, Queue: c.Queue}, count) {
+				return
+			}
+		}
+	})
+}
+
+// ReportActivity implements v1.MatchingServiceServer.
+func (e *Engine) ReportActivity(ctx context.Context, req *v1.ReportActivityRequest) (*v1.ReportActivityResponse, error) {
+	return e.trends.ReportActivity(ctx, req)
+}
+
+// ReadTrends implements v1.MatchingServiceServer.
+func (e *Engine) ReadTrends(ctx context.Context, req *v1.ReadTrendsRequest) (*v1.ReadTrendsResponse, error) {
+	return e.trends.ReadTrends(ctx, req)
+}
+
+// RankQueues implements v1.MatchingServiceServer.
+func (e *Engine) RankQueues(ctx context.Context, req *v1.RankQueuesRequest) (*v1.RankQueuesResponse, error) {
+	return e.trends.RankQueues(ctx, req)
+}
