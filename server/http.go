@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -45,13 +46,17 @@ type httpOptions struct {
 	ready    func() error // why the node takes no calls
 }
 
+// useStrictQuery installs strictQuery. It looks like an option of one gateway, but sets a variable that all gateways of the
+// process read, so a second node must not set it again.
+var useStrictQuery = sync.OnceFunc(func() { runtime.NewServeMux(runtime.SetQueryParameterParser(strictQuery{})) })
+
 // newHTTPServer makes the server of everything that is neither gRPC nor link.
 func newHTTPServer(o httpOptions) (*http.Server, error) {
+	useStrictQuery()
 	gateway := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, jsonMarshaler{}),
 		runtime.WithForwardResponseOption(statusOfOneTask),
 		runtime.WithForwardResponseRewriter(encodeAnswer),
-		runtime.SetQueryParameterParser(strictQuery{}),
 		runtime.WithMiddlewares(func(next runtime.HandlerFunc) runtime.HandlerFunc { return useAll(next, o.logger) }),
 		// Otherwise a POST to a path that has only a GET is taken for that.
 		runtime.WithDisablePathLengthFallback(),
