@@ -36,11 +36,14 @@ type TaskFilter struct {
 	// ErrorContains selects tasks whose last error contains this text, in upper
 	// or lower case.
 	ErrorContains string
+	// ErrorGroup selects the tasks of the error group with this ID; see
+	// Queues.ErrorGroups.
+	ErrorGroup string
 }
 
 func (f *TaskFilter) proto() *v1.TaskFilter {
 	p := &v1.TaskFilter{Kinds: f.Kinds, Headers: f.Headers, Key: f.Key, FairnessKey: f.FairnessKey,
-		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains}
+		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup}
 	for _, s := range f.States {
 		p.States = append(p.States, v1.TaskState(saturate(int(s))))
 	}
@@ -79,7 +82,7 @@ type ListOptions struct {
 // TaskPage is a part of a list of tasks.
 type TaskPage struct {
 	// Tasks can be few or none, even if more follow. They have no WaitingFor,
-	// BatchMembers or BlockedBy, which Get returns.
+	// BatchMembers, BlockedBy or Attempts, which Get returns.
 	Tasks []*TaskInfo
 	// Scanned is the number of tasks that were looked at for this page.
 	Scanned int64

@@ -244,6 +244,9 @@ type TaskInfo struct {
 	BatchMembers int
 	// BlockedBy is the ID of the first task of the group that holds this one.
 	BlockedBy string
+	// Attempts are the last 10 attempts since the task was added or redriven, the
+	// oldest first. Only Get sets them.
+	Attempts []Attempt
 }
 
 func taskInfoOf(t *v1.Task) *TaskInfo {
@@ -274,6 +277,7 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Sequence:   t.GetSequence(),
 		HeldBy:     holdReasons[t.GetHeldBy()],
 		WaitingFor: int(t.GetWaitingFor()), BatchMembers: int(t.GetBatchMembers()), BlockedBy: t.GetBlockedBy(),
+		Attempts: attemptsOf(t.GetAttempts()),
 	}
 }
 

@@ -42,6 +42,17 @@ const MaxFilterEntries = 100
 // MaxFilterErrorBytes is the maximum length of the text that a filter looks for in errors.
 const MaxFilterErrorBytes = 1024
 
+// Bounds of error groups.
+const (
+	// DefaultErrorGroups and MaxErrorGroups are the number of groups in a response.
+	DefaultErrorGroups = 20
+	MaxErrorGroups     = 100
+	// DefaultGroupedTasks is the number of failed tasks after which a count of groups stops by default.
+	DefaultGroupedTasks = 100_000
+	// MaxErrorMarks is the number of resolved and ignored groups that a queue remembers.
+	MaxErrorMarks = 100
+)
+
 // DescribedPollers is how many pollers the partitions of a queue list together. Each has an equal share, and at least one.
 const DescribedPollers = 2000
 

@@ -35,6 +35,8 @@ http:
     - {selector: switchyard.v1.QueueService.GetOperation, get: "/v1/namespaces/{namespace}/queues/{queue}/operations/{id}"}
     - {selector: switchyard.v1.QueueService.ListOperations, get: "/v1/namespaces/{namespace}/operations"}
     - {selector: switchyard.v1.QueueService.StopOperation, post: "/v1/namespaces/{namespace}/queues/{queue}/operations/{id}:stop", body: "*"}
+    - {selector: switchyard.v1.QueueService.ListErrorGroups, get: "/v1/namespaces/{namespace}/queues/{queue}/errors"}
+    - {selector: switchyard.v1.QueueService.UpdateErrorGroup, post: "/v1/namespaces/{namespace}/queues/{queue}/errors/{id}:update", body: "*"}
     - {selector: switchyard.v1.QueueService.EndWorkerPolls, post: "/v1/namespaces/{namespace}/queues/{queue}/pollers:end", body: "*"}
     - {selector: switchyard.v1.ScheduleService.PutSchedule, post: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}:put", body: "*"}
     - {selector: switchyard.v1.ScheduleService.GetSchedule, get: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}"}

@@ -20,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
@@ -144,6 +145,10 @@ func responseBytes(method string, l *api.Limits) int {
 		return fanOutBytes + historyBytes
 	case v1.QueueService_ListQueueHistories_FullMethodName:
 		return 4*fanOutBytes + api.ListedHistories*historyBytes
+	case v1.QueueService_ListErrorGroups_FullMethodName:
+		return 2*api.PageBytes + errorgroup.TallyBytes + fanOutBytes // one step of the search, and the groups
+	case v1.QueueService_UpdateErrorGroup_FullMethodName:
+		return fanOutBytes
 	case v1.QueueService_ListQueues_FullMethodName:
 		return 2*api.PageBytes + fanOutBytes
 	case v1.QueueService_DescribeQueue_FullMethodName:

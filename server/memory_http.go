@@ -100,6 +100,8 @@ var readers = []struct{ verb, pattern, method string }{
 	{"GET", "/*/operations", v1.QueueService_ListOperations_FullMethodName},
 	{"GET", "/*/queues/*/operations/*", v1.QueueService_GetOperation_FullMethodName},
 	{"POST", "/*/queues/*/operations/*:stop", v1.QueueService_StopOperation_FullMethodName},
+	{"GET", "/*/queues/*/errors", v1.QueueService_ListErrorGroups_FullMethodName},
+	{"POST", "/*/queues/*/errors/*:update", v1.QueueService_UpdateErrorGroup_FullMethodName},
 	{"POST", "/*/queues/*/pollers:end", v1.QueueService_EndWorkerPolls_FullMethodName},
 	{"GET", "/*/queues/*/tasks", v1.TaskService_ListTasks_FullMethodName},
 	{"GET", "/*/queues/*/tasks/*", v1.TaskService_GetTask_FullMethodName},
@@ -123,7 +125,7 @@ func isLargeRead(response proto.Message) bool {
 	switch response.(type) {
 	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse, *v1.DescribeQueueResponse, *v1.ListNamespacesResponse,
 		*v1.ListOperationsResponse, *v1.GetQueueHistoryResponse, *v1.ListQueueHistoriesResponse,
-		*v1.GetScheduleResponse, *v1.ListSchedulesResponse, *v1.ListTasksResponse:
+		*v1.GetScheduleResponse, *v1.ListSchedulesResponse, *v1.ListTasksResponse, *v1.ListErrorGroupsResponse:
 		return proto.Size(response) > budget.Small
 	}
 	return false

@@ -124,6 +124,8 @@ const (
 	OperationExists = "OPERATION_EXISTS"
 	// TooManyOperations: the queue has too many running or recent operations.
 	TooManyOperations = "TOO_MANY_OPERATIONS"
+	// InvalidErrorGroup: the ID of an error group, or the action on one, is not valid.
+	InvalidErrorGroup = "INVALID_ERROR_GROUP"
 	// InvalidSchedule: the name or the spec of a schedule is not valid.
 	InvalidSchedule = "INVALID_SCHEDULE"
 	// ScheduleNotFound: the queue has no schedule with this name.
@@ -276,6 +278,7 @@ var table = []struct {
 	{InvalidConcurrency, codes.InvalidArgument},
 	{InvalidRateLimit, codes.InvalidArgument},
 	{InvalidLimit, codes.InvalidArgument},
+	{InvalidErrorGroup, codes.InvalidArgument},
 	{InvalidFilter, codes.InvalidArgument},
 	{PayloadTooLarge, codes.InvalidArgument},
 	{RequestTooLarge, codes.InvalidArgument},

@@ -24,13 +24,14 @@ func newQueueCommand(a *app) *cobra.Command {
 		Example: `  switchyard queue list
   switchyard queue describe thumbnails
   switchyard queue create thumbnails --max-attempts 5 --backoff 2s
-  switchyard queue dead thumbnails`,
+  switchyard queue errors thumbnails`,
 	}
 	asGroup(c)
 	c.AddCommand(
 		newQueueListCommand(a), newQueueDescribeCommand(a), newQueueCreateCommand(a), newQueueUpdateCommand(a),
 		newQueuePauseCommand(a), newQueueResumeCommand(a), newQueuePurgeCommand(a), newQueueDeleteCommand(a),
 		newQueueDeadCommand(a), newQueueRedriveCommand(a), newQueueEndPollsCommand(a), newQueueRepairCommand(a),
+		newQueueErrorsCommand(a),
 	)
 	return c
 }
@@ -53,6 +54,7 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 	array := &arrayWriter{out: a.stdout}
 	t := a.newTable()
 	rows := 0
+	var hint failureHint
 	for token := ""; ; {
 		call, cancel := context.WithTimeout(ctx, a.timeout)
 		resp, err := conn.queues.ListQueues(call, &v1.ListQueuesRequest{Namespace: a.namespace, PageSize: pageSize, PageToken: token})
@@ -74,6 +76,7 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 				t.row("NAME", "READY", "DELAYED", "LEASED", "DEAD", "HELD", "STATE")
 			}
 			rows++
+			hint.add(e.GetQueue().GetName(), e.GetCounts())
 			t.row(e.GetQueue().GetName(), count(counts.Ready), count(counts.Delayed), count(counts.Leased), count(counts.Dead), count(counts.Held), queueState(e.GetQueue()))
 		}
 		if token = resp.GetNextPageToken(); token == "" {
@@ -86,6 +89,7 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 	if rows == 0 {
 		fmt.Fprintf(a.stderr, "No queues in namespace %q. To create one, add a task: switchyard add QUEUE PAYLOAD\n", a.namespace)
 	}
+	defer hint.print(ctx, a, conn)
 	return t.flush()
 }
 
@@ -112,6 +116,9 @@ func newQueueDescribeCommand(a *app) *cobra.Command {
 				if a.json() {
 					return a.printJSON(viewDescription(resp))
 				}
+				var hint failureHint
+				hint.add(args[0], resp.GetCounts())
+				defer hint.print(ctx, a, conn)
 				return a.printDescription(resp)
 			})
 		},

@@ -116,7 +116,7 @@ attempt fails or its worker marks it as not retryable. "queue redrive" makes
 dead tasks ready again; "task cancel" and "queue purge --include-dead" remove
 them.`,
 		Example: `  switchyard queue dead thumbnails
-  switchyard queue dead thumbnails --limit 0 -o json | jq -r .[].last_error | sort | uniq -c`,
+  switchyard queue dead thumbnails --limit 0 -o json`,
 		Args: exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if limit < 0 {

@@ -34,7 +34,7 @@ func newTaskGetCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get QUEUE ID",
 		Short: "Show a task",
-		Long: `Show a task's state, attempts, last error and payload. Finished tasks are
+		Long: `Show a task's state, payload and last ten attempts. Finished tasks are
 remembered for 10 minutes after they were added, dead tasks until they are
 removed.`,
 		Example: `  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
@@ -132,7 +132,10 @@ func (a *app) printTask(task *v1.Task) error {
 	} else if v.Payload != nil || v.PayloadBase64 != nil {
 		t.field("Payload", fmt.Sprintf("%s  %s", plural(len(task.GetPayload()), "byte"), printable(strings.TrimRight(string(task.GetPayload()), "\n"), 300)))
 	}
-	return t.flush()
+	if err := t.flush(); err != nil {
+		return err
+	}
+	return a.printAttempts(v.Attempts)
 }
 
 func newTaskCancelCommand(a *app) *cobra.Command {

@@ -23,6 +23,7 @@ type filterFlags struct {
 	olderThan, newerThan        time.Duration
 	addedBefore, addedAfter     string
 	minAttempts, maxAttempts    int32
+	errorGroup                  string
 }
 
 var (
@@ -47,6 +48,7 @@ func (f *filterFlags) add(c *cobra.Command) {
 	fs.Int32Var(&f.minAttempts, "min-attempts", 0, "only tasks that have had at least `N` attempts")
 	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks that have had at most `N` attempts")
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, in upper or lower case")
+	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
 	f.set = fs
 	c.Flags().AddFlagSet(fs)
 	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateWords, cobra.ShellCompDirectiveNoFileComp)) // fails only for a flag that is not there
@@ -77,7 +79,7 @@ func (f *filterFlags) filter(now time.Time) (*v1.TaskFilter, error) {
 	case f.minAttempts < 0 || f.maxAttempts < 0:
 		return nil, errors.New("--min-attempts and --max-attempts must not be negative")
 	}
-	filter := &v1.TaskFilter{Kinds: f.kinds, Key: f.key, FairnessKey: f.fairnessKey, MinAttempts: f.minAttempts, ErrorContains: f.errorText}
+	filter := &v1.TaskFilter{Kinds: f.kinds, Key: f.key, FairnessKey: f.fairnessKey, MinAttempts: f.minAttempts, ErrorContains: f.errorText, ErrorGroup: f.errorGroup}
 	if f.set.Changed("max-attempts") {
 		filter.MaxAttempts = &f.maxAttempts
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
 )
 
 // taskList is one run of "task list".
@@ -83,10 +84,11 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 	p := a.startProgress(l.progress, 500*time.Millisecond, 200*time.Millisecond, l.summary)
 	out := p.beside(a.stdout)
 	array := &arrayWriter{out: out}
-	hidden := false
+	hidden, failed := false, false
 	err := l.eachPage(ctx, a, conn, req, func(tasks []*v1.Task) error {
 		hidden = hidden || l.payloads && slices.ContainsFunc(tasks, a.mayBeHidden)
 		if !a.json() {
+			failed = failed || slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.GetLastError() != "" })
 			return l.printRows(out, tasks)
 		}
 		for _, task := range tasks {
@@ -116,6 +118,9 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 		fmt.Fprintf(a.stderr, "%s. There may be more; --limit 0 lists all.\n", l.summary())
 	default:
 		fmt.Fprintf(a.stderr, "%s.\n", l.summary())
+	}
+	if failed && !l.quiet && req.GetFilter().GetErrorGroup() == "" {
+		fmt.Fprintf(a.stderr, "To group the errors: switchyard queue errors %s\n", req.GetQueue())
 	}
 	return err
 }
@@ -186,7 +191,7 @@ func (l *taskList) cells(t *v1.Task) []string {
 		attempts = fmt.Sprintf("%d/%s", t.GetAttempt(), attemptsText(t.GetMaxAttempts()))
 	}
 	cells := []string{cell(t.GetId(), unlimited), stateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attempts, unlimited),
-		viewTimeText(viewTime(t.GetAddedAt())), cell(stateDetail(t), 50), cell(t.GetLastError(), 100)}
+		viewTimeText(viewTime(t.GetAddedAt())), cell(stateDetail(t), 50), cell(errorgroup.Headline(t.GetLastError()), 100)}
 	if l.payloads {
 		cells = append(cells, cell(strings.TrimRight(string(t.GetPayload()), "\n"), 100))
 	}

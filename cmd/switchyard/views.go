@@ -131,6 +131,8 @@ type taskView struct {
 	WaitingFor   int64  `json:"waiting_for,omitempty"`
 	BatchMembers int64  `json:"batch_members,omitempty"`
 	BlockedBy    string `json:"blocked_by,omitempty"`
+
+	Attempts []attemptView `json:"attempts,omitempty"`
 }
 
 func viewTime(t *timestamppb.Timestamp) *time.Time {
@@ -248,7 +250,7 @@ func viewTask(t *v1.Task) taskView {
 		LastError: t.GetLastError(), DeadAt: viewTime(t.GetDeadAt()), ExpiresAt: viewTime(t.GetExpiresAt()),
 		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
-		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(),
+		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), Attempts: viewAttempts(t.GetAttempts()),
 	}
 	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {
 		v.HeldBy = strings.ToLower(strings.TrimPrefix(by.String(), "HOLD_REASON_"))

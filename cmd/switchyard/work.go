@@ -165,7 +165,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 		CancelTimeout: taskcmd.DefaultKillDelay + 5*time.Second,
 		Middleware:    []switchyard.Middleware{tracing.Worker(traced)},
 		OnError:       h.onError(p.beside(a.stderr)),
-		Logger:        slog.New(withoutAttempts{slog.NewTextHandler(p.beside(a.stderr), &slog.HandlerOptions{Level: slog.LevelWarn})}),
+		Logger:        slog.New(briefAttempts{slog.NewTextHandler(p.beside(a.stderr), &slog.HandlerOptions{Level: slog.LevelWarn}), p.beside(a.stderr)}),
 	})
 	h.stats = worker.Stats
 	// After a second Ctrl-C. The commands must end as well, because the worker waits for them.

@@ -2,27 +2,43 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"log/slog"
+	"strings"
 )
 
-// withoutAttempts leaves out what a worker logs about attempts that failed: the command itself has said on
-// standard error what was wrong, and the last line counts them.
-type withoutAttempts struct{ slog.Handler }
+// briefAttempts turns what a worker logs about a failed attempt into one short line. The error ends with what the command
+// has written to standard error, which is in the log already. What is missing there is which task it was, and that it
+// failed at all if the command has said nothing.
+type briefAttempts struct {
+	slog.Handler
+	out io.Writer
+}
 
 // Handle implements slog.Handler.
-func (h withoutAttempts) Handle(ctx context.Context, r slog.Record) error {
-	of := false
+func (h briefAttempts) Handle(ctx context.Context, r slog.Record) error {
+	attrs := map[string]string{}
 	r.Attrs(func(a slog.Attr) bool {
-		of = a.Key == "attempt"
-		return !of
+		attrs[a.Key] = a.Value.String()
+		return true
 	})
-	if of {
-		return nil
+	if attrs["attempt"] == "" || attrs["error"] == "" {
+		return h.Handler.Handle(ctx, r)
 	}
-	return h.Handler.Handle(ctx, r)
+	why := attrs["error"]
+	if status, _, _ := strings.Cut(why, ": "); strings.HasPrefix(status, "exit status ") || strings.HasPrefix(status, "timed out ") {
+		why = status
+	}
+	// The worker logs failures of one kind less and less often.
+	if n := attrs["not_logged"]; n != "" {
+		why += " (and " + n + " more since the last such line)"
+	}
+	_, err := fmt.Fprintf(h.out, "switchyard: attempt %s of task %s failed: %s\n", attrs["attempt"], attrs["id"], printable(why, 300))
+	return err
 }
 
 // WithAttrs implements slog.Handler.
-func (h withoutAttempts) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return withoutAttempts{h.Handler.WithAttrs(attrs)}
+func (h briefAttempts) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return briefAttempts{h.Handler.WithAttrs(attrs), h.out}
 }

@@ -53,6 +53,8 @@ var Needs = map[string]Need{
 	v1.QueueService_PurgeQueue_FullMethodName:       {Manage, ToQueue},
 	v1.QueueService_ListDeadTasks_FullMethodName:    {Read, ToQueue},
 	v1.QueueService_RedriveDeadTasks_FullMethodName: {Manage, ToQueue},
+	v1.QueueService_ListErrorGroups_FullMethodName:  {Read, ToQueue},
+	v1.QueueService_UpdateErrorGroup_FullMethodName: {Manage, ToQueue},
 	v1.QueueService_EndWorkerPolls_FullMethodName:   {Manage, ToQueue},
 
 	v1.QueueService_ExplainQueue_FullMethodName:       {Read, ToQueue},

@@ -45,6 +45,8 @@ type Backend interface {
 	PurgeQueue(context.Context, *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error)
 	ListDeadTasks(context.Context, *v1.ListDeadTasksRequest) (*v1.ListDeadTasksResponse, error)
 	RedriveDeadTasks(context.Context, *v1.RedriveDeadTasksRequest) (*v1.RedriveDeadTasksResponse, error)
+	ListErrorGroups(context.Context, *v1.ListErrorGroupsRequest) (*v1.ListErrorGroupsResponse, error)
+	UpdateErrorGroup(context.Context, *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error)
 	EndWorkerPolls(context.Context, *v1.EndWorkerPollsRequest) (*v1.EndWorkerPollsResponse, error)
 
 	PutSchedule(context.Context, *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error)

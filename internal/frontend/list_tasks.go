@@ -76,6 +76,11 @@ func (l *limits) checkFilter(f *v1.TaskFilter) error {
 			return tooLarge(reason.InvalidFilter, "filter."+c.field, c.limit, "filter.%s has %d %s, but at most %d are allowed", c.field, c.n, c.unit, c.limit)
 		}
 	}
+	if f.ErrorGroup != "" {
+		if err := checkErrorGroup("filter.error_group", f.ErrorGroup); err != nil {
+			return err
+		}
+	}
 	switch {
 	case f.MinAttempts < 0:
 		return invalid(reason.InvalidFilter, "filter.min_attempts", "filter.min_attempts is %d; it must not be negative", f.MinAttempts)

@@ -29,6 +29,8 @@ const (
 	mRedriveDeadTasks
 	mEndWorkerPolls
 	mCall
+	mListErrorGroups
+	mUpdateErrorGroup
 	mPutSchedule
 	mGetSchedule
 	mListSchedules
@@ -57,6 +59,7 @@ var methodNames = [methodCount]string{
 	"ListTasks",
 	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
+	"ListErrorGroups", "UpdateErrorGroup",
 	"PutSchedule", "GetSchedule", "ListSchedules", "PauseSchedule", "ResumeSchedule", "RunSchedule", "DeleteSchedule",
 	"UpdateTasks", "GetOperation", "ListOperations", "StopOperation",
 	"ExplainQueue", "GetQueueHistory", "ListQueueHistories",

@@ -145,8 +145,12 @@ func retryOf(r *v1.RetryPolicy) rows.RetryPolicy {
 
 // taskProto is the task as users see it.
 func taskProto(f *rows.Found, o *runner, now int64) *v1.Task {
-	clock := search.Clock{Now: now, Drift: partition.Drift(now, o.engine.monotonic()+o.ahead)}
-	return queues.TaskProto(f, o.id, o.settings.Load().MaxAttempts, clock)
+	return queues.TaskProto(f, o.id, o.settings.Load().MaxAttempts, o.clockAt(now))
+}
+
+// clockAt returns what relates the partition's own times to a moment of the wall clock.
+func (o *runner) clockAt(now int64) search.Clock {
+	return search.Clock{Now: now, Drift: partition.Drift(now, o.engine.monotonic()+o.ahead)}
 }
 
 // describeProto is what a partition's description tells users.

@@ -30,6 +30,7 @@
 //	dependencies and batches              depend      dependencies*.go
 //	schedules                             schedules   schedules.go
 //	max_length, retention of dead tasks   bound       bounds_*.go
+//	error groups                          errorgroup  none; queues/error_groups.go reads the rows itself
 //	messages between partitions           delivery    outbox_*.go; move*.go for dead-letter queues and redrives
 //	operations on many tasks              bulk        update_*.go
 //

@@ -166,6 +166,8 @@ func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 		{"unreadable id", set(rows.SpaceIDs, 3, junk), "by its id", 5, ""},
 		{"id of another task", twin(rows.SpaceIDs, 3, 23), "leads to task", 5, ""},
 		{"ended", stray(rows.SpaceEnded, "0123456789abcdef"), "row cannot be read", 5, ""},
+		{"unreadable attempt", set(rows.SpaceAttempts, 0, junk), "row cannot be read", 5, ""},
+		{"attempt without a task", twin(rows.SpaceAttempts, 0, 15), "no attempt of a task", 5, ""},
 		{"expiry", stray(rows.SpaceExpiry, "x"), "row cannot be read", 5, ""},
 		{"outbox", stray(rows.SpaceOutbox, "x"), "row cannot be read", 5, ""},
 		{"receipts", stray(rows.SpaceReceipts, "x"), "row cannot be read", 5, ""},

@@ -5225,7 +5225,9 @@ type StoredQueue struct {
 	// Absent until the first change.
 	Placement *StoredPlacement `protobuf:"bytes,13,opt,name=placement,proto3" json:"placement,omitempty"`
 	// Absent until write_partitions first changes.
-	KeyPlacement  *StoredKeyPlacement `protobuf:"bytes,14,opt,name=key_placement,json=keyPlacement,proto3" json:"key_placement,omitempty"`
+	KeyPlacement *StoredKeyPlacement `protobuf:"bytes,14,opt,name=key_placement,json=keyPlacement,proto3" json:"key_placement,omitempty"`
+	// The error groups that are resolved or ignored, the oldest mark first.
+	ErrorMarks    []*StoredErrorMark `protobuf:"bytes,15,rep,name=error_marks,json=errorMarks,proto3" json:"error_marks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5358,6 +5360,75 @@ func (x *StoredQueue) GetKeyPlacement() *StoredKeyPlacement {
 	return nil
 }
 
+func (x *StoredQueue) GetErrorMarks() []*StoredErrorMark {
+	if x != nil {
+		return x.ErrorMarks
+	}
+	return nil
+}
+
+// StoredErrorMark says that an error group is resolved or ignored.
+type StoredErrorMark struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Unix nanoseconds.
+	At            int64 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	Ignored       bool  `protobuf:"varint,3,opt,name=ignored,proto3" json:"ignored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredErrorMark) Reset() {
+	*x = StoredErrorMark{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredErrorMark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredErrorMark) ProtoMessage() {}
+
+func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredErrorMark.ProtoReflect.Descriptor instead.
+func (*StoredErrorMark) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *StoredErrorMark) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *StoredErrorMark) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *StoredErrorMark) GetIgnored() bool {
+	if x != nil {
+		return x.Ignored
+	}
+	return false
+}
+
 // StoredPlacement says, with write_partitions, which partition accepts an id.
 type StoredPlacement struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5372,7 +5443,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5384,7 +5455,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5397,7 +5468,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -5439,7 +5510,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5451,7 +5522,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5464,7 +5535,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -5516,7 +5587,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5528,7 +5599,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5541,7 +5612,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -5578,7 +5649,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5590,7 +5661,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5603,7 +5674,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -5650,7 +5721,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5662,7 +5733,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5675,7 +5746,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -5702,7 +5773,7 @@ type StoredOperation struct {
 
 func (x *StoredOperation) Reset() {
 	*x = StoredOperation{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5714,7 +5785,7 @@ func (x *StoredOperation) String() string {
 func (*StoredOperation) ProtoMessage() {}
 
 func (x *StoredOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5727,7 +5798,7 @@ func (x *StoredOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
 func (*StoredOperation) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *StoredOperation) GetOperation() *Operation {
@@ -5777,7 +5848,7 @@ type OperationPart struct {
 
 func (x *OperationPart) Reset() {
 	*x = OperationPart{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5789,7 +5860,7 @@ func (x *OperationPart) String() string {
 func (*OperationPart) ProtoMessage() {}
 
 func (x *OperationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5802,7 +5873,7 @@ func (x *OperationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
 func (*OperationPart) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *OperationPart) GetPartition() int32 {
@@ -5874,7 +5945,7 @@ type ChangeOperationRequest struct {
 
 func (x *ChangeOperationRequest) Reset() {
 	*x = ChangeOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5886,7 +5957,7 @@ func (x *ChangeOperationRequest) String() string {
 func (*ChangeOperationRequest) ProtoMessage() {}
 
 func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5899,7 +5970,7 @@ func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
@@ -5952,7 +6023,7 @@ type ChangeOperationResponse struct {
 
 func (x *ChangeOperationResponse) Reset() {
 	*x = ChangeOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5964,7 +6035,7 @@ func (x *ChangeOperationResponse) String() string {
 func (*ChangeOperationResponse) ProtoMessage() {}
 
 func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5977,7 +6048,7 @@ func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ChangeOperationResponse) GetOperation() *Operation {
@@ -6003,7 +6074,7 @@ type StepOperationRequest struct {
 
 func (x *StepOperationRequest) Reset() {
 	*x = StepOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6015,7 +6086,7 @@ func (x *StepOperationRequest) String() string {
 func (*StepOperationRequest) ProtoMessage() {}
 
 func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6028,7 +6099,7 @@ func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
 func (*StepOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *StepOperationRequest) GetOperation() *Operation {
@@ -6075,7 +6146,7 @@ type StepOperationResponse struct {
 
 func (x *StepOperationResponse) Reset() {
 	*x = StepOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6087,7 +6158,7 @@ func (x *StepOperationResponse) String() string {
 func (*StepOperationResponse) ProtoMessage() {}
 
 func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6100,7 +6171,7 @@ func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
 func (*StepOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *StepOperationResponse) GetPart() *OperationPart {
@@ -6122,7 +6193,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6134,7 +6205,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6178,7 +6249,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6190,7 +6261,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6601,7 +6672,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.AnswerCallsRequestR\arequest\"^\n" +
 	"\x1cPartitionAnswerCallsResponse\x12>\n" +
-	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.AnswerCallsResponseR\bresponse\"\x8d\x05\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.AnswerCallsResponseR\bresponse\"\xce\x05\n" +
 	"\vStoredQueue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -6619,7 +6690,13 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0fpast_partitions\x18\v \x03(\v2\x1d.switchyard.v1.PastPartitionsR\x0epastPartitions\x12'\n" +
 	"\x0fleft_partitions\x18\f \x01(\x05R\x0eleftPartitions\x12<\n" +
 	"\tplacement\x18\r \x01(\v2\x1e.switchyard.v1.StoredPlacementR\tplacement\x12F\n" +
-	"\rkey_placement\x18\x0e \x01(\v2!.switchyard.v1.StoredKeyPlacementR\fkeyPlacement\"f\n" +
+	"\rkey_placement\x18\x0e \x01(\v2!.switchyard.v1.StoredKeyPlacementR\fkeyPlacement\x12?\n" +
+	"\verror_marks\x18\x0f \x03(\v2\x1e.switchyard.v1.StoredErrorMarkR\n" +
+	"errorMarks\"Q\n" +
+	"\x0fStoredErrorMark\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x18\n" +
+	"\aignored\x18\x03 \x01(\bR\aignored\"f\n" +
 	"\x0fStoredPlacement\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x1f\n" +
 	"\vbacklog_cap\x18\x02 \x01(\x03R\n" +
@@ -6738,7 +6815,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                            // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                 // 1: switchyard.v1.PartitionCounts
@@ -6823,232 +6900,234 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*PartitionAnswerCallsRequest)(nil),     // 80: switchyard.v1.PartitionAnswerCallsRequest
 	(*PartitionAnswerCallsResponse)(nil),    // 81: switchyard.v1.PartitionAnswerCallsResponse
 	(*StoredQueue)(nil),                     // 82: switchyard.v1.StoredQueue
-	(*StoredPlacement)(nil),                 // 83: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),              // 84: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                  // 85: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),          // 86: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),         // 87: switchyard.v1.RepairPartitionResponse
-	(*StoredOperation)(nil),                 // 88: switchyard.v1.StoredOperation
-	(*OperationPart)(nil),                   // 89: switchyard.v1.OperationPart
-	(*ChangeOperationRequest)(nil),          // 90: switchyard.v1.ChangeOperationRequest
-	(*ChangeOperationResponse)(nil),         // 91: switchyard.v1.ChangeOperationResponse
-	(*StepOperationRequest)(nil),            // 92: switchyard.v1.StepOperationRequest
-	(*StepOperationResponse)(nil),           // 93: switchyard.v1.StepOperationResponse
-	(*DeliverMessagesRequest_Message)(nil),  // 94: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil), // 95: switchyard.v1.DeliverMessagesResponse.Refusal
-	(*AddTasksRequest)(nil),                 // 96: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                // 97: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                // 98: switchyard.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),               // 99: switchyard.v1.PollTasksResponse
-	(*CompleteTasksRequest)(nil),            // 100: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),           // 101: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                // 102: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),               // 103: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),             // 104: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),            // 105: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),             // 106: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),            // 107: switchyard.v1.ReleaseTasksResponse
-	(*GetTaskRequest)(nil),                  // 108: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                 // 109: switchyard.v1.GetTaskResponse
-	(*RescheduleTaskRequest)(nil),           // 110: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),          // 111: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),               // 112: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),              // 113: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),             // 114: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                    // 115: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                        // 116: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),            // 117: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                      // 118: switchyard.v1.QueueStats
-	(*Poller)(nil),                          // 119: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),              // 120: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),            // 121: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),           // 122: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),         // 123: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                     // 124: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                    // 125: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                // 126: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),               // 127: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),              // 128: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),             // 129: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                     // 130: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),           // 131: google.protobuf.Timestamp
-	(*RepairReport)(nil),                    // 132: switchyard.v1.RepairReport
-	(*Operation)(nil),                       // 133: switchyard.v1.Operation
-	(*UpdateTasksRequest)(nil),              // 134: switchyard.v1.UpdateTasksRequest
-	(*StopOperationRequest)(nil),            // 135: switchyard.v1.StopOperationRequest
-	(*ItemError)(nil),                       // 136: switchyard.v1.ItemError
+	(*StoredErrorMark)(nil),                 // 83: switchyard.v1.StoredErrorMark
+	(*StoredPlacement)(nil),                 // 84: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),              // 85: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                  // 86: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),          // 87: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),         // 88: switchyard.v1.RepairPartitionResponse
+	(*StoredOperation)(nil),                 // 89: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                   // 90: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),          // 91: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),         // 92: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),            // 93: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),           // 94: switchyard.v1.StepOperationResponse
+	(*DeliverMessagesRequest_Message)(nil),  // 95: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil), // 96: switchyard.v1.DeliverMessagesResponse.Refusal
+	(*AddTasksRequest)(nil),                 // 97: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                // 98: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                // 99: switchyard.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),               // 100: switchyard.v1.PollTasksResponse
+	(*CompleteTasksRequest)(nil),            // 101: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),           // 102: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                // 103: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),               // 104: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),             // 105: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),            // 106: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),             // 107: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),            // 108: switchyard.v1.ReleaseTasksResponse
+	(*GetTaskRequest)(nil),                  // 109: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                 // 110: switchyard.v1.GetTaskResponse
+	(*RescheduleTaskRequest)(nil),           // 111: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),          // 112: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),               // 113: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),              // 114: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),             // 115: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                    // 116: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                        // 117: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),            // 118: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                      // 119: switchyard.v1.QueueStats
+	(*Poller)(nil),                          // 120: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),              // 121: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),            // 122: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),           // 123: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),         // 124: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                     // 125: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                    // 126: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                // 127: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),               // 128: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),              // 129: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),             // 130: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                     // 131: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),           // 132: google.protobuf.Timestamp
+	(*RepairReport)(nil),                    // 133: switchyard.v1.RepairReport
+	(*Operation)(nil),                       // 134: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),              // 135: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),            // 136: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                       // 137: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	96,  // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	97,  // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	97,  // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	98,  // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	98,  // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	99,  // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	99,  // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	100, // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 9: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 10: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	100, // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	101, // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	101, // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	102, // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 13: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	102, // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	103, // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	103, // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	104, // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 16: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	104, // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	105, // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	105, // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	106, // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 19: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	106, // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	107, // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	107, // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	108, // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 22: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	108, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	109, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	109, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	110, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,   // 25: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	110, // 26: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	111, // 27: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	111, // 26: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	112, // 27: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
 	2,   // 28: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	112, // 29: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	113, // 30: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	114, // 31: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	114, // 32: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	113, // 29: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	114, // 30: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	115, // 31: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	115, // 32: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
 	27,  // 33: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	114, // 34: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	115, // 34: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
 	27,  // 35: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	115, // 36: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	116, // 37: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	94,  // 38: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	95,  // 39: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	116, // 36: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	117, // 37: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	95,  // 38: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	96,  // 39: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
 	1,   // 40: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	117, // 41: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	118, // 42: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	119, // 43: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	118, // 41: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	119, // 42: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	120, // 43: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
 	1,   // 44: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	120, // 45: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	121, // 45: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
 	62,  // 46: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
 	62,  // 47: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
-	114, // 48: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
+	115, // 48: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
 	69,  // 49: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
-	121, // 50: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	122, // 51: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	123, // 52: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	122, // 50: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	123, // 51: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	124, // 52: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
 	2,   // 53: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	124, // 54: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	125, // 55: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	125, // 54: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	126, // 55: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
 	1,   // 56: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 57: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	126, // 58: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	127, // 59: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	127, // 58: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	128, // 59: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
 	1,   // 60: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 61: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	128, // 62: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	129, // 63: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	130, // 64: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	131, // 65: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	131, // 66: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	85,  // 67: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	83,  // 68: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	84,  // 69: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	131, // 70: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	131, // 71: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	132, // 72: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	133, // 73: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
-	89,  // 74: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
-	134, // 75: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
-	135, // 76: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
-	133, // 77: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
-	133, // 78: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
-	89,  // 79: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
-	114, // 80: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
-	89,  // 81: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
-	136, // 82: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 83: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 84: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 85: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 86: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 87: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 88: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	15,  // 89: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	21,  // 90: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
-	23,  // 91: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	17,  // 92: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	25,  // 93: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	28,  // 94: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	30,  // 95: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	36,  // 96: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	38,  // 97: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	40,  // 98: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	63,  // 99: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
-	65,  // 100: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
-	67,  // 101: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
-	32,  // 102: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	90,  // 103: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
-	92,  // 104: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
-	34,  // 105: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	42,  // 106: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	44,  // 107: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	46,  // 108: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	48,  // 109: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	50,  // 110: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	52,  // 111: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	54,  // 112: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	56,  // 113: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	58,  // 114: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	86,  // 115: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	60,  // 116: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	70,  // 117: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	19,  // 118: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	72,  // 119: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	74,  // 120: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	76,  // 121: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	78,  // 122: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	80,  // 123: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 124: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 125: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 126: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 127: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 128: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 129: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	16,  // 130: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	22,  // 131: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	24,  // 132: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	18,  // 133: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	26,  // 134: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	29,  // 135: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	31,  // 136: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	37,  // 137: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	39,  // 138: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	41,  // 139: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	64,  // 140: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	66,  // 141: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	68,  // 142: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	33,  // 143: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	91,  // 144: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	93,  // 145: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	35,  // 146: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	43,  // 147: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	45,  // 148: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	47,  // 149: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	49,  // 150: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	51,  // 151: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	53,  // 152: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	55,  // 153: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	57,  // 154: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	59,  // 155: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	87,  // 156: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	61,  // 157: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	71,  // 158: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	20,  // 159: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	73,  // 160: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	75,  // 161: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	77,  // 162: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	79,  // 163: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	81,  // 164: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	124, // [124:165] is the sub-list for method output_type
-	83,  // [83:124] is the sub-list for method input_type
-	83,  // [83:83] is the sub-list for extension type_name
-	83,  // [83:83] is the sub-list for extension extendee
-	0,   // [0:83] is the sub-list for field type_name
+	129, // 62: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	130, // 63: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	131, // 64: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	132, // 65: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	132, // 66: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	86,  // 67: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	84,  // 68: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	85,  // 69: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	83,  // 70: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
+	132, // 71: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	132, // 72: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	133, // 73: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	134, // 74: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	90,  // 75: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	135, // 76: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	136, // 77: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	134, // 78: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	134, // 79: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	90,  // 80: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	115, // 81: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	90,  // 82: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	137, // 83: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 84: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 85: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 86: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 87: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 88: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 89: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	15,  // 90: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	21,  // 91: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	23,  // 92: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	17,  // 93: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	25,  // 94: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	28,  // 95: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	30,  // 96: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	36,  // 97: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	38,  // 98: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	40,  // 99: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	63,  // 100: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
+	65,  // 101: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
+	67,  // 102: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
+	32,  // 103: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	91,  // 104: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	93,  // 105: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	34,  // 106: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	42,  // 107: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	44,  // 108: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	46,  // 109: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	48,  // 110: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	50,  // 111: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	52,  // 112: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	54,  // 113: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	56,  // 114: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	58,  // 115: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	87,  // 116: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	60,  // 117: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	70,  // 118: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	19,  // 119: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	72,  // 120: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	74,  // 121: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	76,  // 122: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	78,  // 123: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	80,  // 124: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 125: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 126: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 127: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 128: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 129: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 130: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	16,  // 131: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	22,  // 132: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	24,  // 133: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	18,  // 134: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	26,  // 135: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	29,  // 136: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	31,  // 137: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	37,  // 138: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	39,  // 139: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	41,  // 140: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	64,  // 141: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	66,  // 142: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	68,  // 143: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	33,  // 144: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	92,  // 145: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	94,  // 146: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	35,  // 147: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	43,  // 148: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	45,  // 149: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	47,  // 150: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	49,  // 151: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	51,  // 152: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	53,  // 153: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	55,  // 154: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	57,  // 155: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	59,  // 156: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	88,  // 157: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	61,  // 158: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	71,  // 159: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	20,  // 160: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	73,  // 161: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	75,  // 162: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	77,  // 163: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	79,  // 164: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	81,  // 165: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	125, // [125:166] is the sub-list for method output_type
+	84,  // [84:125] is the sub-list for method input_type
+	84,  // [84:84] is the sub-list for extension type_name
+	84,  // [84:84] is the sub-list for extension extendee
+	0,   // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -7068,18 +7147,18 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Run)(nil),
 		(*ChangeScheduleRequest_Delete)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[89].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[90].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[94].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[95].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   95,
+			NumMessages:   96,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

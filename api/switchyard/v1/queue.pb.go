@@ -2551,7 +2551,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\a\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\a\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
 	"lease_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12!\n" +
@@ -2765,7 +2765,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\".\n" +
 	"\x16EndWorkerPollsResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xeb\f\n" +
+	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xb2\x0e\n" +
 	"\fQueueService\x12T\n" +
 	"\vCreateQueue\x12!.switchyard.v1.CreateQueueRequest\x1a\".switchyard.v1.CreateQueueResponse\x12T\n" +
 	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12T\n" +
@@ -2786,7 +2786,9 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\vUpdateTasks\x12!.switchyard.v1.UpdateTasksRequest\x1a\".switchyard.v1.UpdateTasksResponse\x12W\n" +
 	"\fGetOperation\x12\".switchyard.v1.GetOperationRequest\x1a#.switchyard.v1.GetOperationResponse\x12]\n" +
 	"\x0eListOperations\x12$.switchyard.v1.ListOperationsRequest\x1a%.switchyard.v1.ListOperationsResponse\x12Z\n" +
-	"\rStopOperation\x12#.switchyard.v1.StopOperationRequest\x1a$.switchyard.v1.StopOperationResponse\x12]\n" +
+	"\rStopOperation\x12#.switchyard.v1.StopOperationRequest\x1a$.switchyard.v1.StopOperationResponse\x12`\n" +
+	"\x0fListErrorGroups\x12%.switchyard.v1.ListErrorGroupsRequest\x1a&.switchyard.v1.ListErrorGroupsResponse\x12c\n" +
+	"\x10UpdateErrorGroup\x12&.switchyard.v1.UpdateErrorGroupRequest\x1a'.switchyard.v1.UpdateErrorGroupResponse\x12]\n" +
 	"\x0eEndWorkerPolls\x12$.switchyard.v1.EndWorkerPollsRequest\x1a%.switchyard.v1.EndWorkerPollsResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
@@ -2852,13 +2854,17 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*GetOperationRequest)(nil),        // 45: switchyard.v1.GetOperationRequest
 	(*ListOperationsRequest)(nil),      // 46: switchyard.v1.ListOperationsRequest
 	(*StopOperationRequest)(nil),       // 47: switchyard.v1.StopOperationRequest
-	(*ExplainQueueResponse)(nil),       // 48: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 49: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 50: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 51: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 52: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 53: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 54: switchyard.v1.StopOperationResponse
+	(*ListErrorGroupsRequest)(nil),     // 48: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 49: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 50: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 51: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 52: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 53: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 54: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 55: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 56: switchyard.v1.StopOperationResponse
+	(*ListErrorGroupsResponse)(nil),    // 57: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 58: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	36, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
@@ -2918,27 +2924,31 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	45, // 54: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
 	46, // 55: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
 	47, // 56: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	32, // 57: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	8,  // 58: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	10, // 59: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	12, // 60: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	14, // 61: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	21, // 62: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	48, // 63: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	49, // 64: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	50, // 65: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	23, // 66: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	25, // 67: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	27, // 68: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	29, // 69: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	31, // 70: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	51, // 71: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	52, // 72: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	53, // 73: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	54, // 74: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	33, // 75: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	58, // [58:76] is the sub-list for method output_type
-	40, // [40:58] is the sub-list for method input_type
+	48, // 57: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	49, // 58: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	32, // 59: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	8,  // 60: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	10, // 61: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	12, // 62: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	14, // 63: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	21, // 64: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	50, // 65: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	51, // 66: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	52, // 67: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	23, // 68: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	25, // 69: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	27, // 70: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	29, // 71: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	31, // 72: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	53, // 73: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	54, // 74: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	55, // 75: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	56, // 76: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	57, // 77: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	58, // 78: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	33, // 79: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	60, // [60:80] is the sub-list for method output_type
+	40, // [40:60] is the sub-list for method input_type
 	40, // [40:40] is the sub-list for extension type_name
 	40, // [40:40] is the sub-list for extension extendee
 	0,  // [0:40] is the sub-list for field type_name
@@ -2949,6 +2959,7 @@ func file_switchyard_v1_queue_proto_init() {
 	if File_switchyard_v1_queue_proto != nil {
 		return
 	}
+	file_switchyard_v1_error_group_proto_init()
 	file_switchyard_v1_operation_proto_init()
 	file_switchyard_v1_task_proto_init()
 	file_switchyard_v1_trend_proto_init()

@@ -36,6 +36,8 @@ const (
 	QueueService_GetOperation_FullMethodName       = "/switchyard.v1.QueueService/GetOperation"
 	QueueService_ListOperations_FullMethodName     = "/switchyard.v1.QueueService/ListOperations"
 	QueueService_StopOperation_FullMethodName      = "/switchyard.v1.QueueService/StopOperation"
+	QueueService_ListErrorGroups_FullMethodName    = "/switchyard.v1.QueueService/ListErrorGroups"
+	QueueService_UpdateErrorGroup_FullMethodName   = "/switchyard.v1.QueueService/UpdateErrorGroup"
 	QueueService_EndWorkerPolls_FullMethodName     = "/switchyard.v1.QueueService/EndWorkerPolls"
 )
 
@@ -80,6 +82,12 @@ type QueueServiceClient interface {
 	// StopOperation makes an operation end early, and returns at once. It has no effect on one that has
 	// ended.
 	StopOperation(ctx context.Context, in *StopOperationRequest, opts ...grpc.CallOption) (*StopOperationResponse, error)
+	// ListErrorGroups groups the retrying and dead tasks of a queue by their last errors. It reads these
+	// tasks for each call, but not the others.
+	ListErrorGroups(ctx context.Context, in *ListErrorGroupsRequest, opts ...grpc.CallOption) (*ListErrorGroupsResponse, error)
+	// UpdateErrorGroup resolves, ignores or reopens an error group. It changes no task. A queue remembers
+	// 100 marks; beyond that, it forgets the oldest resolved group, or else the oldest ignored one.
+	UpdateErrorGroup(ctx context.Context, in *UpdateErrorGroupRequest, opts ...grpc.CallOption) (*UpdateErrorGroupResponse, error)
 	// EndWorkerPolls ends all waiting polls of a worker, identified by its identity, in all
 	// partitions of a queue and in its sticky queues. They return without tasks, or with the tasks
 	// that they already have. New polls are rejected with WORKER_CANCELLED for 30 s. Use it for a
@@ -265,6 +273,26 @@ func (c *queueServiceClient) StopOperation(ctx context.Context, in *StopOperatio
 	return out, nil
 }
 
+func (c *queueServiceClient) ListErrorGroups(ctx context.Context, in *ListErrorGroupsRequest, opts ...grpc.CallOption) (*ListErrorGroupsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListErrorGroupsResponse)
+	err := c.cc.Invoke(ctx, QueueService_ListErrorGroups_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueServiceClient) UpdateErrorGroup(ctx context.Context, in *UpdateErrorGroupRequest, opts ...grpc.CallOption) (*UpdateErrorGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateErrorGroupResponse)
+	err := c.cc.Invoke(ctx, QueueService_UpdateErrorGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queueServiceClient) EndWorkerPolls(ctx context.Context, in *EndWorkerPollsRequest, opts ...grpc.CallOption) (*EndWorkerPollsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EndWorkerPollsResponse)
@@ -316,6 +344,12 @@ type QueueServiceServer interface {
 	// StopOperation makes an operation end early, and returns at once. It has no effect on one that has
 	// ended.
 	StopOperation(context.Context, *StopOperationRequest) (*StopOperationResponse, error)
+	// ListErrorGroups groups the retrying and dead tasks of a queue by their last errors. It reads these
+	// tasks for each call, but not the others.
+	ListErrorGroups(context.Context, *ListErrorGroupsRequest) (*ListErrorGroupsResponse, error)
+	// UpdateErrorGroup resolves, ignores or reopens an error group. It changes no task. A queue remembers
+	// 100 marks; beyond that, it forgets the oldest resolved group, or else the oldest ignored one.
+	UpdateErrorGroup(context.Context, *UpdateErrorGroupRequest) (*UpdateErrorGroupResponse, error)
 	// EndWorkerPolls ends all waiting polls of a worker, identified by its identity, in all
 	// partitions of a queue and in its sticky queues. They return without tasks, or with the tasks
 	// that they already have. New polls are rejected with WORKER_CANCELLED for 30 s. Use it for a
@@ -381,6 +415,12 @@ func (UnimplementedQueueServiceServer) ListOperations(context.Context, *ListOper
 }
 func (UnimplementedQueueServiceServer) StopOperation(context.Context, *StopOperationRequest) (*StopOperationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StopOperation not implemented")
+}
+func (UnimplementedQueueServiceServer) ListErrorGroups(context.Context, *ListErrorGroupsRequest) (*ListErrorGroupsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListErrorGroups not implemented")
+}
+func (UnimplementedQueueServiceServer) UpdateErrorGroup(context.Context, *UpdateErrorGroupRequest) (*UpdateErrorGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateErrorGroup not implemented")
 }
 func (UnimplementedQueueServiceServer) EndWorkerPolls(context.Context, *EndWorkerPollsRequest) (*EndWorkerPollsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EndWorkerPolls not implemented")
@@ -712,6 +752,42 @@ func _QueueService_StopOperation_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueueService_ListErrorGroups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListErrorGroupsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).ListErrorGroups(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_ListErrorGroups_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).ListErrorGroups(ctx, req.(*ListErrorGroupsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueueService_UpdateErrorGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateErrorGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).UpdateErrorGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_UpdateErrorGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).UpdateErrorGroup(ctx, req.(*UpdateErrorGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _QueueService_EndWorkerPolls_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(EndWorkerPollsRequest)
 	if err := dec(in); err != nil {
@@ -804,6 +880,14 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "StopOperation",
 			Handler:    _QueueService_StopOperation_Handler,
+		},
+		{
+			MethodName: "ListErrorGroups",
+			Handler:    _QueueService_ListErrorGroups_Handler,
+		},
+		{
+			MethodName: "UpdateErrorGroup",
+			Handler:    _QueueService_UpdateErrorGroup_Handler,
 		},
 		{
 			MethodName: "EndWorkerPolls",

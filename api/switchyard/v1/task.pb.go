@@ -283,6 +283,61 @@ func (Unique_Mode) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3, 0}
 }
 
+type Attempt_Outcome int32
+
+const (
+	Attempt_OUTCOME_UNSPECIFIED Attempt_Outcome = 0
+	// The worker holds the task.
+	Attempt_OUTCOME_RUNNING Attempt_Outcome = 1
+	// The worker has reported an error.
+	Attempt_OUTCOME_FAILED Attempt_Outcome = 2
+	// The worker did not answer in time.
+	Attempt_OUTCOME_LEASE_EXPIRED Attempt_Outcome = 3
+)
+
+// Enum value maps for Attempt_Outcome.
+var (
+	Attempt_Outcome_name = map[int32]string{
+		0: "OUTCOME_UNSPECIFIED",
+		1: "OUTCOME_RUNNING",
+		2: "OUTCOME_FAILED",
+		3: "OUTCOME_LEASE_EXPIRED",
+	}
+	Attempt_Outcome_value = map[string]int32{
+		"OUTCOME_UNSPECIFIED":   0,
+		"OUTCOME_RUNNING":       1,
+		"OUTCOME_FAILED":        2,
+		"OUTCOME_LEASE_EXPIRED": 3,
+	}
+)
+
+func (x Attempt_Outcome) Enum() *Attempt_Outcome {
+	p := new(Attempt_Outcome)
+	*p = x
+	return p
+}
+
+func (x Attempt_Outcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Attempt_Outcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_task_proto_enumTypes[4].Descriptor()
+}
+
+func (Attempt_Outcome) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_task_proto_enumTypes[4]
+}
+
+func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Attempt_Outcome.Descriptor instead.
+func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
+}
+
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
 // backoff is initial_backoff * multiplier^(n-1), but at most max_backoff. Empty fields default to
 // the settings of the queue, then to those of the server.
@@ -1750,6 +1805,94 @@ func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
 	return nil
 }
 
+// Attempt is one attempt of a worker at a task.
+type Attempt struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Starts at 1.
+	Number    int32                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	StartedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	// When the server learned of the failure, or took the task back. Empty while it is running.
+	EndedAt        *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	WorkerIdentity string                 `protobuf:"bytes,4,opt,name=worker_identity,json=workerIdentity,proto3" json:"worker_identity,omitempty"`
+	Outcome        Attempt_Outcome        `protobuf:"varint,5,opt,name=outcome,proto3,enum=switchyard.v1.Attempt_Outcome" json:"outcome,omitempty"`
+	// Except for the last failure, a text of more than 512 bytes has lost its middle.
+	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attempt) Reset() {
+	*x = Attempt{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attempt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attempt) ProtoMessage() {}
+
+func (x *Attempt) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
+func (*Attempt) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Attempt) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Attempt) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *Attempt) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
+	}
+	return nil
+}
+
+func (x *Attempt) GetWorkerIdentity() string {
+	if x != nil {
+		return x.WorkerIdentity
+	}
+	return ""
+}
+
+func (x *Attempt) GetOutcome() Attempt_Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return Attempt_OUTCOME_UNSPECIFIED
+}
+
+func (x *Attempt) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // Task has all available information about a task.
 type Task struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1792,14 +1935,17 @@ type Task struct {
 	// For the final task of a batch: the number of members that have joined, ended or not.
 	BatchMembers int64 `protobuf:"varint,26,opt,name=batch_members,json=batchMembers,proto3" json:"batch_members,omitempty"`
 	// For a task that is held by its group: the ID of the group's first task. Only GetTask sets it.
-	BlockedBy     string `protobuf:"bytes,27,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
+	BlockedBy string `protobuf:"bytes,27,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
+	// The last 10 attempts, the oldest first. Only GetTask sets it. Attempts that were released are not
+	// listed. The list is emptied when the task ends, is redriven or moves to another queue.
+	Attempts      []*Attempt `protobuf:"bytes,28,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +1957,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +1970,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Task) GetId() string {
@@ -2016,6 +2162,13 @@ func (x *Task) GetBlockedBy() string {
 	return ""
 }
 
+func (x *Task) GetAttempts() []*Attempt {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
 type GetTaskRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2029,7 +2182,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2041,7 +2194,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2054,7 +2207,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -2094,7 +2247,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2259,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2272,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -2152,13 +2305,16 @@ type TaskFilter struct {
 	MaxAttempts *int32 `protobuf:"varint,9,opt,name=max_attempts,json=maxAttempts,proto3,oneof" json:"max_attempts,omitempty"`
 	// The last error contains this text, in upper or lower case; at most 1024 bytes.
 	ErrorContains string `protobuf:"bytes,10,opt,name=error_contains,json=errorContains,proto3" json:"error_contains,omitempty"`
+	// The task is dead or has had a failed attempt, and its last error is in the group with this ID; see
+	// ListErrorGroups.
+	ErrorGroup    string `protobuf:"bytes,11,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2326,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2339,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -2256,6 +2412,13 @@ func (x *TaskFilter) GetErrorContains() string {
 	return ""
 }
 
+func (x *TaskFilter) GetErrorGroup() string {
+	if x != nil {
+		return x.ErrorGroup
+	}
+	return ""
+}
+
 type ListTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2280,7 +2443,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2455,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2468,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -2366,7 +2529,7 @@ func (x *ListTasksRequest) GetScanLimit() int32 {
 
 type ListTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Without waiting_for, batch_members and blocked_by, which GetTask returns.
+	// Without waiting_for, batch_members, blocked_by and attempts, which GetTask returns.
 	Tasks []*Task `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	// Leads to the tasks after these. Empty at the end of the list.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
@@ -2382,7 +2545,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2557,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2570,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -2461,7 +2624,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2636,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2649,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -2541,7 +2704,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2716,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2729,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -2589,7 +2752,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2601,7 +2764,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2614,7 +2777,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -2655,7 +2818,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2667,7 +2830,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2680,7 +2843,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -2705,7 +2868,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2717,7 +2880,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2730,7 +2893,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -2776,7 +2939,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +2951,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +2964,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 type AddTasksResponse_Result struct {
@@ -2821,7 +2984,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +2996,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2900,7 +3063,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3075,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3132,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2981,7 +3144,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3029,7 +3192,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3204,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3081,7 +3244,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3093,7 +3256,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3455,20 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\x12/\n" +
 	"\x05delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"K\n" +
 	"\x14ReleaseTasksResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xe6\b\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xf4\x02\n" +
+	"\aAttempt\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x05R\x06number\x129\n" +
+	"\n" +
+	"started_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
+	"\bended_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12'\n" +
+	"\x0fworker_identity\x18\x04 \x01(\tR\x0eworkerIdentity\x128\n" +
+	"\aoutcome\x18\x05 \x01(\x0e2\x1e.switchyard.v1.Attempt.OutcomeR\aoutcome\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"f\n" +
+	"\aOutcome\x12\x17\n" +
+	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
+	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
+	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\x9a\t\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3325,7 +3501,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"waitingFor\x12#\n" +
 	"\rbatch_members\x18\x1a \x01(\x03R\fbatchMembers\x12\x1d\n" +
 	"\n" +
-	"blocked_by\x18\x1b \x01(\tR\tblockedBy\x1a:\n" +
+	"blocked_by\x18\x1b \x01(\tR\tblockedBy\x122\n" +
+	"\battempts\x18\x1c \x03(\v2\x16.switchyard.v1.AttemptR\battempts\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -3336,7 +3513,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\":\n" +
 	"\x0fGetTaskResponse\x12'\n" +
-	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\x86\x04\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\xa7\x04\n" +
 	"\n" +
 	"TaskFilter\x120\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x18.switchyard.v1.TaskStateR\x06states\x12\x14\n" +
@@ -3350,7 +3527,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\fmin_attempts\x18\b \x01(\x05R\vminAttempts\x12&\n" +
 	"\fmax_attempts\x18\t \x01(\x05H\x00R\vmaxAttempts\x88\x01\x01\x12%\n" +
 	"\x0eerror_contains\x18\n" +
-	" \x01(\tR\rerrorContains\x1a:\n" +
+	" \x01(\tR\rerrorContains\x12\x1f\n" +
+	"\verror_group\x18\v \x01(\tR\n" +
+	"errorGroup\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -3446,147 +3625,153 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_task_proto_rawDescData
 }
 
-var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(TaskState)(0),                        // 1: switchyard.v1.TaskState
 	(HoldReason)(0),                       // 2: switchyard.v1.HoldReason
 	(Unique_Mode)(0),                      // 3: switchyard.v1.Unique.Mode
-	(*RetryPolicy)(nil),                   // 4: switchyard.v1.RetryPolicy
-	(*TaskSpec)(nil),                      // 5: switchyard.v1.TaskSpec
-	(*TaskRef)(nil),                       // 6: switchyard.v1.TaskRef
-	(*Unique)(nil),                        // 7: switchyard.v1.Unique
-	(*ItemError)(nil),                     // 8: switchyard.v1.ItemError
-	(*AddTasksRequest)(nil),               // 9: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),              // 10: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),              // 11: switchyard.v1.PollTasksRequest
-	(*LeasedTask)(nil),                    // 12: switchyard.v1.LeasedTask
-	(*PollTasksResponse)(nil),             // 13: switchyard.v1.PollTasksResponse
-	(*ItemResult)(nil),                    // 14: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 15: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 16: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 17: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 18: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 19: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 20: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 21: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 22: switchyard.v1.ReleaseTasksResponse
-	(*Task)(nil),                          // 23: switchyard.v1.Task
-	(*GetTaskRequest)(nil),                // 24: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 25: switchyard.v1.GetTaskResponse
-	(*TaskFilter)(nil),                    // 26: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 27: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 28: switchyard.v1.ListTasksResponse
-	(*RescheduleTaskRequest)(nil),         // 29: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 30: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 31: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 32: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 33: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 34: switchyard.v1.CloseBatchResponse
-	nil,                                   // 35: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 36: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 37: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 38: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 39: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 40: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 41: switchyard.v1.ExtendLeasesResponse.Result
-	nil,                                   // 42: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 43: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 44: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 45: google.protobuf.Timestamp
+	(Attempt_Outcome)(0),                  // 4: switchyard.v1.Attempt.Outcome
+	(*RetryPolicy)(nil),                   // 5: switchyard.v1.RetryPolicy
+	(*TaskSpec)(nil),                      // 6: switchyard.v1.TaskSpec
+	(*TaskRef)(nil),                       // 7: switchyard.v1.TaskRef
+	(*Unique)(nil),                        // 8: switchyard.v1.Unique
+	(*ItemError)(nil),                     // 9: switchyard.v1.ItemError
+	(*AddTasksRequest)(nil),               // 10: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),              // 11: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),              // 12: switchyard.v1.PollTasksRequest
+	(*LeasedTask)(nil),                    // 13: switchyard.v1.LeasedTask
+	(*PollTasksResponse)(nil),             // 14: switchyard.v1.PollTasksResponse
+	(*ItemResult)(nil),                    // 15: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 16: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 17: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 18: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 19: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 20: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 21: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 22: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 23: switchyard.v1.ReleaseTasksResponse
+	(*Attempt)(nil),                       // 24: switchyard.v1.Attempt
+	(*Task)(nil),                          // 25: switchyard.v1.Task
+	(*GetTaskRequest)(nil),                // 26: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 27: switchyard.v1.GetTaskResponse
+	(*TaskFilter)(nil),                    // 28: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 29: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 30: switchyard.v1.ListTasksResponse
+	(*RescheduleTaskRequest)(nil),         // 31: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 32: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 33: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 34: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 35: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 36: switchyard.v1.CloseBatchResponse
+	nil,                                   // 37: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 38: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 39: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 40: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 41: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 42: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 43: switchyard.v1.ExtendLeasesResponse.Result
+	nil,                                   // 44: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 45: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 46: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 47: google.protobuf.Timestamp
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	44, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	44, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	35, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	45, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	44, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
-	4,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	44, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	46, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	46, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	37, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	47, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	46, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	5,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
+	46, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	44, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
-	7,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
-	6,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
-	6,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
+	46, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	8,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
+	7,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
+	7,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
 	3,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	44, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	44, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	44, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	44, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	5,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	36, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	44, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	44, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	37, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	45, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	45, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	46, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	46, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	46, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	46, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	6,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	38, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	46, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	46, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	39, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	47, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	47, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,  // 24: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	12, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	45, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	8,  // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	14, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	38, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	39, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	40, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	41, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	44, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	14, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	42, // 35: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	1,  // 36: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	45, // 37: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	45, // 38: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	45, // 39: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	45, // 40: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	45, // 41: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,  // 42: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	2,  // 43: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	23, // 44: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	1,  // 45: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	43, // 46: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	45, // 47: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	45, // 48: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	26, // 49: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	23, // 50: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	45, // 51: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	44, // 52: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	1,  // 53: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	1,  // 54: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	8,  // 55: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	44, // 56: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 57: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	45, // 58: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	8,  // 59: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	44, // 60: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	45, // 61: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	8,  // 62: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	9,  // 63: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	11, // 64: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	15, // 65: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	17, // 66: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	19, // 67: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	21, // 68: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	24, // 69: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	27, // 70: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	29, // 71: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	31, // 72: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	33, // 73: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	10, // 74: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	13, // 75: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	16, // 76: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	18, // 77: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	20, // 78: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	22, // 79: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	25, // 80: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	28, // 81: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	30, // 82: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	32, // 83: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	34, // 84: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	74, // [74:85] is the sub-list for method output_type
-	63, // [63:74] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	13, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	47, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	9,  // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	15, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	40, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	41, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	42, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	43, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	46, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	15, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	47, // 35: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	47, // 36: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	4,  // 37: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	44, // 38: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	1,  // 39: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	47, // 40: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	47, // 41: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	47, // 42: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	47, // 43: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	47, // 44: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,  // 45: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	2,  // 46: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	24, // 47: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	25, // 48: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	1,  // 49: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	45, // 50: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	47, // 51: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	47, // 52: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	28, // 53: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	25, // 54: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	47, // 55: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	46, // 56: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	1,  // 57: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	1,  // 58: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	9,  // 59: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	46, // 60: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 61: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	47, // 62: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	9,  // 63: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	46, // 64: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	47, // 65: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	9,  // 66: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	10, // 67: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	12, // 68: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	16, // 69: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	18, // 70: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	20, // 71: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	22, // 72: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	26, // 73: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	29, // 74: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	31, // 75: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	33, // 76: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	35, // 77: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	11, // 78: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	14, // 79: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	17, // 80: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	19, // 81: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	21, // 82: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	23, // 83: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	27, // 84: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	30, // 85: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	32, // 86: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	34, // 87: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	36, // 88: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	78, // [78:89] is the sub-list for method output_type
+	67, // [67:78] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -3597,15 +3782,15 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[8].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[22].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[20].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   40,
+			NumEnums:      5,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -77,6 +77,9 @@ func (t *StoredTask) EndedAttempts() int32 {
 	return t.Attempt
 }
 
+// Failed reports whether the task has a last error, which may be empty.
+func (t *StoredTask) Failed() bool { return t.State == StoredDead || t.EndedAttempts() > 0 }
+
 // Attempts returns the history of a task, the oldest attempt first. A task that came from another queue, or whose rows
 // were repaired, may lack some.
 func Attempts(v View, uid uint64, t *StoredTask) (all []Attempt, err error) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -22,6 +23,8 @@ type Filter struct {
 	AttemptsFrom, AttemptsBelow int64
 	// Error is a part of the last error. It must be in lower case.
 	Error string
+	// ErrorGroup is the ID of the group of the last error.
+	ErrorGroup string
 	// BeforeSeq leaves out tasks from this sequence number on, that is, those added after a search began. 0 is no bound.
 	BeforeSeq uint64
 }
@@ -29,7 +32,7 @@ type Filter struct {
 func (f *Filter) states() States { return cmp.Or(f.States, Present) }
 
 // needsPast reports whether only a task that has had an attempt or an error can match.
-func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.Error != "" }
+func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.Error != "" || f.ErrorGroup != "" }
 
 // needsTask reports whether the filter asks for something that is forgotten when a task ends.
 func (f *Filter) needsTask() bool {
@@ -65,7 +68,10 @@ func (f *Filter) match(e *rows.Entry, c Clock) (bool, error) {
 		if !f.states().Has(state) && !(state == Delayed && e.Started() && f.states().Has(Retrying)) {
 			return false, nil
 		}
-		stateFirst = e.Started() || f.needsPast()
+		// No worker has had a task that waits on the wall clock, so millions of delayed tasks cost no lookups.
+		if stateFirst = e.Started(); !stateFirst && f.needsPast() {
+			return false, nil
+		}
 	}
 	if stateFirst {
 		if ok, err := f.matchState(e, c); !ok {
@@ -89,7 +95,8 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 	attempts := int64(e.Attempt)
 	return f.states().Has(StateOf(&e.Found, c)) &&
 		attempts >= f.AttemptsFrom && (f.AttemptsBelow == 0 || attempts < f.AttemptsBelow) &&
-		(f.Error == "" || strings.Contains(strings.ToLower(e.LastError), f.Error)), nil
+		(f.Error == "" || strings.Contains(strings.ToLower(e.LastError), f.Error)) &&
+		(f.ErrorGroup == "" || e.Failed() && errorgroup.Parse(e.LastError).ID() == f.ErrorGroup), nil
 }
 
 func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {

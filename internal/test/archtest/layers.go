@@ -75,6 +75,8 @@ var Switchyard = Rules{
 		"internal/matching/partition/partitiontest": 4,
 		// Lets server hand its store to package store without an exported way.
 		"internal/storehook": 4,
+		// Which errors are the same. It knows nothing but texts.
+		"internal/matching/errorgroup": 1,
 
 		// Connections of clients: TLS, limits, and which protocol each speaks.
 		"internal/port": 2,
@@ -204,7 +206,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/search", "internal/matching/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/errorgroup", "internal/matching/search", "internal/matching/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

@@ -1,0 +1,206 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// errorsFlags are those of "queue errors".
+type errorsFlags struct {
+	filter                       filterFlags
+	all, resolve, ignore, reopen bool
+	limit                        int32
+	maxTasks                     int64
+}
+
+func newQueueErrorsCommand(a *app) *cobra.Command {
+	var f errorsFlags
+	c := &cobra.Command{
+		Use:   "errors QUEUE [GROUP]",
+		Short: "Group the retrying and dead tasks of a queue by their errors",
+		Long: `Show why tasks fail. Retrying and dead tasks are grouped by their last error,
+without its numbers, IDs, addresses and quoted names. With GROUP, the command
+shows the values that varied and the newest error in full.
+
+A group is quiet when no failure has come for ten times the usual gap, and for
+at least an hour. --resolve hides a group until a task fails like this again,
+and --ignore until it is reopened. Neither changes any task: for that, give
+--error-group GROUP to "task update".`,
+		Example: `  switchyard queue errors webhooks
+  switchyard queue errors webhooks --state dead --kind deliver
+  switchyard queue errors webhooks c032b4fe99ea
+  switchyard queue errors webhooks c032b4fe99ea --resolve`,
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return exactArgs("QUEUE")(c, args)
+			}
+			return exactArgs("QUEUE", "GROUP")(c, args)
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			action, done, err := f.action(len(args) == 2)
+			if err != nil {
+				return usageOf(c, err)
+			}
+			if done != "" {
+				return a.markErrorGroup(c.Context(), &v1.UpdateErrorGroupRequest{Namespace: a.namespace, Queue: args[0], Id: args[1], Action: action}, done)
+			}
+			req, err := f.request(a.namespace, args)
+			if err != nil {
+				return usageOf(c, err)
+			}
+			return a.listErrorGroups(c.Context(), req, len(args) == 2)
+		},
+	}
+	f.filter.add(c)
+	fs := c.Flags()
+	fs.BoolVar(&f.all, "all", false, "show resolved and ignored groups too")
+	fs.Int32Var(&f.limit, "limit", api.DefaultErrorGroups, fmt.Sprintf("maximum number of groups to show, up to %d", api.MaxErrorGroups))
+	fs.Int64Var(&f.maxTasks, "max-tasks", api.DefaultGroupedTasks, "stop after about so many failed tasks; 0 for as many as --timeout allows")
+	fs.BoolVar(&f.resolve, "resolve", false, "hide GROUP until a task fails like this again")
+	fs.BoolVar(&f.ignore, "ignore", false, "hide GROUP until it is reopened")
+	fs.BoolVar(&f.reopen, "reopen", false, "undo --resolve or --ignore")
+	return c
+}
+
+// action returns the change that the flags ask for, with its past tense. That is empty if there is none.
+func (f *errorsFlags) action(hasGroup bool) (action v1.UpdateErrorGroupRequest_Action, done string, err error) {
+	switch {
+	case f.resolve && f.ignore || f.reopen && (f.resolve || f.ignore):
+		return 0, "", errors.New("use only one of --resolve, --ignore and --reopen")
+	case f.resolve:
+		action, done = v1.UpdateErrorGroupRequest_ACTION_RESOLVE, "resolved"
+	case f.ignore:
+		action, done = v1.UpdateErrorGroupRequest_ACTION_IGNORE, "ignored"
+	case f.reopen:
+		action, done = v1.UpdateErrorGroupRequest_ACTION_REOPEN, "reopened"
+	}
+	if done != "" && (!hasGroup || f.filter.given()) {
+		err = errors.New("--resolve, --ignore and --reopen apply to a whole group: give GROUP, and no conditions")
+	}
+	return action, done, err
+}
+
+func (f *errorsFlags) request(namespace string, args []string) (*v1.ListErrorGroupsRequest, error) {
+	filter, err := f.filter.filter(time.Now())
+	switch {
+	case err != nil:
+		return nil, err
+	case f.limit < 1 || f.limit > api.MaxErrorGroups:
+		return nil, fmt.Errorf("--limit must be between 1 and %d", api.MaxErrorGroups)
+	case f.maxTasks < 0:
+		return nil, errors.New("--max-tasks must not be negative")
+	case len(args) == 2 && (args[1] == "" || filter.ErrorGroup != ""):
+		return nil, errors.New("GROUP must not be empty, and cannot be combined with --error-group")
+	case len(args) == 2:
+		filter.ErrorGroup = args[1]
+	}
+	// Whoever names a group wants to see it, even if it is hidden.
+	return &v1.ListErrorGroupsRequest{Namespace: namespace, Queue: args[0], Filter: filter, IncludeHidden: f.all || filter.ErrorGroup != "",
+		MaxGroups: f.limit, MaxTasks: cmp.Or(f.maxTasks, math.MaxInt64)}, nil
+}
+
+func (a *app) markErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest, done string) error {
+	return a.call(ctx, func(ctx context.Context, conn *conn) error {
+		if _, err := conn.queues.UpdateErrorGroup(ctx, req); err != nil {
+			return err
+		}
+		if a.json() {
+			return a.printJSON(map[string]string{done: req.GetId()})
+		}
+		_, err := fmt.Fprintf(a.stdout, "%s error group %s of queue %s\n", done, req.GetId(), req.GetQueue())
+		return err
+	})
+}
+
+func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest, one bool) error {
+	var resp *v1.ListErrorGroupsResponse
+	start := time.Now()
+	p := a.startProgress(false, time.Second, time.Second, func() string {
+		return fmt.Sprintf("reading the errors of %s, %s", req.GetQueue(), time.Since(start).Round(time.Second))
+	})
+	err := a.call(ctx, func(ctx context.Context, conn *conn) (err error) {
+		resp, err = conn.queues.ListErrorGroups(ctx, req)
+		return err
+	})
+	if p.end(); err != nil {
+		return err
+	}
+	view := viewErrorGroups(resp)
+	if view.StoppedEarly {
+		defer fmt.Fprintf(a.stderr, "The count stopped after %s, so the numbers are lower bounds; --max-tasks 0 and a longer --timeout count more.\n", plural(view.Tasks, "failed task"))
+	}
+	switch {
+	case one && len(view.Groups) == 0 && !view.StoppedEarly:
+		return &exitError{code: exitNotFound, err: fmt.Errorf("no task of queue %q is in error group %s", req.GetQueue(), req.GetFilter().GetErrorGroup())}
+	case a.json():
+		return a.printJSON(view)
+	case one && len(view.Groups) > 0:
+		return a.printErrorGroup(req.GetQueue(), &view.Groups[0])
+	}
+	return a.printErrorGroups(req.GetQueue(), &view)
+}
+
+func (a *app) printErrorGroups(queue string, v *errorGroupsView) error {
+	if len(v.Groups) > 0 {
+		t := a.newTable("GROUP", "RETRYING", "DEAD", "STATUS", "FIRST", "NEWEST", "ERROR")
+		for i := range v.Groups {
+			g := &v.Groups[i]
+			t.row(g.ID, count(g.Retrying), count(g.Dead), g.statusText(), viewTimeText(g.FirstAt), viewTimeText(g.NewestAt), errorText(g.Text, 120))
+		}
+		if err := t.flush(); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.stderr, "For details: switchyard queue errors %s %s\n", queue, v.Groups[0].ID)
+	}
+	if v.Tasks == 0 && !v.StoppedEarly {
+		fmt.Fprintf(a.stderr, "No failed tasks were found in queue %s.\n", queue)
+	}
+	if v.HiddenGroups > 0 {
+		fmt.Fprintf(a.stderr, "Resolved or ignored: %s with %s; --all shows them.\n", plural(v.HiddenGroups, "group"), plural(v.HiddenTasks, "task"))
+	}
+	if v.OtherTasks > 0 {
+		fmt.Fprintf(a.stderr, "In further groups: %s; raise --limit or add a condition.\n", plural(v.OtherTasks, "task"))
+	}
+	return nil
+}
+
+func (a *app) printErrorGroup(queue string, g *errorGroupView) error {
+	t := a.newTable()
+	t.field("Group", g.ID)
+	t.field("Error", errorText(g.Text, unlimited))
+	t.field("Status", g.statusText())
+	t.field("Marked", viewTimeText(g.MarkedAt))
+	t.field("Tasks", fmt.Sprintf("%s retrying, %s dead", count(g.Retrying), count(g.Dead)))
+	t.field("First", viewTimeText(g.FirstAt))
+	t.field("Newest", viewTimeText(g.NewestAt))
+	g.Kinds.print(t, "Kinds")
+	for _, v := range g.Varied {
+		v.print(t, "<"+v.Type+">")
+	}
+	sample := fmt.Sprintf("task %s, %s", g.Sample.TaskID, plural(g.Sample.Attempts, "failed attempt"))
+	if g.Sample.Worker != "" {
+		sample += ", the last on " + printable(g.Sample.Worker, 80)
+	}
+	t.field("Sample", sample)
+	// A stack trace is of little use on one line.
+	for line := range strings.Lines(g.Sample.Error) {
+		t.row("", strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+	}
+	if err := t.flush(); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.stderr, "Its tasks: switchyard task list %s --error-group %s\n", queue, g.ID)
+	return nil
+}
+
+func errorText(text string, limit int) string { return cmp.Or(printable(text, limit), "(no text)") }

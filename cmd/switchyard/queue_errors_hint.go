@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// A hint is a courtesy, so the search for it is kept short.
+const (
+	hintProbes    = 20
+	hintScanLimit = 10_000
+	hintTime      = time.Second
+	hintQueues    = 3
+)
+
+// failureHint leads from the counts of queues to their errors. The counts alone do not show a failing handler: between
+// its attempts, a task counts as delayed or ready like any other.
+type failureHint struct {
+	failed []string // queues that have failed tasks
+	unsure []string // queues that may have some
+}
+
+func (h *failureHint) add(queue string, n *v1.QueueCounts) {
+	switch {
+	case n.GetDead() > 0:
+		h.failed = append(h.failed, queue)
+	case n.GetDelayed()+n.GetReady()+n.GetHeld() > 0 && len(h.unsure) < hintProbes:
+		h.unsure = append(h.unsure, queue)
+	}
+}
+
+// print looks for a failed task in the queues that may have one, and says where to read on.
+func (h *failureHint) print(ctx context.Context, a *app, conn *conn) {
+	ctx, cancel := context.WithTimeout(ctx, hintTime)
+	defer cancel()
+	// A leased task counts its running attempt, so it would match without having failed.
+	filter := &v1.TaskFilter{MinAttempts: 1, States: []v1.TaskState{v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_HELD}}
+	var retrying []string
+	for _, queue := range h.unsure {
+		// An error only costs the hint.
+		page, _ := conn.tasks.ListTasks(ctx, &v1.ListTasksRequest{Namespace: a.namespace, Queue: queue, Filter: filter, PageSize: 1, ScanLimit: hintScanLimit})
+		if len(page.GetTasks()) > 0 {
+			retrying = append(retrying, queue)
+		}
+	}
+	// Dead tasks show in the counts, so the queues where nothing else tells come first.
+	failed := append(retrying, h.failed...)
+	if len(failed) == 0 {
+		return
+	}
+	names := strings.Join(failed[:min(len(failed), hintQueues)], ", ")
+	if len(failed) > hintQueues {
+		names += " and other queues"
+	}
+	fmt.Fprintf(a.stderr, "Tasks have failed in %s; see why: switchyard queue errors %s\n", names, failed[0])
+}

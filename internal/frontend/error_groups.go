@@ -1,0 +1,43 @@
+package frontend
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
+)
+
+// ListErrorGroups implements v1.QueueServiceServer.
+func (f *Frontend) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest) (*v1.ListErrorGroupsResponse, error) {
+	return serve(ctx, f, mListErrorGroups, req, f.backend.ListErrorGroups, func() error {
+		if req.MaxGroups < 0 || req.MaxGroups > api.MaxErrorGroups {
+			return tooLarge(reason.InvalidLimit, "max_groups", api.MaxErrorGroups, "max_groups is %d; it must be between 0 and %d", req.MaxGroups, api.MaxErrorGroups)
+		}
+		if req.MaxTasks < 0 {
+			return invalid(reason.InvalidLimit, "max_tasks", "max_tasks is %d; it must not be negative", req.MaxTasks)
+		}
+		l := f.limits.Load()
+		return cmp.Or(l.address(&req.Namespace, req.Queue), l.checkFilter(req.Filter))
+	})
+}
+
+// UpdateErrorGroup implements v1.QueueServiceServer.
+func (f *Frontend) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error) {
+	return serve(ctx, f, mUpdateErrorGroup, req, f.backend.UpdateErrorGroup, func() error {
+		if _, ok := v1.UpdateErrorGroupRequest_Action_name[int32(req.Action)]; !ok || req.Action == v1.UpdateErrorGroupRequest_ACTION_UNSPECIFIED {
+			return invalidEnum(reason.InvalidErrorGroup, "action", req.Action)
+		}
+		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkErrorGroup("id", req.Id))
+	})
+}
+
+func checkErrorGroup(field, id string) error {
+	if !errorgroup.ValidID(id) {
+		return invalid(reason.InvalidErrorGroup, field, "%s is not the ID of an error group, which has %d hexadecimal digits in lower case; "+
+			"ListErrorGroups and switchyard queue errors show them", field, errorgroup.IDLength)
+	}
+	return nil
+}

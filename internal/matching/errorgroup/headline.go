@@ -1,0 +1,78 @@
+package errorgroup
+
+import "strings"
+
+const (
+	pythonTraceback = "Traceback (most recent call last):"
+	javaCause       = "\nCaused by: "
+)
+
+// Headline returns the message of an error without its stack trace, which changes with every release and every caller.
+func Headline(text string) string {
+	text = strings.TrimSpace(text)
+	if !strings.Contains(text, "\n") {
+		return text
+	}
+	if line := pythonException(text); line != "" {
+		return line
+	}
+	if status, output, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(status, "exit status ") {
+		return status + ": " + complaint(output)
+	}
+	message := firstSentence(text)
+	// Java wraps exceptions, often in ones that say nothing, and prints the root cause last.
+	if at := strings.LastIndex(text, javaCause); at >= 0 {
+		if cause := firstSentence(text[at+len(javaCause):]); !strings.HasSuffix(message, cause) {
+			return message + "; caused by " + cause
+		}
+	}
+	return message
+}
+
+// complaint returns the line of a command's output that says what went wrong. Such output often begins with a report of
+// progress, and may end with a stack trace.
+func complaint(output string) (last string) {
+	for line := range strings.Lines(output) {
+		last = strings.TrimSpace(line)
+		lower := strings.ToLower(line)
+		for _, word := range []string{"error:", "exception", "panic:", "fatal"} {
+			// Indented lines are frames or quoted source code.
+			if strings.Contains(lower, word) && line[0] != ' ' && line[0] != '\t' {
+				return last
+			}
+		}
+	}
+	return last
+}
+
+// pythonException returns the line that follows the frames of the last traceback, or "" if there is none. If the text was
+// cut within the last of several tracebacks, that of the previous one has to do.
+func pythonException(text string) (exception string) {
+	inFrames := false
+	for line := range strings.Lines(text) {
+		trimmed := strings.TrimSpace(line)
+		// Of a long output, only the end may be left.
+		if strings.HasSuffix(trimmed, pythonTraceback) || strings.HasPrefix(line, `  File "`) {
+			inFrames = true
+		} else if inFrames && trimmed != "" && line[0] != ' ' && line[0] != '\t' {
+			exception, inFrames = trimmed, false
+		}
+	}
+	return exception
+}
+
+// firstSentence returns the first line, and further ones as long as each announces the next, as those of indented JSON do.
+func firstSentence(text string) string {
+	end := 0
+	for line := range strings.Lines(text) {
+		trimmed := strings.TrimSpace(line)
+		if end > 0 && strings.HasPrefix(trimmed, "at ") {
+			break
+		}
+		end += len(line)
+		if trimmed != "" && !strings.ContainsAny(trimmed[len(trimmed)-1:], ":,{[") {
+			break
+		}
+	}
+	return strings.TrimSpace(text[:end])
+}

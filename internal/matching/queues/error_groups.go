@@ -1,0 +1,254 @@
+package queues
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// failureStep is the number of tasks in one step of a count. It keeps the steps of partitions short, so that all get a turn.
+const failureStep = 500
+
+// failedTask is what a tally remembers of a task.
+type failedTask struct {
+	partition routing.Partition
+	task      rows.StoredTask
+	worker    string
+}
+
+type errorGroup = errorgroup.Group[failedTask]
+
+// ListErrorGroups groups the failed tasks of a queue by their last errors; see QueueService.
+func (q *Queues) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest) (*v1.ListErrorGroupsResponse, error) {
+	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	ids, err := q.TaskPartitions(ctx, row)
+	if err != nil {
+		return nil, err
+	}
+	var tally errorgroup.Tally[failedTask]
+	resp := &v1.ListErrorGroupsResponse{}
+	resp.Tasks, resp.StoppedEarly, err = q.countFailures(ctx, &tally, failureScans(ids, req.GetFilter()), cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
+	if err != nil {
+		return nil, err
+	}
+	resp.OtherTasks = tally.Ungrouped
+
+	// The sort is stable, so the groups of one status stay in the order of their sizes.
+	now, groups := q.now(), tally.Groups()
+	status := func(g *errorGroup) errorgroup.Status {
+		s, _ := g.Status(markOf(row, g.ID), now)
+		return s
+	}
+	slices.SortStableFunc(groups, func(a, b *errorGroup) int { return cmp.Compare(status(a), status(b)) })
+	for _, g := range groups {
+		switch {
+		case status(g) >= errorgroup.Resolved && !req.GetIncludeHidden():
+			resp.HiddenGroups++
+			resp.HiddenTasks += g.Tasks()
+		case len(resp.Groups) >= int(cmp.Or(req.GetMaxGroups(), api.DefaultErrorGroups)):
+			resp.OtherTasks += g.Tasks()
+		default:
+			first, err := q.firstFailure(ctx, g)
+			if err != nil {
+				return nil, err
+			}
+			resp.Groups = append(resp.Groups, errorGroupProto(g, first, markOf(row, g.ID), now))
+		}
+	}
+	return resp, nil
+}
+
+// failureScan is a search for failed tasks in one partition.
+type failureScan struct {
+	partition routing.Partition
+	Scan
+}
+
+// failureScans returns the searches that find the failed tasks among those that match a filter. Dead tasks have their own,
+// because a million of them from last week must not hide the tasks that are failing now.
+func failureScans(ids []routing.Partition, filter *v1.TaskFilter) (scans []failureScan) {
+	alive, dead := &v1.TaskFilter{}, &v1.TaskFilter{}
+	proto.Merge(alive, filter)
+	proto.Merge(dead, filter)
+	only := func(states ...v1.TaskState) []v1.TaskState {
+		return slices.DeleteFunc(states, func(s v1.TaskState) bool {
+			return len(filter.GetStates()) > 0 && !slices.Contains(filter.GetStates(), s)
+		})
+	}
+	// Between two attempts, a task passes through all of these states. Asking for an attempt skips the backlog.
+	alive.States = only(v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_HELD, v1.TaskState_TASK_STATE_LEASED)
+	alive.MinAttempts = max(alive.MinAttempts, 1)
+	// A task can be dead without an attempt, because of a dependency.
+	dead.States = only(v1.TaskState_TASK_STATE_DEAD)
+	for _, id := range ids {
+		for _, f := range []*v1.TaskFilter{alive, dead} {
+			if len(f.States) > 0 {
+				scans = append(scans, failureScan{id, Scan{Filter: f, Reverse: true, Bytes: api.PageBytes}})
+			}
+		}
+	}
+	return scans
+}
+
+// countFailures lets the searches take turns until all are done, or about limit tasks are counted, or time is short.
+func (q *Queues) countFailures(ctx context.Context, tally *errorgroup.Tally[failedTask], scans []failureScan, limit int64) (counted int64, stopped bool, err error) {
+	// Lower bounds are of more use than an error, and the histories of the groups remain to be read.
+	left := time.Duration(math.MaxInt64)
+	if deadline, ok := ctx.Deadline(); ok {
+		left = time.Until(deadline) / 3 * 2
+	}
+	// With many partitions, each must have had a turn before the limit is reached.
+	step := int(min(max(limit/int64(max(len(scans), 1)), 1), failureStep))
+	for start := time.Now(); len(scans) > 0; scans = scans[1:] {
+		if counted >= limit || time.Since(start) >= left {
+			return counted, true, nil
+		}
+		s, began := scans[0], time.Now()
+		s.Tasks = step
+		page, err := q.ScanPartition(ctx, s.partition, s.Scan)
+		if err != nil {
+			return 0, false, err
+		}
+		failures, err := q.failuresOf(ctx, s.partition, page.Tasks)
+		if err != nil {
+			return 0, false, err
+		}
+		for _, f := range failures {
+			tally.Add(f)
+		}
+		counted += int64(len(failures))
+		if s.From = page.Next; !page.Done {
+			scans = append(scans, s)
+			if page.Effort >= search.StepEffort/2 || len(page.Tasks) >= failureStep/2 {
+				pace.Sleep(ctx, min(q.searches.rest(began, time.Now()), left-time.Since(start)))
+			}
+		}
+	}
+	return counted, false, nil
+}
+
+// failuresOf returns the last failure of each task that has had one. Its time is in the history of the task.
+func (q *Queues) failuresOf(ctx context.Context, id routing.Partition, tasks []rows.Found) ([]errorgroup.Failure[failedTask], error) {
+	if tasks = slices.DeleteFunc(tasks, func(f rows.Found) bool { return !f.Failed() }); len(tasks) == 0 {
+		return nil, nil
+	}
+	return viewPartition(ctx, q, id, func(v rows.View, uid uint64) (failures []errorgroup.Failure[failedTask], err error) {
+		v = rows.ReadAhead(v, len(tasks), func(v rows.View, i int) { _, _, _ = rows.LastAttempt(v, uid, &tasks[i].StoredTask) })
+		for i := range tasks {
+			f := &tasks[i]
+			last, _, err := rows.LastAttempt(v, uid, &f.StoredTask)
+			if err != nil {
+				return nil, err
+			}
+			// A task has no history if it has died without an attempt in this queue, or has ended since it was found.
+			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker}, Kind: f.Body.Kind,
+				Error: f.LastError, Dead: f.State == rows.StoredDead, AddedAt: f.AddedAt, At: cmp.Or(last.EndedAt, f.DeadAt, f.AddedAt)})
+		}
+		return failures, nil
+	})
+}
+
+// firstFailure returns the earliest failure that is known of a group. The tally has only the last one of each task, which
+// is recent even if the task has been failing for hours. Reading all histories would take ten times as long, so that of
+// the oldest task stands for them.
+func (q *Queues) firstFailure(ctx context.Context, g *errorGroup) (int64, error) {
+	attempts, err := viewPartition(ctx, q, g.Oldest.partition, func(v rows.View, uid uint64) ([]rows.Attempt, error) {
+		return rows.Attempts(v, uid, &g.Oldest.task)
+	})
+	for _, a := range attempts {
+		// A long error may have lost a part that decides its group. Then it is compared with the last one, which was cut alike.
+		if id := errorgroup.Parse(a.Error).ID(); id == g.ID || id == errorgroup.Parse(attempts[len(attempts)-1].Error).ID() {
+			return min(a.EndedAt, g.Earliest), err
+		}
+	}
+	return g.Earliest, err
+}
+
+// viewPartition is ViewRows for the rows of one partition. If there are none, the result is zero.
+func viewPartition[T any](ctx context.Context, q *Queues, id routing.Partition, fn func(v rows.View, uid uint64) (T, error)) (T, error) {
+	found, err := ViewRows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (none T, err error) {
+		m, err := ViewMeta(v, id)
+		if err != nil || m == nil {
+			return none, err
+		}
+		return fn(v, m.UID)
+	})
+	return found, q.StoreError(err)
+}
+
+func errorGroupProto(g *errorGroup, first int64, mark errorgroup.Mark, now int64) *v1.ErrorGroup {
+	status, cameBack := g.Status(mark, now)
+	newest := &g.Newest
+	p := &v1.ErrorGroup{
+		Id: g.ID, Pattern: g.Pattern(), Text: g.Text(), Retrying: g.Retrying, Dead: g.Dead, FirstAt: Timestamp(first), NewestAt: Timestamp(newest.At),
+		Kinds: valuesProto("kind", &g.Kinds), Status: v1.ErrorStatus(status), MarkedAt: Timestamp(mark.At), CameBack: cameBack,
+		Sample: &v1.ErrorGroup_Sample{TaskId: newest.Task.task.ID.String(), Kind: newest.Kind, Error: validText(newest.Error),
+			Attempts: newest.Task.task.EndedAttempts(), WorkerIdentity: newest.Task.worker},
+	}
+	for i := range g.Variables {
+		if v := &g.Variables[i]; v.Varies() {
+			p.Varied = append(p.Varied, valuesProto(string(v.Class), &v.Counter))
+		}
+	}
+	return p
+}
+
+func valuesProto(name string, c *errorgroup.Counter) *v1.ErrorGroup_Values {
+	top, others := c.Top()
+	p := &v1.ErrorGroup_Values{Type: name, OtherTasks: others}
+	for _, n := range top {
+		p.Top = append(p.Top, &v1.ErrorGroup_Values_Count{Value: n.Value, Tasks: n.N})
+	}
+	return p
+}
+
+func markOf(row *v1.StoredQueue, group string) errorgroup.Mark {
+	for _, m := range row.GetErrorMarks() {
+		if m.GetGroup() == group && m.GetIgnored() {
+			return errorgroup.Mark{Status: errorgroup.Ignored, At: m.GetAt()}
+		} else if m.GetGroup() == group {
+			return errorgroup.Mark{Status: errorgroup.Resolved, At: m.GetAt()}
+		}
+	}
+	return errorgroup.Mark{}
+}
+
+// UpdateErrorGroup resolves, ignores or reopens a group; see QueueService. The marks are in the row of the queue, so they
+// last exactly as long as it does.
+func (q *Queues) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error) {
+	_, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
+		marks := slices.DeleteFunc(row.GetErrorMarks(), func(m *v1.StoredErrorMark) bool { return m.GetGroup() == req.GetId() })
+		if req.GetAction() != v1.UpdateErrorGroupRequest_ACTION_REOPEN {
+			// Nobody removes the marks of groups that are long gone, so a full list must not refuse new ones. The oldest
+			// resolved group goes first, because it is the least likely to still have tasks.
+			if len(marks) >= api.MaxErrorMarks {
+				oldest := max(slices.IndexFunc(marks, func(m *v1.StoredErrorMark) bool { return !m.GetIgnored() }), 0)
+				marks = slices.Delete(marks, oldest, oldest+1)
+			}
+			marks = append(marks, &v1.StoredErrorMark{Group: req.GetId(), At: q.now(), Ignored: req.GetAction() == v1.UpdateErrorGroupRequest_ACTION_IGNORE})
+		}
+		row.ErrorMarks = marks
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &v1.UpdateErrorGroupResponse{}, nil
+}
