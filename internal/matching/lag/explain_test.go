@@ -143,6 +143,14 @@ func TestWanted_followsTheLoadDownToZeroAndBack(t *testing.T) {
 	require.Equal(t, 1, wanted(gone.with(func(p *phase) { p.add = 200 })), "the first worker shows what a worker achieves")
 }
 
+func TestWanted_isNotZeroForAQueueThatIsSeenBetweenTwoTasks(t *testing.T) {
+	s, minutes := live(healthy)
+	s.Leased, s.Free = 0, 25
+	require.Equal(t, 1, Explain(s, nil, Options{}).Wanted, "without a history")
+	s.Workers, s.Free, s.Recent = 0, 0, Work{}
+	require.Equal(t, 1, Explain(s, minutes, Options{}).Wanted, "its partitions have just moved")
+}
+
 func TestWanted_isOneWorkerForEachLongTaskAtMost(t *testing.T) {
 	s := State{Now: noon, RateLimit: NoLimit, Concurrency: NoLimit, Workers: 4, Leased: 4, Ready: 30, Age: 20 * time.Minute}
 	minutes := []Minute{{Start: noon.Add(-time.Minute), Workers: 4, Work: Work{Seconds: 60, Completed: enough, Busy: enough * 3600}}}

@@ -75,7 +75,12 @@ func (q *queue) forLoad() int {
 	// The spare part is rounded to the nearest, or a single long task would get two workers.
 	spare := func(busy float64) int { return max(whole(busy), whole(math.Round(busy/occupancy))) }
 	// The mean is still high when a burst is over. So more workers are wanted only if these are nearly full now.
-	return max(min(spare(mean), max(q.Workers, spare(now))), whole(now))
+	wanted := max(min(spare(mean), max(q.Workers, spare(now))), whole(now))
+	// Short tasks are rarely seen leased, and workers are not seen at all just after their partitions have moved.
+	if mean > 0 || attempts(q.Recent) > 0 {
+		return max(wanted, 1)
+	}
+	return wanted
 }
 
 // forBacklog returns the workers for a queue whose tasks wait for them. sure says that PerWorker rests on enough tasks.
