@@ -120,7 +120,7 @@ func TestRestore_a_queue_reclaims_the_partitions_that_its_row_has_forgotten(t *t
 				f.makeQueue("q", 2)
 			}
 			reg := f.monitor(10, always)
-			await.True(t, "the tasks are counted", func() bool { _, ok := values(t, reg)["tasks q ready"]; return ok })
+			await.True(t, "the tasks are counted", func() bool { _, ok := values(t, reg)["tasks_counted_timestamp_seconds"]; return ok })
 			require.EqualValues(t, 5, queues.KnownPartitions(f.queueRow("q")))
 			require.Zero(t, f.addAgain("q", tasks))
 			f.completeAll("q", waiting+1)
