@@ -64,9 +64,8 @@ func (w Work) perSecond(n float64) float64 {
 	return n / w.Seconds
 }
 
-func added(w Work) float64     { return w.Added }
-func completed(w Work) float64 { return w.Completed }
-func attempts(w Work) float64  { return w.Completed + w.Failed }
+func added(w Work) float64    { return w.Added }
+func attempts(w Work) float64 { return w.Completed + w.Failed }
 
 const (
 	// enough is the number of events from which a rate is trusted.
