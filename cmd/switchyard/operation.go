@@ -99,7 +99,7 @@ says how it has ended. Interrupting this command does not stop the operation.`,
 			return a.withConn(func(conn *conn) error {
 				op, err := a.askOperation(c.Context(), conn, &v1.Operation{Queue: args[0], Id: args[1]}, false)
 				if err == nil && wait {
-					op, err = a.followOperation(c.Context(), conn, op, progress, context.Background())
+					op, err = a.followOperation(c.Context(), conn, op, following{progress: progress}, context.Background())
 				}
 				if err != nil {
 					return err
@@ -128,7 +128,7 @@ stay changed. It cannot be resumed; start another one for the remaining tasks.`,
 			return a.withConn(func(conn *conn) error {
 				op, err := a.askOperation(c.Context(), conn, &v1.Operation{Queue: args[0], Id: args[1]}, true)
 				if err == nil {
-					op, err = a.followOperation(c.Context(), conn, op, false, context.Background())
+					op, err = a.followOperation(c.Context(), conn, op, following{}, context.Background())
 				}
 				if err != nil {
 					return err

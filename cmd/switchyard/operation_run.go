@@ -17,6 +17,14 @@ import (
 
 // Starting an operation and following it to its end.
 
+// following says how a command waits for an operation.
+type following struct {
+	progress bool // show it even if standard error is not a terminal
+	// impatient gives up once a problem has kept the operation from getting on for --timeout. It is for commands that
+	// scripts expect to fail when a partition is out of service.
+	impatient bool
+}
+
 // startOperation sends a request under an ID, so that the user can find the operation if the answer is lost.
 func (a *app) startOperation(ctx context.Context, conn *conn, req *v1.UpdateTasksRequest) (*v1.Operation, error) {
 	req.Namespace, req.OperationId = a.namespace, cmp.Or(req.GetOperationId(), switchyard.NewID())
@@ -29,7 +37,7 @@ func (a *app) startOperation(ctx context.Context, conn *conn, req *v1.UpdateTask
 
 // runOperation starts an operation and waits for its end. An interrupt stops it. If it has ended, it is returned, with an
 // error unless it is done.
-func (a *app) runOperation(parent context.Context, req *v1.UpdateTasksRequest, showProgress bool) (op *v1.Operation, err error) {
+func (a *app) runOperation(parent context.Context, req *v1.UpdateTasksRequest, how following) (op *v1.Operation, err error) {
 	graceful, now, release := interrupts(parent)
 	defer release()
 	err = a.withConn(func(conn *conn) error {
@@ -38,7 +46,7 @@ func (a *app) runOperation(parent context.Context, req *v1.UpdateTasksRequest, s
 		defer cancel()
 		started, err := a.startOperation(ctx, conn, req)
 		if err == nil {
-			op, err = a.followOperation(now, conn, started, showProgress, graceful)
+			op, err = a.followOperation(now, conn, started, how, graceful)
 		}
 		return err
 	})
@@ -63,11 +71,11 @@ func unfinished(op *v1.Operation) error {
 }
 
 // followOperation shows the progress of an operation until it has ended. Once stop has ended, it stops the operation.
-func (a *app) followOperation(ctx context.Context, conn *conn, op *v1.Operation, showProgress bool, stop context.Context) (*v1.Operation, error) {
+func (a *app) followOperation(ctx context.Context, conn *conn, op *v1.Operation, how following, stop context.Context) (*v1.Operation, error) {
 	var latest atomic.Pointer[v1.Operation]
 	latest.Store(op)
-	p := a.startProgress(showProgress, 500*time.Millisecond, 250*time.Millisecond, func() string { return progressText(latest.Load()) })
-	answered := time.Now()
+	p := a.startProgress(how.progress, 500*time.Millisecond, 250*time.Millisecond, func() string { return progressText(latest.Load()) })
+	answered, advanced := time.Now(), time.Now()
 	var err error
 	for pause := pace.Doubling(2*time.Millisecond, 250*time.Millisecond); op.GetEndedAt() == nil && err == nil; {
 		if !pause.Sleep(ctx) {
@@ -76,7 +84,12 @@ func (a *app) followOperation(ctx context.Context, conn *conn, op *v1.Operation,
 		}
 		var next *v1.Operation
 		if next, err = a.askOperation(ctx, conn, op, stop.Err() != nil && op.GetState() == v1.Operation_STATE_RUNNING); err == nil {
-			op, answered = next, time.Now()
+			if answered = time.Now(); next.GetProblem() == "" || next.GetExamined() > op.GetExamined() {
+				advanced = answered
+			} else if how.impatient && next.GetEndedAt() == nil && time.Since(advanced) > a.timeout {
+				err = &exitError{code: exitUnavailable, err: fmt.Errorf("no progress for %v: %s", a.timeout, next.GetProblem())}
+			}
+			op = next
 			latest.Store(op)
 		} else if code := reason.From(err).Code(); (code == codes.Unavailable || code == codes.ResourceExhausted) && time.Since(answered) < a.timeout {
 			err = nil // The operation outlives its node, and so should this command.

@@ -42,7 +42,7 @@ This is short for "task update --drop", which can also select some of the tasks.
 					v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_HELD,
 				}}
 			}
-			op, err := a.runOperation(c.Context(), req, false)
+			op, err := a.runOperation(c.Context(), req, following{impatient: true})
 			if err != nil {
 				return err
 			}
@@ -244,7 +244,7 @@ filter the tasks and limit the rate.`,
 func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (redriven int64, err error) {
 	// The other forms promise what an operation does not: all IDs or none, the longest dead first, dead letters too.
 	if req.GetAll() && req.GetLimit() == 0 && req.GetToQueue() == "" {
-		op, err := a.runOperation(ctx, &v1.UpdateTasksRequest{Queue: req.GetQueue(), All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE}, false)
+		op, err := a.runOperation(ctx, &v1.UpdateTasksRequest{Queue: req.GetQueue(), All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE}, following{impatient: true})
 		return op.GetChanged(), err
 	}
 	err = a.call(ctx, func(ctx context.Context, conn *conn) error {

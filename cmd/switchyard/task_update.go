@@ -151,7 +151,7 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 			return err
 		})
 	}
-	op, err := a.runOperation(c.Context(), req, f.progress)
+	op, err := a.runOperation(c.Context(), req, following{progress: f.progress})
 	if op == nil {
 		return err
 	}
