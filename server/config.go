@@ -47,6 +47,8 @@ type Config struct {
 	Advertise string `yaml:"advertise"`
 	// Admin has the settings of the address for operators.
 	Admin AdminConfig `yaml:"admin"`
+	// Console has the settings of the web console.
+	Console ConsoleConfig `yaml:"console"`
 	// Roles determines what the node runs. A single node runs all three roles.
 	Roles []string `yaml:"roles"`
 	// Node identifies the node.
@@ -255,7 +257,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("roles: %q is not a role; use frontend, matching and storage", r)
 		}
 	}
-	if err := cmp.Or(c.Admin.validate(), c.validateAccess(), c.validateCluster(), c.Tracing.validate()); err != nil {
+	if err := cmp.Or(c.Admin.validate(), c.Console.validate(), c.validateAccess(), c.validateCluster(), c.Tracing.validate()); err != nil {
 		return err
 	}
 	if t := c.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "") {

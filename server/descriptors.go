@@ -24,6 +24,9 @@ func (c Config) descriptors() shares {
 	}
 	// These are for the log, snapshots, the admin address, connections to other nodes and the runtime.
 	reserve := min(1024, limit/4)
+	if c.Console.Listen != "" {
+		reserve += s.admin // The console's address gets as many as the admin address.
+	}
 	s.public = max(8, min(c.Connections.Max, limit-s.store-reserve-s.cluster-s.gossip))
 	return s
 }

@@ -258,13 +258,15 @@ func (in *received) decode(data []byte) {
 	// No limit applies to unknown fields, so they must not be stored or passed on.
 	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, in.message.(proto.Message)); err != nil {
 		if text := err.Error(); strings.Contains(text, "UTF-8") {
-			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
-				"a string in the request is not valid UTF-8; only payloads and lease tokens may contain arbitrary bytes")
+			in.err = errNotUTF8
 		} else {
 			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot decode the request: %s", text)
 		}
 	}
 }
+
+var errNotUTF8 = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
+	"a string in the request is not valid UTF-8; only payloads and lease tokens may contain arbitrary bytes")
 
 func panicked(logger *slog.Logger, name string, p any) error {
 	logger.Error("call panicked", "method", name, "panic", p, "stack", string(debug.Stack()))

@@ -24,6 +24,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/console"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/internal/redact"
@@ -43,7 +44,8 @@ type httpOptions struct {
 	registry *prometheus.Registry
 	logger   *slog.Logger
 	config   Config
-	ready    func() error // why the node takes no calls
+	console  *console.Console // nil if it is off
+	ready    func() error     // why the node takes no calls
 }
 
 // useStrictQuery installs strictQuery. It looks like an option of one gateway, but sets a variable that all gateways of the
@@ -94,7 +96,7 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 		writeRoutingError(w, r, o.logger, http.StatusNotFound)
 	})
 	return &http.Server{
-		Handler:           guardBrowsers(mux, o),
+		Handler:           guardBrowsers(withConsole(mux, o), o),
 		ConnContext:       withOrigin,
 		ReadHeaderTimeout: httpHeaderTimeout,
 		ReadTimeout:       o.config.Connections.TransferTimeout,

@@ -25,7 +25,7 @@ var (
 func guardBrowsers(next http.Handler, o httpOptions) http.Handler {
 	origins := http.NewCrossOriginProtection()
 	c := o.config
-	names := append([]string{"localhost", hostOf(c.Listen), hostOf(c.Advertise), hostOf(c.Admin.Listen)}, c.Access.Hosts...)
+	names := append([]string{"localhost", hostOf(c.Listen), hostOf(c.Advertise), hostOf(c.Admin.Listen), hostOf(c.Console.Listen), c.Console.host()}, c.Access.Hosts...)
 	// A page can point its own name at the node's address, and so become the same origin. That
 	// gains it nothing if TLS checks the name, or if calls need credentials.
 	rebound := func(r *http.Request) bool {

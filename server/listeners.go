@@ -89,6 +89,7 @@ type listener struct {
 	net.Listener
 	admin     bool // It serves operators' calls.
 	reserved  bool // It is for operators alone, and has resources that clients cannot use up.
+	console   bool // It serves the console alone, and has resources of its own too.
 	anonymous bool // It needs no credentials as long as none exist.
 }
 
@@ -101,7 +102,12 @@ func newListener(l net.Listener, c Config, admin bool) *listener {
 func (s *Server) Addr() string { return s.listeners[0].Addr().String() }
 
 // AdminAddr returns the address on which the node serves operators.
-func (s *Server) AdminAddr() string { return s.listeners[len(s.listeners)-1].Addr().String() }
+func (s *Server) AdminAddr() string {
+	if s.config.Admin.Shared {
+		return s.Addr()
+	}
+	return s.listeners[1].Addr().String()
+}
 
 // ClusterAddr returns the address at which other nodes and clients of package store reach the
 // node. It is empty for a single node.

@@ -41,7 +41,7 @@ func (s *Server) watchMemory() (pools []*budget.Pool, stop func()) {
 			NodeBytes: c.MemoryBytes, ConnectionBytes: c.MemoryBytesEach, Timeout: c.TransferTimeout, RefusalsPerSecond: c.RefusalsPerSecond,
 			Logger: s.logger, Registerer: s.registry,
 		}
-		if l.reserved {
+		if l.reserved || l.console {
 			// The metrics describe the public address only.
 			o.NodeBytes, o.Registerer = c.MemoryBytes/adminMemoryShare, prometheus.NewRegistry()
 		}

@@ -77,7 +77,7 @@ type Server struct {
 	spans    *spans // nil without tracing
 	expiry   expiryWatch
 
-	listeners []*listener // the public one, then the admin one if it is separate
+	listeners []*listener // the public one, then the admin one and that of the console if they are separate
 
 	current    atomic.Pointer[Config] // as of the last Reload
 	reloading  sync.Mutex
@@ -156,6 +156,16 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		}
 		listeners = append(listeners, newListener(admin, config, true))
 	}
+	if address := config.Console.Listen; address != "" {
+		l, err := net.Listen("tcp", address)
+		if err != nil {
+			return nil, fmt.Errorf("server: console.listen: cannot listen on %s: %w", address, err)
+		}
+		// Its pages make operators' calls for those who have the right.
+		own := newListener(l, config, true)
+		own.console, own.reserved = true, false
+		listeners = append(listeners, own)
+	}
 	s := &Server{
 		config: config, logger: logger, core: node, listeners: listeners, tls: secure, registry: registry, spans: spans,
 		health: health.NewServer(), failedStopLimit: failedStopLimit,
@@ -188,11 +198,18 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	}
 	s.grpc = newGRPCServer(s.frontend, s.operators(), gate, s.health, logger)
 	s.link = newLinkServer(s.frontend, gate, logger)
+	pages, err := s.newConsole(gate, logger)
+	if err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
 	s.http, err = newHTTPServer(httpOptions{
-		frontend: s.frontend, gate: gate, registry: registry, logger: logger, config: config, ready: s.Ready,
+		frontend: s.frontend, gate: gate, registry: registry, logger: logger, config: config, ready: s.Ready, console: pages,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
+	}
+	if pages != nil {
+		s.http.RegisterOnShutdown(pages.Close)
 	}
 	s.look()
 	return s, nil
@@ -263,12 +280,19 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	// Each port has three servers. There is room for all of their results, so none blocks if the stop is given up.
 	ended := make(chan error, 3*len(ports))
-	for _, p := range ports {
-		go func() { ended <- s.grpc.Serve(p.HTTP2()) }()
-		go func() { ended <- s.link.Serve(p.Link()) }()
+	for i, p := range ports {
+		serveGRPC, serveLink := s.grpc.Serve, s.link.Serve
+		if s.listeners[i].console {
+			serveGRPC, serveLink = turnAway, turnAway
+		}
+		go func() { ended <- serveGRPC(p.HTTP2()) }()
+		go func() { ended <- serveLink(p.Link()) }()
 		go func() { ended <- s.http.Serve(p.HTTP1()) }()
 	}
 	s.logger.Info("serving", "addr", s.Addr(), "admin", s.AdminAddr(), "durability", s.config.Durability, "memory", s.config.Memory)
+	if address := s.ConsoleURL(); address != "" {
+		s.logger.Info("serving the console", "url", address)
+	}
 
 	watch := time.NewTicker(watchInterval)
 	defer watch.Stop()
@@ -319,7 +343,7 @@ func (s *Server) openPorts(memory []*budget.Pool) (ports []*port.Port, err error
 			MaxStrangers: int(max(s.config.Connections.MemoryBytes/strangerBytes, minStrangers)),
 			Logger:       s.logger, Registerer: s.registry,
 		}
-		if l.reserved {
+		if l.reserved || l.console {
 			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = conns.admin, conns.admin, nil
 		}
 		p, err := port.New(o)

@@ -62,6 +62,7 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 			if cfg.Admin.Listen == "" && server.IsLoopback(cfg.Listen) {
 				cfg.Admin.Shared = true
 			}
+			cfg.Console.Shared = cfg.Console.Listen == ""
 			if err := cfg.Validate(); err != nil {
 				return usageOf(c, err)
 			}
@@ -134,7 +135,7 @@ const readyInterval = 2 * time.Millisecond
 
 // serve runs a server until it is interrupted. banner, if any, is called when
 // the server takes calls.
-func (a *app) serve(parent context.Context, cfg server.Config, configFile, addressFile string, banner func(server.Config, string)) error {
+func (a *app) serve(parent context.Context, cfg server.Config, configFile, addressFile string, banner func(cfg server.Config, addr, console string)) error {
 	logger, err := cfg.NewLogger(a.stderr)
 	if err != nil {
 		return err
@@ -178,7 +179,7 @@ func (a *app) serve(parent context.Context, cfg server.Config, configFile, addre
 			continue
 		}
 		tick.Stop()
-		addr := s.Addr()
+		addr, console := s.Addr(), s.ConsoleURL()
 		s = nil // it is announced once
 		if addressFile != "" {
 			if err := writeWhole(addressFile, addr+"\n", 0o644); err != nil {
@@ -188,7 +189,7 @@ func (a *app) serve(parent context.Context, cfg server.Config, configFile, addre
 			defer os.Remove(addressFile)
 		}
 		if banner != nil {
-			banner(cfg, addr)
+			banner(cfg, addr, console)
 		}
 	}
 }
@@ -243,7 +244,7 @@ func writeWhole(name, text string, mode os.FileMode) error {
 	return err
 }
 
-func (a *app) devBanner(cfg server.Config, addr string) {
+func (a *app) devBanner(cfg server.Config, addr, console string) {
 	data := "in memory only: gone when the server stops"
 	if !cfg.Memory {
 		data = cfg.DataDir
@@ -259,6 +260,7 @@ func (a *app) devBanner(cfg server.Config, addr string) {
 	}
 	fmt.Fprintf(a.stdout, `Switchyard is running.
 
+  Console  %s
   Address  %s  (gRPC and HTTP)
   Data     %s
   Metrics  http://%s/metrics
@@ -270,5 +272,5 @@ Try in another terminal:
   switchyard%s queue list
 
 Ctrl-C stops it.
-`, addr, data, addr, elsewhere, elsewhere, elsewhere)
+`, console, addr, data, addr, elsewhere, elsewhere, elsewhere)
 }

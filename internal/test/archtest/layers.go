@@ -97,6 +97,12 @@ var Switchyard = Rules{
 		"internal/admin":    5,
 		"internal/keda":     5,
 
+		// The web console; how it writes values; who is signed in; and a node for its tests.
+		"internal/console":             5,
+		"internal/console/show":        0,
+		"internal/console/session":     0,
+		"internal/console/consoletest": 7,
+
 		// A frontend in a producer's or worker's own process.
 		"direct": 6,
 

@@ -1,0 +1,118 @@
+package console
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	// responseCopies counts a decoded response and what a page makes of it, by its encoded size.
+	responseCopies = 6
+	// recentBytes limits the responses that are kept for other pages, and recentCalls their number.
+	recentBytes = 8 << 20
+	recentCalls = 4096
+)
+
+// calls is the connection behind the services of a request.
+type calls struct{ r *request }
+
+// maxAge is the option of a call that only reads, and may be answered with a response that is up to so old.
+type maxAge struct {
+	grpc.EmptyCallOption
+	age time.Duration
+}
+
+// Invoke implements grpc.ClientConnInterface. The refreshes of open pages share their responses, so that many consoles
+// cost little more than one.
+func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	console := c.r.console
+	var age time.Duration
+	if c.r.live {
+		age = console.streams.pause() * 9 / 10
+	}
+	for _, o := range opts {
+		if o, ok := o.(maxAge); ok {
+			age = max(age, o.age)
+		}
+	}
+	var key recentKey
+	if age > 0 {
+		// What a read returns depends on the caller only through its rights, and the caller has just been identified.
+		data, _ := proto.MarshalOptions{Deterministic: true}.Marshal(req.(proto.Message))
+		key = sha256.Sum256(fmt.Appendf(nil, "%s %#v %s", method, c.r.Who.Grants, data))
+		if data, ok := console.recent.get(key, age); ok {
+			if err := c.r.hold(responseCopies * len(data)); err != nil {
+				return err
+			}
+			return proto.Unmarshal(data, resp.(proto.Message))
+		}
+	}
+	began := time.Now()
+	if err := console.opts.Node.Invoke(ctx, method, req, resp); err != nil {
+		return err
+	}
+	if age > 0 {
+		console.recent.put(key, resp.(proto.Message), began)
+	}
+	// A change that has been made must not be reported as refused.
+	if err := c.r.hold(responseCopies * proto.Size(resp.(proto.Message))); err != nil && !c.r.posted() {
+		return err
+	}
+	return nil
+}
+
+// NewStream implements grpc.ClientConnInterface.
+func (calls) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, errors.New("the console makes no streaming calls")
+}
+
+type recentKey [sha256.Size]byte
+
+// recent has the latest responses to reads. It is safe for concurrent use.
+type recent struct {
+	mu        sync.Mutex
+	responses map[recentKey]recentResponse
+	bytes     int
+	changed   time.Time
+}
+
+type recentResponse struct {
+	data  []byte
+	asked time.Time
+}
+
+func (c *recent) get(key recentKey, age time.Duration) ([]byte, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	found, ok := c.responses[key]
+	return found.data, ok && time.Since(found.asked) < age && found.asked.After(c.changed)
+}
+
+func (c *recent) put(key recentKey, resp proto.Message, asked time.Time) {
+	data, err := proto.Marshal(resp)
+	if err != nil || len(data) > recentBytes/8 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// Responses are of use for seconds only, so it is enough to start afresh when there are too many.
+	if c.responses == nil || len(c.responses) >= recentCalls || c.bytes+len(data) > recentBytes {
+		c.responses, c.bytes = map[recentKey]recentResponse{}, 0
+	}
+	c.bytes += len(data) - len(c.responses[key].data)
+	c.responses[key] = recentResponse{data, asked}
+}
+
+// forget makes sure that whoever has made a change does not see the state before it again.
+func (c *recent) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.changed = time.Now()
+}

@@ -1,0 +1,98 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/console/session"
+)
+
+// login is the data of the page for signing in.
+type login struct {
+	// Name is that of the server, and Issuer that of the identity provider, if there is one.
+	Name, Issuer string
+}
+
+// toLogin sends a stranger to the page for signing in, from which it will come back.
+func (r *request) toLogin() *view {
+	r.Who = nil
+	if r.posted() {
+		return redirect(Root + "login")
+	}
+	// A link from another site comes without the session's cookie. From a page of our own, it comes with it.
+	if r.http.Header.Get("Sec-Fetch-Site") == "cross-site" && r.http.Header.Get("Sec-Fetch-Dest") == "document" {
+		return onward(r.Here())
+	}
+	return redirect(r.URL("login", "ns", "", "next", r.Here()))
+}
+
+// onward is like redirect, but makes the browser forget that it has come from another site.
+func onward(address string) *view { return page("onward", "One moment", ownPage(address)) }
+
+func loginPage(r *request) (*view, error) {
+	data := login{Name: r.console.opts.Name}
+	if o := r.console.opts.OIDC; o != nil {
+		data.Issuer = o.name()
+	}
+	v := page("login", "Sign in", data)
+	if r.Query.Has("check") {
+		// The browser has just signed in, but drops the cookie if the connection is not secure.
+		if r.console.sessions.Find(r.cookie(sessionCookie)) != nil {
+			return redirect(ownPage(r.Query.Get("next"))), nil
+		}
+		v.Problem = "the key is valid, but the browser did not keep the session; open the console with https, and allow its cookies"
+	}
+	return v, nil
+}
+
+func signIn(r *request) (*view, error) {
+	if err := r.beginSession(strings.TrimSpace(r.Form.Get("key")), ""); err != nil {
+		return r.notSignedIn(err)
+	}
+	return redirect(r.Here("check", "1")), nil
+}
+
+// beginSession signs the browser in if the node accepts a credential.
+func (r *request) beginSession(credential, label string) error {
+	if credential == "" {
+		return reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "enter an API key")
+	}
+	node, ctx := r.console.opts.Node, withCredential(r.ctx, credential)
+	who, err := node.Identify(ctx)
+	if err != nil {
+		node.Audit(ctx, nil, "SignIn", err)
+		return err
+	}
+	// A server without keys lets any text pass, and that is no news for the log.
+	if who.Credential == "" {
+		credential = "none"
+	} else {
+		node.Audit(ctx, who, "SignIn", nil)
+	}
+	r.console.sessions.End(r.cookie(sessionCookie))
+	// The credential is cut from a form, all of which it would keep in memory.
+	id := r.console.sessions.Begin(owner(who), label, strings.Clone(credential))
+	r.setCookie(sessionCookie, id, int(session.Lifetime/time.Second))
+	return nil
+}
+
+// notSignedIn returns the page for signing in again, with the reason.
+func (r *request) notSignedIn(err error) (*view, error) {
+	r.Query.Del("check")
+	v, _ := loginPage(r)
+	e := reason.From(err)
+	v.Problem = e.Message()
+	v.status = cmp.Or(map[codes.Code]int{codes.Unavailable: http.StatusServiceUnavailable}[e.Code()], http.StatusForbidden)
+	return v, nil
+}
+
+func signOut(r *request) (*view, error) {
+	r.console.sessions.End(r.cookie(sessionCookie))
+	r.setCookie(sessionCookie, "", -1)
+	return redirect(Root + "login"), nil
+}

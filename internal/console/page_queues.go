@@ -1,0 +1,182 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+const (
+	// listedQueues is the length of a page of queues.
+	listedQueues = 50
+	// callsAtOnce limits the calls of one page that are in progress together.
+	callsAtOnce = 4
+)
+
+// queueList is the data of the list of queues.
+type queueList struct {
+	Rows    []queueRow
+	Filters []link
+	Columns []column
+	// Sum has the totals of the rows.
+	Sum struct {
+		Ready, Delayed, Leased, Dead int64
+		Added, Completed             float64
+	}
+	// More says that the rows were chosen from more queues, by how much attention they need.
+	More bool
+	// ByName says that this is a page of all queues, and Next is the token of the next.
+	ByName bool
+	Next   string
+}
+
+type link struct {
+	Name, URL string
+	Count     int
+	Current   bool
+}
+
+type column struct {
+	Name, URL, Class string
+	// Sort is the value of aria-sort.
+	Sort string
+}
+
+var queueFilters = []struct {
+	key, name string
+	has       func(queueRow) bool
+}{
+	{"", "All", func(queueRow) bool { return true }},
+	{"behind", "Behind", queueRow.Behind},
+	{"failing", "Failing", queueRow.Failing},
+	{"paused", "Paused", queueRow.Paused},
+	{"unattended", "No workers", queueRow.Unattended},
+}
+
+// queueColumns are sorted by their value, the largest first. The state keeps the order of the server.
+var queueColumns = []struct {
+	key, name, class string
+	value            func(queueRow) float64
+}{
+	{"name", "Name", "", nil},
+	{"", "State", "state", nil},
+	{"age", "Oldest waits", "num", func(q queueRow) float64 { return q.Age().Seconds() }},
+	{"-", "Last hour", "sp c2", nil},
+	{"ready", "Ready", "num c1", func(q queueRow) float64 { return float64(q.Counts.GetReady()) }},
+	{"delayed", "Delayed", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetDelayed()) }},
+	{"leased", "Leased", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetLeased()) }},
+	{"dead", "Dead", "num", func(q queueRow) float64 { return float64(q.Counts.GetDead()) }},
+	{"added", "Added/s", "num c2", func(q queueRow) float64 { return q.Explanation.GetAddRate() }},
+	{"completed", "Completed/s", "num c2", func(q queueRow) float64 { return q.Explanation.GetCompleteRate() }},
+	{"failing", "Failing", "num c2", queueRow.FailShare},
+	{"workers", "Workers", "num c3", func(q queueRow) float64 { return float64(q.Explanation.GetWorkers().GetPresent()) }},
+}
+
+func queuesPage(r *request) (*view, error) {
+	list := &queueList{ByName: r.Query.Has("all")}
+	var err error
+	if list.ByName {
+		list.Rows, list.Next, err = r.queuesByName(r.Query.Get("page"))
+	} else {
+		list.Rows, list.More, err = r.queuesByNeed(strings.TrimSpace(r.Query.Get("name")), listedQueues)
+	}
+	if err != nil {
+		return nil, err
+	}
+	all := list.Rows
+	for _, f := range queueFilters {
+		rows := slices.DeleteFunc(slices.Clone(all), func(q queueRow) bool { return !f.has(q) })
+		current := r.Query.Get("show") == f.key
+		list.Filters = append(list.Filters, link{Name: f.name, URL: r.Here("show", f.key), Count: len(rows), Current: current})
+		if current {
+			list.Rows = rows
+		}
+	}
+	order := r.Query.Get("sort")
+	if list.ByName {
+		order = cmp.Or(order, "name")
+	}
+	for _, c := range queueColumns {
+		head := column{Name: c.name, Class: c.class}
+		if c.key != "-" {
+			head.URL = r.Here("sort", c.key)
+		}
+		switch {
+		case c.key != order:
+		case c.key == "name":
+			head.Sort = "ascending"
+			slices.SortFunc(list.Rows, func(a, b queueRow) int { return strings.Compare(a.Name, b.Name) })
+		case c.value != nil:
+			slices.SortStableFunc(list.Rows, func(a, b queueRow) int { return cmp.Compare(c.value(b), c.value(a)) })
+			fallthrough
+		default:
+			head.Sort = "descending"
+		}
+		list.Columns = append(list.Columns, head)
+	}
+	for _, q := range list.Rows {
+		list.Sum.Ready += q.Counts.GetReady()
+		list.Sum.Delayed += q.Counts.GetDelayed()
+		list.Sum.Leased += q.Counts.GetLeased()
+		list.Sum.Dead += q.Counts.GetDead()
+		list.Sum.Added += q.Explanation.GetAddRate()
+		list.Sum.Completed += q.Explanation.GetCompleteRate()
+	}
+	return page("queues", "Queues", list), nil
+}
+
+// queuesByNeed returns the queues that need attention most, with their counts, and whether there are more.
+func (r *request) queuesByNeed(prefix string, limit int32) (rows []queueRow, more bool, err error) {
+	list, err := r.queues.ListQueueHistories(r.ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Prefix: prefix, Limit: limit})
+	if err != nil {
+		return nil, false, err
+	}
+	rows = r.rowsOf(list)
+	each(rows, func(q *queueRow) {
+		// A queue that is out of reach would only make the page wait once more.
+		if q.Explanation != nil {
+			d, _ := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: q.Name})
+			q.Counts = d.GetCounts()
+		}
+	})
+	return rows, list.GetMore(), nil
+}
+
+// queuesByName returns a page of all queues, and the token of the next.
+func (r *request) queuesByName(token string) (rows []queueRow, next string, err error) {
+	list, err := r.queues.ListQueues(r.ctx, &v1.ListQueuesRequest{Namespace: r.Namespace, PageSize: listedQueues, PageToken: token})
+	if err != nil {
+		return nil, "", err
+	}
+	for _, e := range list.GetQueues() {
+		rows = append(rows, queueRow{Name: e.GetQueue().GetName(), Counts: e.GetCounts()})
+	}
+	each(rows, func(q *queueRow) { _ = r.explainQueue(q) }) // The row says that it is out of reach.
+	return rows, list.GetNextPageToken(), nil
+}
+
+// explainQueue fills in the explanation and the last hour of a queue.
+func (r *request) explainQueue(q *queueRow) error {
+	explained, err := r.queues.ExplainQueue(r.ctx, &v1.ExplainQueueRequest{Namespace: r.Namespace, Queue: q.Name})
+	if err != nil {
+		return err
+	}
+	// The present is of use without the past.
+	history, _ := r.queues.GetQueueHistory(r.ctx, &v1.GetQueueHistoryRequest{Namespace: r.Namespace, Queue: q.Name})
+	q.Explanation, q.hour = explained.GetExplanation(), hourOf(history.GetMinutes(), r.Now)
+	return nil
+}
+
+// each calls f for all items, a few at a time.
+func each[T any](items []T, f func(*T)) {
+	var group errgroup.Group
+	group.SetLimit(callsAtOnce)
+	for i := range items {
+		group.Go(func() error { f(&items[i]); return nil })
+	}
+	_ = group.Wait() // None fails.
+}

@@ -1,0 +1,108 @@
+package console
+
+import (
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
+)
+
+// managedQueue describes the queue that the URL names, for a caller who may change it.
+func (r *request) managedQueue() (*v1.DescribeQueueResponse, error) {
+	name := r.Query.Get("queue")
+	if err := r.need("manage", name); err != nil {
+		return nil, err
+	}
+	return r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: name})
+}
+
+func (r *request) queueURL() string { return r.URL("queue", "queue", r.Query.Get("queue")) }
+
+func countFacts(c *v1.QueueCounts) []fact {
+	facts := []fact{{"Ready", show.Count(c.GetReady())}, {"Delayed, retrying", show.Count(c.GetDelayed())}}
+	if c.GetHeld() > 0 {
+		facts = append(facts, fact{"Held", show.Count(c.GetHeld())})
+	}
+	return append(facts, fact{"Leased", show.Count(c.GetLeased())}, fact{"Dead", show.Count(c.GetDead())})
+}
+
+func waiting(c *v1.QueueCounts) int64 { return c.GetReady() + c.GetDelayed() + c.GetHeld() }
+
+// The questions before a pause and its end need no counts, so that a queue can be stopped while a part of it is out of reach.
+
+func askPause(r *request) (*question, error) {
+	name := r.Query.Get("queue")
+	return &question{
+		Title: "Pause " + name + "?", Button: "Pause", Back: r.queueURL(),
+		Text: "Workers get no more tasks until you resume the queue. They can finish those that they hold, and tasks can still be added.",
+	}, r.need("manage", name)
+}
+
+func pauseQueue(r *request) (*view, error) {
+	name := r.Query.Get("queue")
+	if _, err := r.queues.PauseQueue(r.ctx, &v1.PauseQueueRequest{Namespace: r.Namespace, Queue: name}); err != nil {
+		return nil, err
+	}
+	return r.done(r.queueURL(), "Paused %s.", name), nil
+}
+
+func askResume(r *request) (*question, error) {
+	name := r.Query.Get("queue")
+	return &question{
+		Title: "Resume " + name + "?", Button: "Resume", Back: r.queueURL(),
+		Text: "Workers get its tasks again, as fast as they ask and its limits allow.",
+	}, r.need("manage", name)
+}
+
+func resumeQueue(r *request) (*view, error) {
+	name := r.Query.Get("queue")
+	if _, err := r.queues.ResumeQueue(r.ctx, &v1.ResumeQueueRequest{Namespace: r.Namespace, Queue: name}); err != nil {
+		return nil, err
+	}
+	return r.done(r.queueURL(), "Resumed %s.", name), nil
+}
+
+func askPurge(r *request) (*question, error) {
+	d, err := r.managedQueue()
+	if err != nil {
+		return nil, err
+	}
+	name, counts := d.GetQueue().GetName(), d.GetCounts()
+	q := &question{
+		Title: "Purge " + name + "?", Type: name, Button: "Purge " + show.Plural(waiting(counts), "task"), Grave: true, Back: r.queueURL(),
+		Text:  "All waiting tasks are removed, also those that are added until you confirm. Tasks that workers hold stay. This cannot be undone.",
+		Facts: countFacts(counts),
+	}
+	if counts.GetDead() > 0 {
+		q.Choices = []fact{{"dead", "Also remove " + show.Plural(counts.GetDead(), "dead task")}}
+	}
+	return q, nil
+}
+
+func purgeQueue(r *request) (*view, error) {
+	name := r.Query.Get("queue")
+	resp, err := r.queues.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeDead: r.Form.Has("dead")})
+	if err != nil {
+		return nil, err
+	}
+	return r.done(r.queueURL(), "Purged %s from %s.", show.Plural(resp.GetPurged(), "task"), name), nil
+}
+
+func askDelete(r *request) (*question, error) {
+	d, err := r.managedQueue()
+	if err != nil {
+		return nil, err
+	}
+	name, counts := d.GetQueue().GetName(), d.GetCounts()
+	return &question{
+		Title: "Delete " + name + "?", Type: name, Grave: true, Back: r.queueURL(), Facts: countFacts(counts),
+		Text:   "The queue is deleted with its settings, its schedules and all its tasks, also those that workers hold. This cannot be undone.",
+		Button: "Delete the queue and " + show.Plural(waiting(counts)+counts.GetLeased()+counts.GetDead(), "task"),
+	}, nil
+}
+
+func deleteQueue(r *request) (*view, error) {
+	name := r.Query.Get("queue")
+	if _, err := r.queues.DeleteQueue(r.ctx, &v1.DeleteQueueRequest{Namespace: r.Namespace, Queue: name, Force: true}); err != nil {
+		return nil, err
+	}
+	return r.done(r.URL("queues"), "Deleted %s.", name), nil
+}

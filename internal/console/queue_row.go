@@ -1,0 +1,148 @@
+package console
+
+import (
+	"html/template"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
+)
+
+// failingShare is the share of failed attempts from which a number is marked.
+const failingShare = 0.05
+
+// hour has the minutes of a queue at their places on the time axis. Those without a record are nil.
+type hour [show.Minutes]*v1.QueueMinute
+
+func hourOf(minutes []*v1.QueueMinute, now time.Time) (h hour) {
+	for _, m := range minutes {
+		if ago := int(now.Sub(m.GetStart().AsTime()) / time.Minute); ago >= 0 && ago < len(h) {
+			h[len(h)-1-ago] = m
+		}
+	}
+	return h
+}
+
+// queueRow is what lists know about a queue.
+type queueRow struct {
+	Name string
+	// Explanation is nil if the queue is out of reach, and Error then says why.
+	Explanation *v1.QueueExplanation
+	Error       string
+	// Counts is nil if they are not known.
+	Counts *v1.QueueCounts
+	hour   hour
+}
+
+func (r *request) rowsOf(list *v1.ListQueueHistoriesResponse) []queueRow {
+	rows := make([]queueRow, len(list.GetQueues()))
+	for i, e := range list.GetQueues() {
+		rows[i] = queueRow{Name: e.GetQueue(), Explanation: e.GetExplanation(), Error: e.GetError(), hour: hourOf(e.GetMinutes(), r.Now)}
+	}
+	return rows
+}
+
+// Age is how long the oldest ready task has waited.
+func (q queueRow) Age() time.Duration { return q.Explanation.GetBacklogAge().AsDuration() }
+
+// Behind, Paused, Failing and Unattended say what the explanation has found.
+func (q queueRow) Behind() bool     { return q.Explanation.GetBehind() }
+func (q queueRow) Paused() bool     { return q.because(v1.QueueExplanation_CAUSE_PAUSED) }
+func (q queueRow) Failing() bool    { return q.because(v1.QueueExplanation_CAUSE_FAILURES) }
+func (q queueRow) Unattended() bool { return q.because(v1.QueueExplanation_CAUSE_NO_WORKERS) }
+
+// Limited reports whether a limit of the queue holds its tasks back.
+func (q queueRow) Limited() bool {
+	return q.because(v1.QueueExplanation_CAUSE_RATE_LIMIT) || q.because(v1.QueueExplanation_CAUSE_CONCURRENCY_LIMIT)
+}
+
+func (q queueRow) because(cause v1.QueueExplanation_Cause) bool {
+	return q.Explanation.GetCause() == cause
+}
+
+// Level returns the level of the queue, or "" if all is well.
+func (q queueRow) Level() string {
+	switch {
+	case q.Explanation == nil:
+		return "red"
+	case q.Behind() && q.Age() > show.VeryLate:
+		return "orange"
+	case q.Behind(), q.Failing():
+		return "yellow"
+	}
+	return ""
+}
+
+// State returns the state of the queue in a word or two.
+func (q queueRow) State() string {
+	switch {
+	case q.Explanation == nil:
+		return "Out of reach"
+	case q.Paused():
+		return "Paused"
+	case q.Behind() && q.because(v1.QueueExplanation_CAUSE_RATE_LIMIT):
+		return "Rate limited"
+	case q.Behind():
+		return "Behind"
+	case q.Failing():
+		return "Failing"
+	case q.Unattended():
+		return "No workers"
+	}
+	return "On time"
+}
+
+// Waits returns the age for a table, and AgeClass the class that marks it.
+func (q queueRow) Waits() string {
+	if q.Explanation.GetReady() == 0 {
+		return "–"
+	}
+	return show.Duration(q.Age())
+}
+
+func (q queueRow) AgeClass() string {
+	if q.Paused() {
+		return ""
+	}
+	return ageClass(q.Age())
+}
+
+func ageClass(age time.Duration) string {
+	switch {
+	case age > show.VeryLate:
+		return "t-bad"
+	case age > show.Late:
+		return "t-late"
+	}
+	return ""
+}
+
+// FailShare returns the share of the attempts that fail at present.
+func (q queueRow) FailShare() float64 {
+	if e := q.Explanation; e.GetFailRate() > 0 {
+		return e.GetFailRate() / (e.GetFailRate() + e.GetCompleteRate())
+	}
+	return 0
+}
+
+// FailsOften reports whether that share deserves a look.
+func (q queueRow) FailsOften() bool { return q.FailShare() >= failingShare }
+
+// Strip draws the age over the last hour.
+func (q queueRow) Strip() template.HTML {
+	var bars [show.Minutes]show.Bar
+	for i, m := range q.hour {
+		switch {
+		case m == nil:
+		case q.Paused():
+			bars[i] = show.Bar{Height: 1, Class: 'p'}
+		case m.GetReady()+m.GetAdded()+m.GetCompleted()+m.GetFailed() > 0:
+			bars[i] = show.AgeBar(m.GetBacklogAge().AsDuration())
+		}
+	}
+	// The history lags by some seconds, and the newest bar must agree with the number beside it.
+	if q.Explanation.GetReady() > 0 && !q.Paused() {
+		bars[len(bars)-1] = show.AgeBar(q.Age())
+	}
+	return show.Strip("Oldest wait over the last hour, now "+show.Duration(q.Age()), bars[:])
+}

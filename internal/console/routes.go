@@ -1,0 +1,48 @@
+package console
+
+import "github.com/switchyard-dev/switchyard/internal/access"
+
+// handler answers a request. An error becomes the page that explains it.
+type handler func(*request) (*view, error)
+
+// route is what a path below Root does.
+type route struct {
+	// tab is the path of the tab that is marked on its pages.
+	tab string
+	// get must change nothing. post runs only if the form has the CSRF token.
+	get, post handler
+	// public routes need nobody to be signed in.
+	public bool
+}
+
+func routes() map[string]route {
+	return map[string]route{
+		"login":          {get: loginPage, post: signIn, public: true},
+		"login/oidc":     {get: beginOIDC, public: true},
+		"login/callback": {get: finishOIDC, public: true},
+		"logout":         {post: signOut},
+		"theme":          {post: setTheme},
+
+		"":             {get: queuesPage},
+		"queues":       {tab: "queues", get: queuesPage},
+		"queue/pause":  confirmed("queues", askPause, pauseQueue),
+		"queue/resume": confirmed("queues", askResume, resumeQueue),
+		"queue/purge":  confirmed("queues", askPurge, purgeQueue),
+		"queue/delete": confirmed("queues", askDelete, deleteQueue),
+	}
+}
+
+// tabs are the navigation. A tab is shown to those who have its right.
+var tabs = []struct {
+	path, name, key string
+	right           access.Right
+}{
+	{"", "Overview", "o", access.Read},
+	{"queues", "Queues", "q", access.Read},
+	{"tasks", "Tasks", "t", access.Read},
+	{"dead", "Dead tasks", "d", access.Read},
+	{"schedules", "Schedules", "s", access.Read},
+	{"workers", "Workers", "w", access.Read},
+	{"cluster", "Cluster", "c", access.Operate},
+	{"access", "Access", "a", access.Admin},
+}

@@ -1,0 +1,3 @@
+// Package show writes texts, numbers, times and charts as the console shows them. Whatever it returns as HTML is safe
+// for any input.
+package show
