@@ -56,14 +56,16 @@ func TestMetrics_areDocumented(t *testing.T) {
 	// These are there once a queue has several partitions, or a partition panicked, in a cluster, in a
 	// replica set of several members, when the tasks in the store were counted, or with a namespace that has quotas.
 	later := map[string]bool{
-		"switchyard_namespace_*":                     true,
-		"switchyard_matching_partition_panics_total": true,
-		"switchyard_cluster_clock_ahead_seconds":     true,
-		"switchyard_store_rows_differ":               true, "switchyard_store_compared_timestamp_seconds": true, "switchyard_store_compared_bytes_total": true,
+		"switchyard_namespace_*":                          true,
+		"switchyard_certificate_expiry_timestamp_seconds": true,
+		"switchyard_matching_partition_panics_total":      true,
+		"switchyard_cluster_clock_ahead_seconds":          true,
+		"switchyard_store_rows_differ":                    true, "switchyard_store_compared_timestamp_seconds": true, "switchyard_store_compared_bytes_total": true,
 		"switchyard_matching_forwards_total": true, "switchyard_matching_force_loads_total": true,
 		"switchyard_matching_queue_partitions": true, "switchyard_matching_partition_changes_total": true,
 		"switchyard_cluster_spread_differs": true, "switchyard_store_member_holds_forgotten": true,
 		"switchyard_matching_tasks": true, "switchyard_matching_backlog_age_seconds": true, "switchyard_matching_queue_paused": true,
+		"switchyard_matching_schedule_events_total": true, "switchyard_matching_outbox_messages_total": true,
 		"switchyard_matching_queues_summed": true, "switchyard_matching_tasks_counted_timestamp_seconds": true,
 	}
 	for _, part := range strings.Split(documented, "`") {
