@@ -57,10 +57,11 @@ func TestMetrics_areDocumented(t *testing.T) {
 	// replica set of several members, when the tasks in the store were counted, with a namespace that has quotas,
 	// or after a failure, a fire of a schedule or a message between partitions.
 	later := map[string]bool{
-		"switchyard_namespace_*":                     true,
-		"switchyard_matching_partition_panics_total": true,
-		"switchyard_cluster_clock_ahead_seconds":     true,
-		"switchyard_store_rows_differ":               true, "switchyard_store_compared_timestamp_seconds": true, "switchyard_store_compared_bytes_total": true,
+		"switchyard_namespace_*":                          true,
+		"switchyard_certificate_expiry_timestamp_seconds": true,
+		"switchyard_matching_partition_panics_total":      true,
+		"switchyard_cluster_clock_ahead_seconds":          true,
+		"switchyard_store_rows_differ":                    true, "switchyard_store_compared_timestamp_seconds": true, "switchyard_store_compared_bytes_total": true,
 		"switchyard_matching_forwards_total": true, "switchyard_matching_force_loads_total": true,
 		"switchyard_matching_queue_partitions": true, "switchyard_matching_partition_changes_total": true,
 		"switchyard_cluster_spread_differs": true, "switchyard_store_member_holds_forgotten": true,
