@@ -15,6 +15,9 @@ import (
 // newer version, may know the kind. If none does, the task eventually becomes
 // dead, where it can be found.
 //
+// A Worker whose handler is a Mux without a fallback tells the server its kinds,
+// so that Client.Explain can say when no worker has a handler for a task.
+//
 // Handlers and middleware can be added at any time and in any order.
 type Mux struct {
 	mu         sync.Mutex
@@ -28,6 +31,8 @@ type Mux struct {
 type muxTable struct {
 	byKind   map[string]Handler
 	fallback Handler
+	// named is what polls say about the worker; nil if there is a fallback, or if polls cannot name these kinds.
+	named []string
 }
 
 // NewMux returns a Mux without handlers.
@@ -103,5 +108,8 @@ func (m *Mux) change(f func()) {
 		fallback = HandlerFunc(unknownKind)
 	}
 	table.fallback = wrap(fallback, m.middleware)
+	if m.fallback == nil {
+		table.named = nameable(slices.Sorted(maps.Keys(m.plain)))
+	}
 	m.ready.Store(table)
 }

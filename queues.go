@@ -61,6 +61,9 @@ type Poller struct {
 	LastPollAt time.Time
 	// Waiting is the number of polls that are currently waiting.
 	Waiting int
+	// Kinds are those that the worker says it has handlers for. They are empty
+	// if it does not say.
+	Kinds []string
 }
 
 // Partition describes a partition of a queue.
@@ -241,7 +244,7 @@ func prioritiesOf(stats []*v1.PriorityStats) []PriorityStats {
 func pollersOf(pollers []*v1.Poller) []Poller {
 	var out []Poller
 	for _, p := range pollers {
-		out = append(out, Poller{p.GetIdentity(), timeOf(p.GetLastPollAt()), int(p.GetWaiting())})
+		out = append(out, Poller{p.GetIdentity(), timeOf(p.GetLastPollAt()), int(p.GetWaiting()), p.GetKinds()})
 	}
 	return out
 }

@@ -60,6 +60,11 @@ type WorkerOptions struct {
 	// Identity is the name of this worker. The default is the client's
 	// identity.
 	Identity string
+	// Kinds are the kinds that the handler knows, for Queues.Describe and
+	// Client.Explain. The worker still gets tasks of all kinds. The default is
+	// those of the handler if it is a Mux without a fallback. More than 100
+	// kinds or 2 KiB count as none.
+	Kinds []string
 	// Sticky makes the worker poll only the sticky queue with this name. See
 	// Client.AddSticky. To also process the normal queue, run a second worker.
 	Sticky string
@@ -171,6 +176,7 @@ type Worker struct {
 	log     eventLog
 	started atomic.Bool
 	seen    queueSeen
+	kinds   pollKinds
 
 	jobs    dispatch
 	seats   []seat
@@ -206,6 +212,7 @@ func NewWorker(client *Client, queue string, handler Handler, opts WorkerOptions
 		fatal:   make(chan error, 1),
 		shorter: make(chan struct{}, 1),
 	}
+	w.kinds.init(handler, opts.Kinds)
 	w.jobs.init(opts)
 	w.results.init(w)
 	return w

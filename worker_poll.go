@@ -3,14 +3,18 @@ package switchyard
 import (
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/link"
@@ -96,6 +100,48 @@ func (s *queueSeen) polled(err error) {
 	}
 }
 
+// pollKinds decides which polls name the kinds of a worker.
+type pollKinds struct {
+	fixed []string
+	mux   *Mux                      // has the kinds instead, which may change
+	last  atomic.Pointer[time.Time] // when a poll has named them
+}
+
+// nameKindsEvery keeps a busy worker from making the server decode the same list thousands of times a second.
+const nameKindsEvery = time.Second
+
+func (k *pollKinds) init(handler Handler, given []string) {
+	if len(given) > 0 {
+		k.fixed = nameable(slices.Clone(given))
+		return
+	}
+	k.mux, _ = handler.(*Mux)
+}
+
+// nameable returns the kinds if a poll can name them, and otherwise none.
+func nameable(kinds []string) []string {
+	// A kind that is not UTF-8 would keep the poll from being encoded.
+	if !api.PollKindsFit(kinds) || !utf8.ValidString(strings.Join(kinds, " ")) {
+		return nil
+	}
+	return kinds
+}
+
+// next returns the kinds for a poll that begins now, which may be none.
+func (k *pollKinds) next(now time.Time) []string {
+	kinds := k.fixed
+	if k.mux != nil {
+		if table := k.mux.ready.Load(); table != nil {
+			kinds = table.named
+		}
+	}
+	if last := k.last.Load(); len(kinds) == 0 || last != nil && now.Sub(*last) < nameKindsEvery {
+		return nil
+	}
+	k.last.Store(new(now))
+	return kinds
+}
+
 // fetch makes one poll.
 func (w *Worker) fetch(ctx context.Context, n int) ([]Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.opts.PollWait+pollGrace)
@@ -114,6 +160,7 @@ func (w *Worker) fetch(ctx context.Context, n int) ([]Job, error) {
 	}
 	response := pollResponse{now: time.Now}
 	start := time.Now()
+	request.Kinds = w.kinds.next(start)
 	err := w.client.hot.Invoke(ctx, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
 	w.seen.polled(err)
 	if err != nil {

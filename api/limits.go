@@ -59,6 +59,28 @@ const DescribedPollers = 2000
 // ListedHistories is the most queues in one answer of ListQueueHistories.
 const ListedHistories = 100
 
+// DescribedKindBytes is how many bytes of kinds the partitions of a queue list together with their pollers.
+const DescribedKindBytes = 256 << 10
+
+// MaxPollKinds and MaxPollKindBytes bound the number and the total length of the kinds that a poll names. A longer list
+// is ignored.
+const (
+	MaxPollKinds     = 100
+	MaxPollKindBytes = 2 << 10
+)
+
+// MaxWhatIfWorkers is the largest number of workers that a forecast can assume.
+const MaxWhatIfWorkers = 1_000_000
+
+// PollKindsFit reports whether a poll can name these kinds.
+func PollKindsFit(kinds []string) bool {
+	size := 0
+	for _, kind := range kinds {
+		size += len(kind)
+	}
+	return len(kinds) <= MaxPollKinds && size <= MaxPollKindBytes
+}
+
 // Limits limits requests, and the work in progress on a node or on a frontend
 // in another process. The yaml names are the names of the settings.
 type Limits struct {

@@ -96,6 +96,7 @@ func New(o Options) (*Conn, error) {
 		v1.TaskService_ExtendLeases_FullMethodName:   invoke(c.front.ExtendLeases),
 		v1.TaskService_ReleaseTasks_FullMethodName:   invoke(c.front.ReleaseTasks),
 		v1.TaskService_GetTask_FullMethodName:        invoke(c.front.GetTask),
+		v1.TaskService_ExplainTask_FullMethodName:    invoke(c.front.ExplainTask),
 		v1.TaskService_RescheduleTask_FullMethodName: invoke(c.front.RescheduleTask),
 		v1.TaskService_CancelTask_FullMethodName:     invoke(c.front.CancelTask),
 		v1.TaskService_CloseBatch_FullMethodName:     invoke(c.front.CloseBatch),

@@ -13,6 +13,7 @@ http:
     - {selector: switchyard.v1.TaskService.RescheduleTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:reschedule", body: "*"}
     - {selector: switchyard.v1.TaskService.GetTask, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}"}
     - {selector: switchyard.v1.TaskService.ListTasks, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks"}
+    - {selector: switchyard.v1.TaskService.ExplainTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:explain", body: "*"}
     - {selector: switchyard.v1.TaskService.CancelTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:cancel", body: "*"}
     - {selector: switchyard.v1.TaskService.CloseBatch, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:closeBatch", body: "*"}
     - {selector: switchyard.v1.CallService.Call, post: "/v1/namespaces/{namespace}/queues/{queue}:call", body: "*"}

@@ -71,7 +71,9 @@ const healthBytes = 1 << 10
 const scalerBytes = 16 << 10
 
 // pollBytes limits the request of a poll. A poll holds its memory while it waits, so padded ones could use up the budget.
-func pollBytes(l *api.Limits) int { return min(l.RequestBytes, 2<<10+2*(l.NameBytes+l.IdentityBytes)) }
+func pollBytes(l *api.Limits) int {
+	return min(l.RequestBytes, 2<<10+2*(l.NameBytes+l.IdentityBytes)+api.MaxPollKindBytes+4*api.MaxPollKinds)
+}
 
 // cost says how the calls of a method count against the memory budget.
 type cost struct {
@@ -129,6 +131,9 @@ func responseBytes(method string, l *api.Limits) int {
 		return l.PayloadBytes
 	case v1.TaskService_ListTasks_FullMethodName:
 		return 2*(api.PageBytes+l.PayloadBytes) + fanOutBytes // as the store returns them, and decoded
+	case v1.TaskService_ExplainTask_FullMethodName:
+		// The task is read with its payload, and each partition answers with a summary.
+		return l.PayloadBytes + api.PageBytes
 	case v1.QueueService_ListDeadTasks_FullMethodName, v1.QueueService_RedriveDeadTasks_FullMethodName:
 		return 2*api.PageBytes + l.PayloadBytes
 	case v1.ScheduleService_GetSchedule_FullMethodName, v1.ScheduleService_PauseSchedule_FullMethodName,
@@ -140,6 +145,7 @@ func responseBytes(method string, l *api.Limits) int {
 		return 3*api.PageBytes + fanOutBytes // all operations that a queue remembers
 	case v1.QueueService_GetOperation_FullMethodName, v1.QueueService_StopOperation_FullMethodName:
 		return fanOutBytes
+	// A forecast needs more than this, but a node makes only a few at a time.
 	case v1.QueueService_ExplainQueue_FullMethodName, v1.QueueService_GetQueueHistory_FullMethodName,
 		externalscaler.ExternalScaler_IsActive_FullMethodName, externalscaler.ExternalScaler_GetMetricSpec_FullMethodName, externalscaler.ExternalScaler_GetMetrics_FullMethodName:
 		return fanOutBytes + historyBytes
@@ -153,7 +159,7 @@ func responseBytes(method string, l *api.Limits) int {
 		return 2*api.PageBytes + fanOutBytes
 	case v1.QueueService_DescribeQueue_FullMethodName:
 		// A poller is listed for its partition and for the queue.
-		return api.PageBytes + 2*api.DescribedPollers*(pollerBytes+l.IdentityBytes)
+		return api.PageBytes + 2*api.DescribedPollers*(pollerBytes+l.IdentityBytes) + 2*api.DescribedKindBytes
 	case v1.NamespaceService_ListNamespaces_FullMethodName, v1.NamespaceService_DescribeNamespace_FullMethodName,
 		v1.NamespaceService_DeleteNamespace_FullMethodName:
 		return api.PageBytes

@@ -104,6 +104,7 @@ var readers = []struct{ verb, pattern, method string }{
 	{"POST", "/*/queues/*/errors/*:update", v1.QueueService_UpdateErrorGroup_FullMethodName},
 	{"POST", "/*/queues/*/pollers:end", v1.QueueService_EndWorkerPolls_FullMethodName},
 	{"GET", "/*/queues/*/tasks", v1.TaskService_ListTasks_FullMethodName},
+	{"POST", "/*/queues/*/tasks/*:explain", v1.TaskService_ExplainTask_FullMethodName},
 	{"GET", "/*/queues/*/tasks/*", v1.TaskService_GetTask_FullMethodName},
 }
 

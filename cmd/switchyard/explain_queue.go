@@ -52,8 +52,9 @@ type queueExplanationView struct {
 type queueTrendView struct {
 	Queue string `json:"queue"`
 	*queueExplanationView
-	Error   string       `json:"error,omitempty"`
-	Minutes []minuteView `json:"minutes"`
+	Error    string        `json:"error,omitempty"`
+	Minutes  []minuteView  `json:"minutes"`
+	Forecast *forecastView `json:"forecast,omitempty"`
 }
 
 func viewQueueTrend(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMinute) queueTrendView {
@@ -99,9 +100,15 @@ func (a *app) explainQueue(ctx context.Context, conn *conn, req *v1.ExplainQueue
 		fmt.Fprintf(a.stderr, "cannot read the last hour: %s\n", text)
 	}
 	if a.json() {
-		return a.printJSON(viewQueueTrend(req.GetQueue(), resp.GetExplanation(), history.GetMinutes()))
+		v := viewQueueTrend(req.GetQueue(), resp.GetExplanation(), history.GetMinutes())
+		v.Forecast = viewForecast(resp.GetForecast())
+		return a.printJSON(v)
 	}
-	return a.printQueueExplanation(req.GetQueue(), resp.GetExplanation(), history.GetMinutes(), time.Now())
+	err = a.printQueueExplanation(req.GetQueue(), resp.GetExplanation(), history.GetMinutes(), time.Now())
+	if err != nil || resp.GetForecast() == nil {
+		return err
+	}
+	return a.printForecast(resp.GetForecast(), req.GetWhatIf())
 }
 
 func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMinute, now time.Time) error {

@@ -170,9 +170,9 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	}
 	if len(d.GetPollers()) > 0 {
 		fmt.Fprintln(a.stdout)
-		t = a.newTable("WORKER", "LAST POLL", "WAITING")
+		t = a.newTable("WORKER", "LAST POLL", "WAITING", "KINDS")
 		for _, p := range d.GetPollers() {
-			t.row(printable(p.GetIdentity(), 80), viewTimeText(viewTime(p.GetLastPollAt())), count(p.GetWaiting()))
+			t.row(printable(p.GetIdentity(), 80), viewTimeText(viewTime(p.GetLastPollAt())), count(p.GetWaiting()), printable(strings.Join(p.GetKinds(), ", "), 200))
 		}
 		if err := t.flush(); err != nil {
 			return err

@@ -74,6 +74,7 @@ type pollerView struct {
 	Identity   string     `json:"identity"`
 	LastPollAt *time.Time `json:"last_poll_at,omitempty"`
 	Waiting    int32      `json:"waiting"`
+	Kinds      []string   `json:"kinds,omitempty"`
 }
 
 type partitionView struct {
@@ -210,7 +211,7 @@ func viewStats(s *v1.QueueStats) statsView {
 func viewPollers(pollers []*v1.Poller) []pollerView {
 	out := []pollerView{}
 	for _, p := range pollers {
-		out = append(out, pollerView{Identity: p.GetIdentity(), LastPollAt: viewTime(p.GetLastPollAt()), Waiting: p.GetWaiting()})
+		out = append(out, pollerView{Identity: p.GetIdentity(), LastPollAt: viewTime(p.GetLastPollAt()), Waiting: p.GetWaiting(), Kinds: p.GetKinds()})
 	}
 	return out
 }

@@ -9,11 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
 	"github.com/switchyard-dev/switchyard/tracing"
@@ -29,6 +31,7 @@ type workFlags struct {
 	tasksPerKey                         int
 	snooze                              time.Duration
 	progress                            bool
+	kinds                               []string
 }
 
 func newWorkCommand(a *app) *cobra.Command {
@@ -100,6 +103,7 @@ attempts failed whose tasks still wait for a retry.`, taskcmd.DefaultDeadExitCod
 	fs.IntVar(&f.deadExitCode, "dead-exit-code", taskcmd.DefaultDeadExitCode, "exit code that marks the task as dead without a retry; -1 for none")
 	fs.DurationVar(&f.snooze, "snooze", 0, "if CMD exits with 75 (EX_TEMPFAIL), run the task again after this time without counting the attempt")
 	fs.IntVar(&f.tasksPerKey, "tasks-per-key", 1, "in an ordered queue, fetch up to so many tasks of a key at once; they still run in order")
+	fs.StringArrayVar(&f.kinds, "kind", nil, "a `KIND` that CMD handles, for \"explain\" and \"queue describe\"; can be repeated; CMD still gets tasks of all kinds")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
 }
@@ -115,6 +119,8 @@ func (f *workFlags) check(c *cobra.Command) error {
 		return fmt.Errorf("--tasks-per-key must be 1 to 1000, not %d", f.tasksPerKey)
 	case given("snooze") && f.snooze <= 0:
 		return errors.New("--snooze must be more than 0")
+	case slices.Contains(f.kinds, "") || !api.PollKindsFit(f.kinds):
+		return fmt.Errorf("--kind takes up to %d kinds that are not empty, with %d bytes in all", api.MaxPollKinds, api.MaxPollKindBytes)
 	case f.waitForRetries && !f.exitWhenEmpty:
 		return errors.New("--wait-for-retries needs --exit-when-empty")
 	case given("lease-time") && f.leaseTime <= 0, given("task-timeout") && f.taskTimeout <= 0, f.stopTimeout < 0:
@@ -160,7 +166,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 	}
 	defer flush()
 	worker := switchyard.NewWorker(client, queue, h, switchyard.WorkerOptions{
-		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey,
+		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey, Kinds: f.kinds,
 		StopTimeout:   max(f.stopTimeout, 1), // 0 would be the default
 		CancelTimeout: taskcmd.DefaultKillDelay + 5*time.Second,
 		Middleware:    []switchyard.Middleware{tracing.Worker(traced)},

@@ -35,6 +35,7 @@ var Needs = map[string]Need{
 	v1.TaskService_ReleaseTasks_FullMethodName:   {Work, ToQueue},
 	v1.TaskService_GetTask_FullMethodName:        {Read, ToQueue},
 	v1.TaskService_ListTasks_FullMethodName:      {Read, ToQueue},
+	v1.TaskService_ExplainTask_FullMethodName:    {Read, ToQueue},
 	v1.TaskService_RescheduleTask_FullMethodName: {Manage, ToQueue},
 	v1.TaskService_CancelTask_FullMethodName:     {Manage, ToQueue},
 	v1.TaskService_CloseBatch_FullMethodName:     {Add, ToQueue},

@@ -24,6 +24,7 @@ type Backend interface {
 	ReleaseTasks(context.Context, *v1.ReleaseTasksRequest) (*v1.ReleaseTasksResponse, error)
 	GetTask(context.Context, *v1.GetTaskRequest) (*v1.GetTaskResponse, error)
 	ListTasks(context.Context, *v1.ListTasksRequest) (*v1.ListTasksResponse, error)
+	ExplainTask(context.Context, *v1.ExplainTaskRequest) (*v1.ExplainTaskResponse, error)
 	RescheduleTask(context.Context, *v1.RescheduleTaskRequest) (*v1.RescheduleTaskResponse, error)
 	CancelTask(context.Context, *v1.CancelTaskRequest) (*v1.CancelTaskResponse, error)
 	CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error)

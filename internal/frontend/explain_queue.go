@@ -19,7 +19,8 @@ const defaultListedHistories = 20
 // ExplainQueue implements v1.QueueServiceServer.
 func (f *Frontend) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) (*v1.ExplainQueueResponse, error) {
 	return serve(ctx, f, mExplainQueue, req, f.backend.ExplainQueue, func() error {
-		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkHorizon("late_after", req.LateAfter), checkHorizon("drain_time", req.DrainTime))
+		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkHorizon("late_after", req.LateAfter), checkHorizon("drain_time", req.DrainTime),
+			checkWhatIf(req.WhatIf))
 	})
 }
 

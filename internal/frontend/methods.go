@@ -17,6 +17,7 @@ const (
 	mCancelTask
 	mCloseBatch
 	mListTasks
+	mExplainTask
 	mCreateQueue
 	mUpdateQueue
 	mDeleteQueue
@@ -57,6 +58,7 @@ var methodNames = [methodCount]string{
 	"AddTasks", "PollTasks", "CompleteTasks", "FailTasks", "ExtendLeases", "ReleaseTasks",
 	"PollCalls", "AnswerCalls", "GetTask", "RescheduleTask", "CancelTask", "CloseBatch",
 	"ListTasks",
+	"ExplainTask",
 	"CreateQueue", "UpdateQueue", "DeleteQueue", "ListQueues", "DescribeQueue", "PauseQueue", "ResumeQueue",
 	"PurgeQueue", "ListDeadTasks", "RedriveDeadTasks", "EndWorkerPolls", "Call",
 	"ListErrorGroups", "UpdateErrorGroup",

@@ -160,6 +160,10 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 	if err := l.checkLease("lease_time", req.LeaseTime); err != nil {
 		return err
 	}
+	// The kinds only inform, so they are no reason to keep a worker from its tasks.
+	if !api.PollKindsFit(req.Kinds) {
+		req.Kinds = nil
+	}
 	wait := l.DefaultPollWait
 	if req.Wait != nil {
 		if err := checkDuration(reason.InvalidDuration, "wait", req.Wait, 0, l.PollWait); err != nil {

@@ -183,7 +183,7 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 	slices.SortFunc(d.Pollers, func(a, b partition.PollerInfo) int { return strings.Compare(a.Identity, b.Identity) })
 	pollers := make([]*v1.Poller, len(d.Pollers))
 	for i, p := range d.Pollers {
-		pollers[i] = &v1.Poller{Identity: p.Identity, LastPollAt: queues.Timestamp(p.Last), Waiting: int32(p.Waiting)}
+		pollers[i] = &v1.Poller{Identity: p.Identity, LastPollAt: queues.Timestamp(p.Last), Waiting: int32(p.Waiting), Kinds: p.Kinds}
 	}
 	p.Stats, p.Pollers, p.Loaded = s, pollers, true
 	return p, s, pollers

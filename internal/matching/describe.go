@@ -59,6 +59,7 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 		return nil, err
 	}
 	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: o.partitionCounts()}
+	d.TrimKinds(api.DescribedKindBytes / max(1, int(o.partitionCounts().GetRead())))
 	resp.Partition, resp.Stats, resp.Pollers = describeProto(d, id)
 	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())
 	if d.Workers != nil {

@@ -31,6 +31,7 @@
 //	schedules                             schedules   schedules.go
 //	max_length, retention of dead tasks   bound       bounds_*.go
 //	error groups                          errorgroup  none; queues/error_groups.go reads the rows itself
+//	why a task waits                      forecast    survey.go; queues/forecast.go
 //	messages between partitions           delivery    outbox_*.go; move*.go for dead-letter queues and redrives
 //	operations on many tasks              bulk        update_*.go
 //

@@ -53,6 +53,7 @@ const (
 	MatchingService_DropPartition_FullMethodName           = "/switchyard.v1.MatchingService/DropPartition"
 	MatchingService_RepairPartition_FullMethodName         = "/switchyard.v1.MatchingService/RepairPartition"
 	MatchingService_DescribePartition_FullMethodName       = "/switchyard.v1.MatchingService/DescribePartition"
+	MatchingService_SurveyPartition_FullMethodName         = "/switchyard.v1.MatchingService/SurveyPartition"
 	MatchingService_PurgePartition_FullMethodName          = "/switchyard.v1.MatchingService/PurgePartition"
 	MatchingService_TrimPartition_FullMethodName           = "/switchyard.v1.MatchingService/TrimPartition"
 	MatchingService_ListPartitionDeadTasks_FullMethodName  = "/switchyard.v1.MatchingService/ListPartitionDeadTasks"
@@ -138,6 +139,8 @@ type MatchingServiceClient interface {
 	RepairPartition(ctx context.Context, in *RepairPartitionRequest, opts ...grpc.CallOption) (*RepairPartitionResponse, error)
 	// Parts of the queue-wide calls of QueueService.
 	DescribePartition(ctx context.Context, in *DescribePartitionRequest, opts ...grpc.CallOption) (*DescribePartitionResponse, error)
+	// SurveyPartition summarises a partition for a forecast. It does not load the partition.
+	SurveyPartition(ctx context.Context, in *SurveyPartitionRequest, opts ...grpc.CallOption) (*SurveyPartitionResponse, error)
 	PurgePartition(ctx context.Context, in *PurgePartitionRequest, opts ...grpc.CallOption) (*PurgePartitionResponse, error)
 	// TrimPartition removes the oldest tasks of a partition, because its queue has too many.
 	TrimPartition(ctx context.Context, in *TrimPartitionRequest, opts ...grpc.CallOption) (*TrimPartitionResponse, error)
@@ -497,6 +500,16 @@ func (c *matchingServiceClient) DescribePartition(ctx context.Context, in *Descr
 	return out, nil
 }
 
+func (c *matchingServiceClient) SurveyPartition(ctx context.Context, in *SurveyPartitionRequest, opts ...grpc.CallOption) (*SurveyPartitionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SurveyPartitionResponse)
+	err := c.cc.Invoke(ctx, MatchingService_SurveyPartition_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *matchingServiceClient) PurgePartition(ctx context.Context, in *PurgePartitionRequest, opts ...grpc.CallOption) (*PurgePartitionResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PurgePartitionResponse)
@@ -643,6 +656,8 @@ type MatchingServiceServer interface {
 	RepairPartition(context.Context, *RepairPartitionRequest) (*RepairPartitionResponse, error)
 	// Parts of the queue-wide calls of QueueService.
 	DescribePartition(context.Context, *DescribePartitionRequest) (*DescribePartitionResponse, error)
+	// SurveyPartition summarises a partition for a forecast. It does not load the partition.
+	SurveyPartition(context.Context, *SurveyPartitionRequest) (*SurveyPartitionResponse, error)
 	PurgePartition(context.Context, *PurgePartitionRequest) (*PurgePartitionResponse, error)
 	// TrimPartition removes the oldest tasks of a partition, because its queue has too many.
 	TrimPartition(context.Context, *TrimPartitionRequest) (*TrimPartitionResponse, error)
@@ -763,6 +778,9 @@ func (UnimplementedMatchingServiceServer) RepairPartition(context.Context, *Repa
 }
 func (UnimplementedMatchingServiceServer) DescribePartition(context.Context, *DescribePartitionRequest) (*DescribePartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribePartition not implemented")
+}
+func (UnimplementedMatchingServiceServer) SurveyPartition(context.Context, *SurveyPartitionRequest) (*SurveyPartitionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SurveyPartition not implemented")
 }
 func (UnimplementedMatchingServiceServer) PurgePartition(context.Context, *PurgePartitionRequest) (*PurgePartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PurgePartition not implemented")
@@ -1418,6 +1436,24 @@ func _MatchingService_DescribePartition_Handler(srv interface{}, ctx context.Con
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MatchingService_SurveyPartition_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SurveyPartitionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).SurveyPartition(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_SurveyPartition_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).SurveyPartition(ctx, req.(*SurveyPartitionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MatchingService_PurgePartition_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PurgePartitionRequest)
 	if err := dec(in); err != nil {
@@ -1686,6 +1722,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DescribePartition",
 			Handler:    _MatchingService_DescribePartition_Handler,
+		},
+		{
+			MethodName: "SurveyPartition",
+			Handler:    _MatchingService_SurveyPartition_Handler,
 		},
 		{
 			MethodName: "PurgePartition",

@@ -1248,7 +1248,10 @@ type Poller struct {
 	Identity   string                 `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
 	LastPollAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_poll_at,json=lastPollAt,proto3" json:"last_poll_at,omitempty"`
 	// Number of polls of this poller that are currently waiting.
-	Waiting       int32 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting int32 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// The kinds that its polls have named. Empty if they have named none, or if the pollers of the
+	// queue have named too many to list.
+	Kinds         []string `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1302,6 +1305,13 @@ func (x *Poller) GetWaiting() int32 {
 		return x.Waiting
 	}
 	return 0
+}
+
+func (x *Poller) GetKinds() []string {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
 }
 
 type PartitionDescription struct {
@@ -2668,12 +2678,13 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\adelayed\x18\x02 \x01(\x03R\adelayed\x12\x16\n" +
 	"\x06leased\x18\x03 \x01(\x03R\x06leased\x12\x12\n" +
 	"\x04dead\x18\x04 \x01(\x03R\x04dead\x12\x12\n" +
-	"\x04held\x18\x05 \x01(\x03R\x04held\"|\n" +
+	"\x04held\x18\x05 \x01(\x03R\x04held\"\x92\x01\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"lastPollAt\x12\x18\n" +
-	"\awaiting\x18\x03 \x01(\x05R\awaiting\"\xc5\x03\n" +
+	"\awaiting\x18\x03 \x01(\x05R\awaiting\x12\x14\n" +
+	"\x05kinds\x18\x04 \x03(\tR\x05kinds\"\xc5\x03\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +

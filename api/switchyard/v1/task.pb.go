@@ -1012,8 +1012,13 @@ type PollTasksRequest struct {
 	// In an ordered queue: how many consecutive tasks of one key the poll may get. 0 means 1. The key
 	// delivers nothing more until all of their leases have ended.
 	MaxTasksPerKey int32 `protobuf:"varint,9,opt,name=max_tasks_per_key,json=maxTasksPerKey,proto3" json:"max_tasks_per_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The kinds that the worker has handlers for. They are shown by DescribeQueue and used by
+	// ExplainTask, and have no effect on which tasks the poll gets. A list of more than 100 kinds or
+	// 2 KiB is ignored. Not every poll has to repeat them: they are forgotten when the worker has
+	// polled without them for 2 minutes.
+	Kinds         []string `protobuf:"bytes,10,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
@@ -1107,6 +1112,13 @@ func (x *PollTasksRequest) GetMaxTasksPerKey() int32 {
 		return x.MaxTasksPerKey
 	}
 	return 0
+}
+
+func (x *PollTasksRequest) GetKinds() []string {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
 }
 
 // LeasedTask is a task that a worker holds until lease_deadline.
@@ -2608,6 +2620,181 @@ func (x *ListTasksResponse) GetStoppedEarly() bool {
 	return false
 }
 
+type ExplainTaskRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The task's key, if it has one. Optional; it saves a search in all partitions.
+	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// Asks for a second estimate.
+	WhatIf        *WhatIf `protobuf:"bytes,5,opt,name=what_if,json=whatIf,proto3" json:"what_if,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExplainTaskRequest) Reset() {
+	*x = ExplainTaskRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplainTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplainTaskRequest) ProtoMessage() {}
+
+func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
+func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *ExplainTaskRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ExplainTaskRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ExplainTaskRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ExplainTaskRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ExplainTaskRequest) GetWhatIf() *WhatIf {
+	if x != nil {
+		return x.WhatIf
+	}
+	return nil
+}
+
+type ExplainTaskResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State TaskState              `protobuf:"varint,1,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
+	// What holds the task, the most important first. Empty if nothing does, or if it does not wait.
+	Reasons []*WaitReason `protobuf:"bytes,2,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	// When a worker will get it. Unset if one has it, or if it has ended.
+	Start *Estimate `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
+	// The same after the change in the request, if it has one.
+	WhatIfStart *Estimate `protobuf:"bytes,4,opt,name=what_if_start,json=whatIfStart,proto3" json:"what_if_start,omitempty"`
+	// Ready tasks in its partition that go before it, by priority and fairness.
+	TasksAhead int64 `protobuf:"varint,5,opt,name=tasks_ahead,json=tasksAhead,proto3" json:"tasks_ahead,omitempty"`
+	// There were too many to count, so tasks_ahead is extrapolated from samples.
+	TasksAheadEstimated bool           `protobuf:"varint,6,opt,name=tasks_ahead_estimated,json=tasksAheadEstimated,proto3" json:"tasks_ahead_estimated,omitempty"`
+	Basis               *ForecastBasis `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *ExplainTaskResponse) Reset() {
+	*x = ExplainTaskResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplainTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplainTaskResponse) ProtoMessage() {}
+
+func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
+func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ExplainTaskResponse) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
+}
+
+func (x *ExplainTaskResponse) GetReasons() []*WaitReason {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
+}
+
+func (x *ExplainTaskResponse) GetStart() *Estimate {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *ExplainTaskResponse) GetWhatIfStart() *Estimate {
+	if x != nil {
+		return x.WhatIfStart
+	}
+	return nil
+}
+
+func (x *ExplainTaskResponse) GetTasksAhead() int64 {
+	if x != nil {
+		return x.TasksAhead
+	}
+	return 0
+}
+
+func (x *ExplainTaskResponse) GetTasksAheadEstimated() bool {
+	if x != nil {
+		return x.TasksAheadEstimated
+	}
+	return false
+}
+
+func (x *ExplainTaskResponse) GetBasis() *ForecastBasis {
+	if x != nil {
+		return x.Basis
+	}
+	return nil
+}
+
 type RescheduleTaskRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2624,7 +2811,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2823,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2836,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -2704,7 +2891,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2903,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2916,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -2752,7 +2939,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2951,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2964,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -2818,7 +3005,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +3017,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +3030,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -2868,7 +3055,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2880,7 +3067,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2893,7 +3080,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -2939,7 +3126,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3138,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3151,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 type AddTasksResponse_Result struct {
@@ -2984,7 +3171,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2996,7 +3183,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +3250,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3262,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3319,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3331,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3379,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3204,7 +3391,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3244,7 +3431,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3443,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3477,7 @@ var File_switchyard_v1_task_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
-	"\x18switchyard/v1/task.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf4\x01\n" +
+	"\x18switchyard/v1/task.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1cswitchyard/v1/forecast.proto\"\xf4\x01\n" +
 	"\vRetryPolicy\x12B\n" +
 	"\x0finitial_backoff\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x0einitialBackoff\x12:\n" +
 	"\vmax_backoff\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -3366,7 +3553,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\ralready_added\x18\x02 \x01(\bR\falreadyAdded\x12.\n" +
 	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\x12\x16\n" +
 	"\x06merged\x18\x04 \x01(\bR\x06merged\x12\x1a\n" +
-	"\bsequence\x18\x05 \x01(\x04R\bsequence\"\xe2\x02\n" +
+	"\bsequence\x18\x05 \x01(\x04R\bsequence\"\xf8\x02\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -3377,7 +3564,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"lease_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12#\n" +
 	"\rsticky_worker\x18\a \x01(\tR\fstickyWorker\x12)\n" +
-	"\x11max_tasks_per_key\x18\t \x01(\x05R\x0emaxTasksPerKey\"\x89\x05\n" +
+	"\x11max_tasks_per_key\x18\t \x01(\x05R\x0emaxTasksPerKey\x12\x14\n" +
+	"\x05kinds\x18\n" +
+	" \x03(\tR\x05kinds\"\x89\x05\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -3550,7 +3739,22 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12.\n" +
 	"\x13previous_page_token\x18\x03 \x01(\tR\x11previousPageToken\x12\x18\n" +
 	"\ascanned\x18\x04 \x01(\x03R\ascanned\x12#\n" +
-	"\rstopped_early\x18\x05 \x01(\bR\fstoppedEarly\"\xd1\x01\n" +
+	"\rstopped_early\x18\x05 \x01(\bR\fstoppedEarly\"\x9a\x01\n" +
+	"\x12ExplainTaskRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12.\n" +
+	"\awhat_if\x18\x05 \x01(\v2\x15.switchyard.v1.WhatIfR\x06whatIf\"\xef\x02\n" +
+	"\x13ExplainTaskResponse\x12.\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x123\n" +
+	"\areasons\x18\x02 \x03(\v2\x19.switchyard.v1.WaitReasonR\areasons\x12-\n" +
+	"\x05start\x18\x03 \x01(\v2\x17.switchyard.v1.EstimateR\x05start\x12;\n" +
+	"\rwhat_if_start\x18\x04 \x01(\v2\x17.switchyard.v1.EstimateR\vwhatIfStart\x12\x1f\n" +
+	"\vtasks_ahead\x18\x05 \x01(\x03R\n" +
+	"tasksAhead\x122\n" +
+	"\x15tasks_ahead_estimated\x18\x06 \x01(\bR\x13tasksAheadEstimated\x122\n" +
+	"\x05basis\x18\a \x01(\v2\x1c.switchyard.v1.ForecastBasisR\x05basis\"\xd1\x01\n" +
 	"\x15RescheduleTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -3597,7 +3801,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x1bHOLD_REASON_KEY_CONCURRENCY\x10\x01\x12\x15\n" +
 	"\x11HOLD_REASON_GROUP\x10\x02\x12\x1a\n" +
 	"\x16HOLD_REASON_DEPENDENCY\x10\x03\x12\x19\n" +
-	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xa7\a\n" +
+	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xfd\a\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -3606,7 +3810,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\fExtendLeases\x12\".switchyard.v1.ExtendLeasesRequest\x1a#.switchyard.v1.ExtendLeasesResponse\x12W\n" +
 	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12H\n" +
 	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12N\n" +
-	"\tListTasks\x12\x1f.switchyard.v1.ListTasksRequest\x1a .switchyard.v1.ListTasksResponse\x12]\n" +
+	"\tListTasks\x12\x1f.switchyard.v1.ListTasksRequest\x1a .switchyard.v1.ListTasksResponse\x12T\n" +
+	"\vExplainTask\x12!.switchyard.v1.ExplainTaskRequest\x1a\".switchyard.v1.ExplainTaskResponse\x12]\n" +
 	"\x0eRescheduleTask\x12$.switchyard.v1.RescheduleTaskRequest\x1a%.switchyard.v1.RescheduleTaskResponse\x12Q\n" +
 	"\n" +
 	"CancelTask\x12 .switchyard.v1.CancelTaskRequest\x1a!.switchyard.v1.CancelTaskResponse\x12Q\n" +
@@ -3626,7 +3831,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(TaskState)(0),                        // 1: switchyard.v1.TaskState
@@ -3659,119 +3864,133 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*TaskFilter)(nil),                    // 28: switchyard.v1.TaskFilter
 	(*ListTasksRequest)(nil),              // 29: switchyard.v1.ListTasksRequest
 	(*ListTasksResponse)(nil),             // 30: switchyard.v1.ListTasksResponse
-	(*RescheduleTaskRequest)(nil),         // 31: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 32: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 33: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 34: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 35: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 36: switchyard.v1.CloseBatchResponse
-	nil,                                   // 37: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 38: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 39: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 40: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 41: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 42: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 43: switchyard.v1.ExtendLeasesResponse.Result
-	nil,                                   // 44: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 45: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 46: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 47: google.protobuf.Timestamp
+	(*ExplainTaskRequest)(nil),            // 31: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 32: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 33: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 34: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 35: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 36: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 37: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 38: switchyard.v1.CloseBatchResponse
+	nil,                                   // 39: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 40: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 41: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 42: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 43: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 44: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 45: switchyard.v1.ExtendLeasesResponse.Result
+	nil,                                   // 46: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 47: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 48: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 49: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 50: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 51: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 52: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 53: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	46, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	46, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	37, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	47, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	46, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	48, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	48, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	39, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	49, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	48, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	5,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	46, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	48, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	46, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	48, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	8,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	7,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	7,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
 	3,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	46, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	46, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	46, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	46, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	48, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	48, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	48, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	48, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	6,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	38, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	46, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	46, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	39, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	47, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	47, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	40, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	48, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	48, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	41, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	49, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	49, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,  // 24: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
 	13, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	47, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	49, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
 	9,  // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
 	15, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	40, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	41, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	42, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	43, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	46, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	42, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	43, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	44, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	45, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	48, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
 	15, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	47, // 35: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	47, // 36: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	49, // 35: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	49, // 36: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
 	4,  // 37: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	44, // 38: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	46, // 38: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	1,  // 39: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	47, // 40: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	47, // 41: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	47, // 42: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	47, // 43: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	47, // 44: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	49, // 40: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	49, // 41: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	49, // 42: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	49, // 43: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	49, // 44: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,  // 45: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	2,  // 46: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
 	24, // 47: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
 	25, // 48: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
 	1,  // 49: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	45, // 50: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	47, // 51: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	47, // 52: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	47, // 50: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	49, // 51: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	49, // 52: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
 	28, // 53: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
 	25, // 54: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	47, // 55: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	46, // 56: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	1,  // 57: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	1,  // 58: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	9,  // 59: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	46, // 60: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 61: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	47, // 62: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	9,  // 63: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	46, // 64: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	47, // 65: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	9,  // 66: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	10, // 67: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	12, // 68: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	16, // 69: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	18, // 70: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	20, // 71: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	22, // 72: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	26, // 73: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	29, // 74: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	31, // 75: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	33, // 76: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	35, // 77: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	11, // 78: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	14, // 79: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	17, // 80: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	19, // 81: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	21, // 82: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	23, // 83: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	27, // 84: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	30, // 85: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	32, // 86: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	34, // 87: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	36, // 88: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	78, // [78:89] is the sub-list for method output_type
-	67, // [67:78] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	50, // 55: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	1,  // 56: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	51, // 57: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	52, // 58: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	52, // 59: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	53, // 60: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	49, // 61: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	48, // 62: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	1,  // 63: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	1,  // 64: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	9,  // 65: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	48, // 66: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 67: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	49, // 68: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	9,  // 69: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	48, // 70: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	49, // 71: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	9,  // 72: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	10, // 73: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	12, // 74: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	16, // 75: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	18, // 76: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	20, // 77: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	22, // 78: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	26, // 79: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	29, // 80: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	31, // 81: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	33, // 82: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	35, // 83: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	37, // 84: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	11, // 85: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	14, // 86: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	17, // 87: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	19, // 88: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	21, // 89: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	23, // 90: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	27, // 91: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	30, // 92: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	32, // 93: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	34, // 94: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	36, // 95: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	38, // 96: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	85, // [85:97] is the sub-list for method output_type
+	73, // [73:85] is the sub-list for method input_type
+	73, // [73:73] is the sub-list for extension type_name
+	73, // [73:73] is the sub-list for extension extendee
+	0,  // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -3779,6 +3998,7 @@ func file_switchyard_v1_task_proto_init() {
 	if File_switchyard_v1_task_proto != nil {
 		return
 	}
+	file_switchyard_v1_forecast_proto_init()
 	file_switchyard_v1_task_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[8].OneofWrappers = []any{}
@@ -3790,7 +4010,7 @@ func file_switchyard_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	TaskService_ReleaseTasks_FullMethodName   = "/switchyard.v1.TaskService/ReleaseTasks"
 	TaskService_GetTask_FullMethodName        = "/switchyard.v1.TaskService/GetTask"
 	TaskService_ListTasks_FullMethodName      = "/switchyard.v1.TaskService/ListTasks"
+	TaskService_ExplainTask_FullMethodName    = "/switchyard.v1.TaskService/ExplainTask"
 	TaskService_RescheduleTask_FullMethodName = "/switchyard.v1.TaskService/RescheduleTask"
 	TaskService_CancelTask_FullMethodName     = "/switchyard.v1.TaskService/CancelTask"
 	TaskService_CloseBatch_FullMethodName     = "/switchyard.v1.TaskService/CloseBatch"
@@ -66,6 +67,9 @@ type TaskServiceClient interface {
 	// next_page_token. It is not a snapshot: a task that changes its state between two pages can be
 	// listed twice or not at all.
 	ListTasks(ctx context.Context, in *ListTasksRequest, opts ...grpc.CallOption) (*ListTasksResponse, error)
+	// ExplainTask says what keeps a task from starting, when it will start at the present rates, and
+	// what would change that. It changes nothing.
+	ExplainTask(ctx context.Context, in *ExplainTaskRequest, opts ...grpc.CallOption) (*ExplainTaskResponse, error)
 	// RescheduleTask changes when a waiting task can start. The task keeps its attempts and its place
 	// in its group, and still waits for its dependencies and its key.
 	RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error)
@@ -165,6 +169,16 @@ func (c *taskServiceClient) ListTasks(ctx context.Context, in *ListTasksRequest,
 	return out, nil
 }
 
+func (c *taskServiceClient) ExplainTask(ctx context.Context, in *ExplainTaskRequest, opts ...grpc.CallOption) (*ExplainTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExplainTaskResponse)
+	err := c.cc.Invoke(ctx, TaskService_ExplainTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *taskServiceClient) RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RescheduleTaskResponse)
@@ -229,6 +243,9 @@ type TaskServiceServer interface {
 	// next_page_token. It is not a snapshot: a task that changes its state between two pages can be
 	// listed twice or not at all.
 	ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error)
+	// ExplainTask says what keeps a task from starting, when it will start at the present rates, and
+	// what would change that. It changes nothing.
+	ExplainTask(context.Context, *ExplainTaskRequest) (*ExplainTaskResponse, error)
 	// RescheduleTask changes when a waiting task can start. The task keeps its attempts and its place
 	// in its group, and still waits for its dependencies and its key.
 	RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error)
@@ -271,6 +288,9 @@ func (UnimplementedTaskServiceServer) GetTask(context.Context, *GetTaskRequest) 
 }
 func (UnimplementedTaskServiceServer) ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) ExplainTask(context.Context, *ExplainTaskRequest) (*ExplainTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExplainTask not implemented")
 }
 func (UnimplementedTaskServiceServer) RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RescheduleTask not implemented")
@@ -446,6 +466,24 @@ func _TaskService_ListTasks_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_ExplainTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExplainTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).ExplainTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_ExplainTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).ExplainTask(ctx, req.(*ExplainTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_RescheduleTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RescheduleTaskRequest)
 	if err := dec(in); err != nil {
@@ -538,6 +576,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListTasks",
 			Handler:    _TaskService_ListTasks_Handler,
+		},
+		{
+			MethodName: "ExplainTask",
+			Handler:    _TaskService_ExplainTask_Handler,
 		},
 		{
 			MethodName: "RescheduleTask",

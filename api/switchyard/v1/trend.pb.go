@@ -116,7 +116,9 @@ type ExplainQueueRequest struct {
 	// default 1 min.
 	LateAfter *durationpb.Duration `protobuf:"bytes,3,opt,name=late_after,json=lateAfter,proto3" json:"late_after,omitempty"`
 	// The time in which workers.wanted would work off the ready tasks. 1 s to 24 h; default 5 min.
-	DrainTime     *durationpb.Duration `protobuf:"bytes,4,opt,name=drain_time,json=drainTime,proto3" json:"drain_time,omitempty"`
+	DrainTime *durationpb.Duration `protobuf:"bytes,4,opt,name=drain_time,json=drainTime,proto3" json:"drain_time,omitempty"`
+	// Asks for a forecast with and without this change.
+	WhatIf        *WhatIf `protobuf:"bytes,10,opt,name=what_if,json=whatIf,proto3" json:"what_if,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,9 +181,18 @@ func (x *ExplainQueueRequest) GetDrainTime() *durationpb.Duration {
 	return nil
 }
 
+func (x *ExplainQueueRequest) GetWhatIf() *WhatIf {
+	if x != nil {
+		return x.WhatIf
+	}
+	return nil
+}
+
 type ExplainQueueResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Explanation   *QueueExplanation      `protobuf:"bytes,1,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Explanation *QueueExplanation      `protobuf:"bytes,1,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// Set if the request has what_if.
+	Forecast      *QueueForecast `protobuf:"bytes,10,opt,name=forecast,proto3" json:"forecast,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +230,13 @@ func (*ExplainQueueResponse) Descriptor() ([]byte, []int) {
 func (x *ExplainQueueResponse) GetExplanation() *QueueExplanation {
 	if x != nil {
 		return x.Explanation
+	}
+	return nil
+}
+
+func (x *ExplainQueueResponse) GetForecast() *QueueForecast {
+	if x != nil {
+		return x.Forecast
 	}
 	return nil
 }
@@ -874,16 +892,20 @@ var File_switchyard_v1_trend_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/trend.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbd\x01\n" +
+	"\x19switchyard/v1/trend.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1cswitchyard/v1/forecast.proto\"\xed\x01\n" +
 	"\x13ExplainQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x128\n" +
 	"\n" +
 	"late_after\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\tlateAfter\x128\n" +
 	"\n" +
-	"drain_time\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\tdrainTime\"Y\n" +
+	"drain_time\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\tdrainTime\x12.\n" +
+	"\awhat_if\x18\n" +
+	" \x01(\v2\x15.switchyard.v1.WhatIfR\x06whatIf\"\x93\x01\n" +
 	"\x14ExplainQueueResponse\x12A\n" +
-	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\"\xa3\x06\n" +
+	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
+	"\bforecast\x18\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xa3\x06\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -982,31 +1004,35 @@ var file_switchyard_v1_trend_proto_goTypes = []any{
 	(*ListQueueHistoriesResponse)(nil),       // 9: switchyard.v1.ListQueueHistoriesResponse
 	(*ListQueueHistoriesResponse_Entry)(nil), // 10: switchyard.v1.ListQueueHistoriesResponse.Entry
 	(*durationpb.Duration)(nil),              // 11: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),            // 12: google.protobuf.Timestamp
+	(*WhatIf)(nil),                           // 12: switchyard.v1.WhatIf
+	(*QueueForecast)(nil),                    // 13: switchyard.v1.QueueForecast
+	(*timestamppb.Timestamp)(nil),            // 14: google.protobuf.Timestamp
 }
 var file_switchyard_v1_trend_proto_depIdxs = []int32{
 	11, // 0: switchyard.v1.ExplainQueueRequest.late_after:type_name -> google.protobuf.Duration
 	11, // 1: switchyard.v1.ExplainQueueRequest.drain_time:type_name -> google.protobuf.Duration
-	3,  // 2: switchyard.v1.ExplainQueueResponse.explanation:type_name -> switchyard.v1.QueueExplanation
-	0,  // 3: switchyard.v1.QueueExplanation.cause:type_name -> switchyard.v1.QueueExplanation.Cause
-	12, // 4: switchyard.v1.QueueExplanation.since:type_name -> google.protobuf.Timestamp
-	11, // 5: switchyard.v1.QueueExplanation.backlog_age:type_name -> google.protobuf.Duration
-	11, // 6: switchyard.v1.QueueExplanation.done_in:type_name -> google.protobuf.Duration
-	4,  // 7: switchyard.v1.QueueExplanation.workers:type_name -> switchyard.v1.WorkerDemand
-	0,  // 8: switchyard.v1.WorkerDemand.capped_by:type_name -> switchyard.v1.QueueExplanation.Cause
-	12, // 9: switchyard.v1.QueueMinute.start:type_name -> google.protobuf.Timestamp
-	11, // 10: switchyard.v1.QueueMinute.backlog_age:type_name -> google.protobuf.Duration
-	11, // 11: switchyard.v1.QueueMinute.recorded:type_name -> google.protobuf.Duration
-	5,  // 12: switchyard.v1.GetQueueHistoryResponse.minutes:type_name -> switchyard.v1.QueueMinute
-	11, // 13: switchyard.v1.ListQueueHistoriesRequest.late_after:type_name -> google.protobuf.Duration
-	10, // 14: switchyard.v1.ListQueueHistoriesResponse.queues:type_name -> switchyard.v1.ListQueueHistoriesResponse.Entry
-	3,  // 15: switchyard.v1.ListQueueHistoriesResponse.Entry.explanation:type_name -> switchyard.v1.QueueExplanation
-	5,  // 16: switchyard.v1.ListQueueHistoriesResponse.Entry.minutes:type_name -> switchyard.v1.QueueMinute
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	12, // 2: switchyard.v1.ExplainQueueRequest.what_if:type_name -> switchyard.v1.WhatIf
+	3,  // 3: switchyard.v1.ExplainQueueResponse.explanation:type_name -> switchyard.v1.QueueExplanation
+	13, // 4: switchyard.v1.ExplainQueueResponse.forecast:type_name -> switchyard.v1.QueueForecast
+	0,  // 5: switchyard.v1.QueueExplanation.cause:type_name -> switchyard.v1.QueueExplanation.Cause
+	14, // 6: switchyard.v1.QueueExplanation.since:type_name -> google.protobuf.Timestamp
+	11, // 7: switchyard.v1.QueueExplanation.backlog_age:type_name -> google.protobuf.Duration
+	11, // 8: switchyard.v1.QueueExplanation.done_in:type_name -> google.protobuf.Duration
+	4,  // 9: switchyard.v1.QueueExplanation.workers:type_name -> switchyard.v1.WorkerDemand
+	0,  // 10: switchyard.v1.WorkerDemand.capped_by:type_name -> switchyard.v1.QueueExplanation.Cause
+	14, // 11: switchyard.v1.QueueMinute.start:type_name -> google.protobuf.Timestamp
+	11, // 12: switchyard.v1.QueueMinute.backlog_age:type_name -> google.protobuf.Duration
+	11, // 13: switchyard.v1.QueueMinute.recorded:type_name -> google.protobuf.Duration
+	5,  // 14: switchyard.v1.GetQueueHistoryResponse.minutes:type_name -> switchyard.v1.QueueMinute
+	11, // 15: switchyard.v1.ListQueueHistoriesRequest.late_after:type_name -> google.protobuf.Duration
+	10, // 16: switchyard.v1.ListQueueHistoriesResponse.queues:type_name -> switchyard.v1.ListQueueHistoriesResponse.Entry
+	3,  // 17: switchyard.v1.ListQueueHistoriesResponse.Entry.explanation:type_name -> switchyard.v1.QueueExplanation
+	5,  // 18: switchyard.v1.ListQueueHistoriesResponse.Entry.minutes:type_name -> switchyard.v1.QueueMinute
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_trend_proto_init() }
@@ -1014,6 +1040,7 @@ func file_switchyard_v1_trend_proto_init() {
 	if File_switchyard_v1_trend_proto != nil {
 		return
 	}
+	file_switchyard_v1_forecast_proto_init()
 	file_switchyard_v1_trend_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -36,8 +36,9 @@ type Describe struct {
 // PollerInfo describes a worker that has polled within the last minutes.
 type PollerInfo struct {
 	Identity string
-	Last     int64 // when a poll of it last began or ended, in unix nanoseconds
-	Waiting  int   // its polls that wait, here or at other partitions
+	Last     int64    // when a poll of it last began or ended, in unix nanoseconds
+	Waiting  int      // its polls that wait, here or at other partitions
+	Kinds    []string // that its polls have named; must not be changed
 }
 
 // PriorityInfo describes one priority.
@@ -100,7 +101,7 @@ func (c *Partition) describe(d *Describe) {
 	for identity, r := range c.history.by {
 		if r.waiting > 0 || c.now-r.last <= pollerTTL {
 			// The history is on the monotonic clock, but users compare with their own.
-			d.Pollers = append(d.Pollers, PollerInfo{identity, c.wall - (c.now - r.last), r.waiting})
+			d.Pollers = append(d.Pollers, PollerInfo{identity, c.wall - (c.now - r.last), r.waiting, r.namedKinds()})
 			if len(d.Pollers) == 2*d.MaxPollers {
 				d.trimPollers()
 			}

@@ -37,6 +37,7 @@
 //	UpdateLane                what has become of messages in the outbox; DescribeOutbox asks whether any are left
 //	ForgetReceipts            of messages whose sources know that they have arrived
 //	Describe                  counts, rates and pollers
+//	Survey                    what a forecast has to know of workers, run times and arrivals
 //	Drop                      closes the partition for good, unless it has tasks
 //	Offer                     a child has tasks and no poll: true if a poll was sent to it
 //	CancelWorker              ends the waiting polls of a worker
@@ -123,6 +124,7 @@
 //	dependencies.go                  dependencies and batches of tasks
 //	queue_*.go, bounds.go            limits of the whole queue: rate, concurrency, length, dead tasks
 //	limits.go                        limits on the partition's own memory and work
+//	survey.go, poller_kinds.go       what is measured for forecasts
 //	outbox.go                        messages to other partitions
 //	background_jobs.go, alarm.go     work without a caller, and when the partition has to be loaded for it
 //

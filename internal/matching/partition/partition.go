@@ -3,6 +3,7 @@ package partition
 import (
 	"math/rand/v2"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -104,6 +105,7 @@ type Partition struct {
 	stats     stats
 	measures  Measures
 	history   pollerHistory
+	meter     forecast.Meter
 	describes []*Describe // wait until the timer index has been read
 	answers   []*Request  // of this turn
 

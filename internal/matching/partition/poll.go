@@ -8,6 +8,7 @@ type Poll struct {
 	Max       int           // tasks
 	LeaseTime time.Duration // 0: each task's own, or else the queue's
 	Identity  string        // of the worker
+	Kinds     []string      // that the worker handles, if it says so; they do not affect what the poll gets
 	// Waited is how long the poll has waited before it came here. The partition updates it when it sends the poll on.
 	Waited time.Duration
 	// Granted is the result. The partition keeps no reference to it once the poll is answered.
@@ -180,6 +181,9 @@ func (c *Partition) close() {
 // polled. Where it was forwarded to, it only shows that the worker exists.
 func (c *Partition) pollBegan(p *Poll) {
 	c.history.began(p.Identity, c.now)
+	if len(p.Kinds) > 0 {
+		c.history.named(p.Identity, p.Kinds, c.now)
+	}
 	if p.Origin != FromWorker {
 		c.history.ended(p.Identity, c.now)
 	}

@@ -83,10 +83,12 @@ func (c *Partition) settle(e *Settle) {
 		switch e.Kind {
 		case SettleComplete:
 			c.measures.Run.observe(c.ranFor(l))
+			c.meter.Ran(c.ranFor(l))
 			c.complete(l)
 			completed++
 		case SettleFail:
 			c.measures.Run.observe(c.ranFor(l))
+			c.meter.Ran(c.ranFor(l))
 			c.measures.failed(l.taskKind())
 			if u := c.failAttempt(l, it); u != nil {
 				back = append(back, u)

@@ -139,11 +139,14 @@ func (s *stats) share(now int64, a, b stat) float64 {
 type pollerHistory struct {
 	limit int
 	by    map[string]*pollerRecord // by identity
+	lists []*kindList              // see poller_kinds.go
 }
 
 type pollerRecord struct {
 	last    int64 // when a poll last began or ended; monotonic clock
 	waiting int
+	kinds   *kindList // what it has named last, at the time namedAt
+	namedAt int64
 }
 
 func (h *pollerHistory) init(limit int) {

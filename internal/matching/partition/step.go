@@ -174,6 +174,8 @@ func (c *Partition) handle(ev any) {
 		c.drop(ev)
 	case *Describe:
 		c.describe(ev)
+	case *Survey:
+		c.survey(ev)
 	case Configure:
 		c.configure(ev.Settings, c.ready.rates.share)
 	case SetShare:
@@ -234,6 +236,7 @@ func (c *Partition) tick() {
 		c.sweepPasses()
 		c.sweepUsedUp()
 		c.history.prune(c.now)
+		c.history.pruneKinds()
 		c.forgetExpired()
 	}
 }

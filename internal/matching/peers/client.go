@@ -229,6 +229,11 @@ func (c *Client) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	return call(ctx, CallTimeout, c.client.DescribePartition, req)
 }
 
+// SurveyPartition implements v1.MatchingServiceServer.
+func (c *Client) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionRequest) (*v1.SurveyPartitionResponse, error) {
+	return call(ctx, CallTimeout, c.client.SurveyPartition, req)
+}
+
 // RepairPartition implements v1.MatchingServiceServer.
 func (c *Client) RepairPartition(ctx context.Context, req *v1.RepairPartitionRequest) (*v1.RepairPartitionResponse, error) {
 	return change(ctx, CallTimeout, c.client.RepairPartition, req)

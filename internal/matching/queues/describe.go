@@ -207,6 +207,10 @@ func mergePollers(all []*v1.DescribePartitionResponse) []*v1.Poller {
 				continue
 			}
 			m.Waiting += p.GetWaiting()
+			// Not every poll names the kinds, so some partitions may not know them.
+			if len(m.Kinds) == 0 {
+				m.Kinds = p.GetKinds()
+			}
 			if p.GetLastPollAt().AsTime().After(m.GetLastPollAt().AsTime()) {
 				m.LastPollAt = p.GetLastPollAt()
 			}

@@ -45,7 +45,14 @@ func (q *Queues) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) 
 		return nil, err
 	}
 	e := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
-	return &v1.ExplainQueueResponse{Explanation: explanationProto(&state, &e)}, nil
+	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(&state, &e)}
+	// Autoscalers ask every few seconds, so the backlog is read only for those who want a forecast.
+	if req.GetWhatIf() != nil {
+		if resp.Forecast, err = q.forecastQueue(ctx, row, req.GetWhatIf()); err != nil {
+			return nil, err
+		}
+	}
+	return resp, nil
 }
 
 // GetQueueHistory returns the last hour of a queue; see QueueService.

@@ -71,6 +71,7 @@ var Switchyard = Rules{
 		"internal/matching/delivery":  4,
 		"internal/matching/repair":    4,
 		"internal/matching/search":    4,
+		"internal/matching/forecast":  4,
 		// The partitions of a queue in virtual time, for tests and simulations.
 		"internal/matching/partition/partitiontest": 4,
 		// Lets server hand its store to package store without an exported way.
@@ -166,6 +167,7 @@ var Switchyard = Rules{
 		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
 		"internal/membership":       {"internal/membership", "internal/port"},
 		"internal/matching": {
+			"internal/matching/forecast",
 			"internal/matching/keyhome", "internal/matching/slots", "internal/matching/depend",
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/bound", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
 			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique", "internal/matching/schedules",
@@ -177,6 +179,7 @@ var Switchyard = Rules{
 		},
 		"internal/matching/activity":  {"internal/matching/depth", "internal/matching/partition"},
 		"internal/matching/search":    {"internal/matching/routing", "internal/matching/rows"},
+		"internal/matching/forecast":  {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/unique":    {"internal/matching/rows"},
 		"internal/matching/trend":     {"internal/matching/lag", "internal/matching/routing"},
 		"internal/matching/depend":    {"internal/matching/routing", "internal/matching/rows"},
@@ -186,9 +189,9 @@ var Switchyard = Rules{
 		"internal/matching/schedules": {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
-		"internal/matching/queues":    {"internal/matching/search", "internal/matching/lag", "internal/matching/trend", "internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
+		"internal/matching/queues":    {"internal/matching/forecast", "internal/matching/search", "internal/matching/lag", "internal/matching/trend", "internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/keygate":   {"internal/matching/rows"},
-		"internal/matching/partition": {"internal/matching/bulk", "internal/matching/search", "internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
+		"internal/matching/partition": {"internal/matching/forecast", "internal/matching/bulk", "internal/matching/search", "internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/keyhome", "internal/matching/allowance", "internal/matching/routing"},
 		"internal/matching/partition/partitiontest": {
 			"internal/matching/unique", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
@@ -206,7 +209,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/errorgroup", "internal/matching/search", "internal/matching/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/matching/forecast", "internal/matching/errorgroup", "internal/matching/search", "internal/matching/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

@@ -1,0 +1,200 @@
+package matching
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func (f *fixture) explain(id string, change *v1.WhatIf) *v1.ExplainTaskResponse {
+	f.Helper()
+	resp, err := f.ExplainTask(f.ctx, &v1.ExplainTaskRequest{Namespace: "default", Queue: "q", Id: id, WhatIf: change})
+	require.NoError(f, err)
+	return resp
+}
+
+// toExplain runs a test in virtual time with the queue "q".
+func toExplain(t *testing.T, config *v1.QueueConfig, test func(f *fixture)) {
+	inBubble(t, func(t *testing.T) {
+		f := timelessFixture(t, Options{Router: newStore(t, ""), Partitions: 1})
+		_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: config})
+		require.NoError(t, err)
+		test(f)
+	})
+}
+
+// workFor lets a worker take n tasks, complete them after some time, and take n more.
+func (f *fixture) workFor(n int, d time.Duration) []*v1.LeasedTask {
+	f.Helper()
+	for range n {
+		f.add("q", &v1.TaskSpec{Id: spec("").Id, Kind: "k", Priority: 1}, &v1.TaskSpec{Id: spec("").Id, Kind: "k", Priority: 1})
+	}
+	take := func() (tasks []*v1.LeasedTask) {
+		for len(tasks) < n {
+			tasks = append(tasks, f.poll("q", n-len(tasks), 0, time.Hour)...)
+		}
+		return tasks
+	}
+	first := take()
+	time.Sleep(d)
+	f.complete("q", first...)
+	return take()
+}
+
+func TestExplain_extrapolatesALongBacklog(t *testing.T) {
+	tasks := 40_000
+	if *deep {
+		tasks = 2_000_000
+	}
+	f := newFixture(t, newStore(t, ""), nil)
+	f.ctx = t.Context()
+	// One tenant has three quarters of the tasks. Until the other one has none left, they take turns.
+	var big, small []string
+	for i := 0; i < tasks; i += 1000 {
+		batch := make([]*v1.TaskSpec, 1000)
+		for j := range batch {
+			if batch[j] = spec(""); j%4 == 0 {
+				batch[j].FairnessKey, small = "small", append(small, batch[j].Id)
+			} else {
+				batch[j].FairnessKey, big = "big", append(big, batch[j].Id)
+			}
+		}
+		f.add("q", batch...)
+	}
+	front := f.explain(small[100], nil)
+	require.EqualValues(t, 201, front.GetTasksAhead())
+	require.False(t, front.GetTasksAheadEstimated())
+	require.Equal(t, v1.WaitCause_WAIT_CAUSE_NO_WORKER, front.GetStart().GetNeverBecause())
+
+	for id, ahead := range map[string]int{small[len(small)-1]: 2 * len(small), big[len(big)*2/3]: len(big)*2/3 + len(small), big[len(big)-1]: tasks} {
+		began := time.Now()
+		e := f.explain(id, &v1.WhatIf{Workers: new(int32(100)), RateLimit: new(50.0)})
+		t.Logf("%d tasks ahead, estimated as %d in %v", ahead, e.GetTasksAhead(), time.Since(began))
+		require.True(t, e.GetTasksAheadEstimated())
+		require.InEpsilon(t, ahead, e.GetTasksAhead(), 0.05)
+		require.InEpsilon(t, float64(ahead)/50, e.GetWhatIfStart().GetWait().AsDuration().Seconds(), 0.1)
+	}
+}
+
+func TestExplain_manyPartitionsAndFairnessKeys(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Partitions: 20}, func(f *fixture) {
+		var tasks []*v1.TaskSpec
+		for i := range 4000 {
+			tasks = append(tasks, spec(""))
+			tasks[i].FairnessKey = fmt.Sprint(i)
+		}
+		for batch := range slices.Chunk(tasks, 1000) {
+			f.add("q", batch...)
+		}
+		f.workFor(10, 2*time.Second)
+		// The last task of a partition waits for about all, since the partitions differ by chance.
+		e := f.explain(tasks[3999].Id, &v1.WhatIf{MoreWorkers: 1})
+		require.InEpsilon(t, 800, e.GetStart().GetWait().AsDuration().Seconds(), 0.35)
+		require.InEpsilon(t, e.GetStart().GetWait().AsDuration()/2, e.GetWhatIfStart().GetWait().AsDuration(), 0.05)
+
+		resp, err := f.ExplainQueue(f.ctx, &v1.ExplainQueueRequest{Namespace: "default", Queue: "q", WhatIf: &v1.WhatIf{MoreWorkers: 3}})
+		require.NoError(t, err)
+		whole := resp.GetForecast()
+		require.InEpsilon(t, 800, whole.GetPresent().GetCaughtUp().GetWait().AsDuration().Seconds(), 0.05)
+		require.InEpsilon(t, 200, whole.GetChanged().GetCaughtUp().GetWait().AsDuration().Seconds(), 0.05)
+		require.Equal(t, v1.WaitCause_WAIT_CAUSE_WORKERS_BUSY, whole.GetChanged().GetLimitedBy())
+	})
+}
+
+func TestExplain_followsATaskThroughItsStates(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Ordered: true}, func(f *fixture) {
+		head, next, dependent := spec(""), spec(""), spec("")
+		head.Key, next.Key, dependent.After = "customer", "customer", []*v1.TaskRef{{Id: next.Id}}
+		f.complete("q", f.workFor(1, 10*time.Second)...)
+		f.add("q", head, next, dependent)
+		leased := f.poll("q", 1, 0, time.Hour)[0]
+		wait := func(id string) float64 { return f.explain(id, nil).GetStart().GetWait().AsDuration().Seconds() }
+		require.Equal(t, v1.TaskState_TASK_STATE_LEASED, f.explain(head.Id, nil).GetState())
+		require.Nil(t, f.explain(head.Id, nil).GetStart())
+		require.Equal(t, head.Id, f.explain(next.Id, nil).GetReasons()[0].GetTaskId())
+		require.Equal(t, next.Id, f.explain(dependent.Id, nil).GetReasons()[0].GetTaskId())
+		// Attempts have taken 10 s and no time at all.
+		require.InDelta(t, 5, wait(next.Id), 1)
+		require.InDelta(t, 10, wait(dependent.Id), 2)
+
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: leased.GetLeaseToken(), RetryDelay: durationpb.New(time.Minute)})
+		require.Equal(t, "attempt 2 is due in 1m0s", f.explain(head.Id, nil).GetReasons()[0].GetText())
+		require.InDelta(t, 63, wait(next.Id), 2)
+		remedy := f.explain(next.Id, nil).GetReasons()[0].GetRemedies()[0]
+		require.Equal(t, "switchyard task reschedule q "+head.Id, remedy.GetCommand())
+		require.Less(t, remedy.GetStart().GetWait().AsDuration(), 10*time.Second)
+
+		time.Sleep(time.Minute)
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.poll("q", 1, time.Second, 0)[0].GetLeaseToken(), NotRetryable: true})
+		for id, cause := range map[string]v1.WaitCause{
+			head.Id: v1.WaitCause_WAIT_CAUSE_DEAD, next.Id: v1.WaitCause_WAIT_CAUSE_GROUP, dependent.Id: v1.WaitCause_WAIT_CAUSE_DEPENDENCY,
+		} {
+			require.Equal(t, cause, f.explain(id, nil).GetStart().GetNeverBecause())
+			require.Equal(t, cause, f.explain(id, nil).GetReasons()[0].GetCause())
+		}
+
+		_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: head.Id})
+		require.NoError(t, err)
+		require.Equal(t, v1.TaskState_TASK_STATE_CANCELLED, f.explain(head.Id, nil).GetState())
+		require.Empty(t, f.explain(head.Id, nil).GetReasons())
+		_, err = f.ExplainTask(f.ctx, &v1.ExplainTaskRequest{Namespace: "default", Queue: "q", Id: spec("").Id})
+		require.Equal(t, reason.TaskNotFound, reason.Of(err))
+	})
+}
+
+func TestExplain_aTaskThatCameDueKeepsItsPlaceByTime(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		delayed := func(d time.Duration) *v1.TaskSpec { s := spec(""); s.Delay = durationpb.New(d); return s }
+		task := delayed(5 * time.Second)
+		f.add("q", spec(""), task, delayed(time.Second), delayed(8*time.Second), spec(""))
+		time.Sleep(10 * time.Second)
+		last := spec("")
+		f.add("q", last)
+		require.EqualValues(t, 3, f.explain(task.Id, nil).GetTasksAhead())
+		require.EqualValues(t, 5, f.explain(last.Id, nil).GetTasksAhead())
+		require.Equal(t, task.Id, f.poll("q", 4, 0, 0)[3].GetId())
+	})
+}
+
+func TestExplain_anOpenBatchHasOnlyALowerBound(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		final := spec("")
+		final.BatchSize = -1
+		f.add("q", final)
+		f.poll("q", 1, 0, 0)
+		e := f.explain(final.Id, nil)
+		require.True(t, e.GetStart().GetAtLeast())
+		require.Equal(t, "its batch is still open", e.GetReasons()[0].GetText())
+	})
+}
+
+func TestPoll_kindsAreShownAndDoNotSteer(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Partitions: 3}, func(f *fixture) {
+		poll := func(identity string, kinds ...string) []*v1.LeasedTask {
+			resp, err := f.PollTasks(f.ctx, &v1.PollTasksRequest{Namespace: "default", Queue: "q", Identity: identity, Kinds: kinds, MaxTasks: 1, LeaseTime: durationpb.New(time.Hour)})
+			require.NoError(t, err)
+			return resp.GetTasks()
+		}
+		later := spec("")
+		later.Delay = durationpb.New(time.Hour)
+		f.add("q", spec(""), later)
+		require.Len(t, poll("a", "mail", "sms"), 1)
+		time.Sleep(time.Minute)
+		poll("a")
+		require.Equal(t, []string{"mail", "sms"}, f.describe("q").GetPollers()[0].GetKinds())
+		require.Equal(t, v1.WaitCause_WAIT_CAUSE_NO_WORKER_OF_KIND, f.explain(later.Id, nil).GetStart().GetNeverBecause())
+
+		poll("b")
+		require.NotNil(t, f.explain(later.Id, nil).GetStart().GetWait(), "a worker that names no kinds may handle any")
+		time.Sleep(90 * time.Second)
+		poll("a")
+		require.Empty(t, f.describe("q").GetPollers()[0].GetKinds())
+	})
+}

@@ -1,0 +1,232 @@
+package forecast
+
+import (
+	"cmp"
+	"hash/fnv"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Activity is what the owner of a partition knows beyond its rows. It is zero for a partition that is not loaded.
+type Activity struct {
+	Workers []Worker
+	// Asked is the number of tasks that waiting polls ask for.
+	Asked int64
+	// RunTime and RunSquare are the mean and the mean square of the durations of about the last Runs attempts.
+	Runs, RunTime, RunSquare float64
+	// Finished attempts have ended within the last FinishedIn seconds. Behind says that tasks were ready all that time.
+	Finished   int64
+	FinishedIn float64
+	Behind     bool
+	Arrivals   []Arrival
+	// Tokens is what is left of the queue's rate limit. Only a root knows it. KeyTokens has the same for fairness keys
+	// that wait for their limits.
+	Tokens    *float64
+	KeyTokens map[string]float64
+	// Leases are for Read, which summarises them.
+	Leases []Lease `json:"-"`
+}
+
+// Lease is a task that a worker has had for Age seconds.
+type Lease struct {
+	Seq      uint64
+	Age      float64
+	Key      string
+	Priority uint8
+}
+
+// Arrival is a steady flow of new tasks, in tasks per second. With Mixed, it stands for many fairness keys.
+type Arrival struct {
+	Priority uint8
+	Key      string
+	Mixed    bool
+	Weight   float64
+	Rate     float64
+}
+
+// Worker is a worker as one partition knows it.
+type Worker struct {
+	ID uint64 // a hash of its identity
+	// Present says that it waits for a task, holds one, or is about to poll again.
+	Present bool `json:",omitempty"`
+	// Named says that it has named its kinds, and Handles that the one in question is among them.
+	Named   bool `json:",omitempty"`
+	Handles bool `json:",omitempty"`
+}
+
+// NewWorker returns the worker with an identity.
+func NewWorker(identity string, present, named, handles bool) Worker {
+	h := fnv.New64a()
+	h.Write([]byte(identity))
+	return Worker{h.Sum64(), present, named, handles}
+}
+
+// FirstWorkers keeps at most n workers. It prefers those that are present, and of these those that may handle the kind,
+// so that no kind seems to be without a worker because of the cut.
+func FirstWorkers(all []Worker, n int) []Worker {
+	rank := func(w Worker) int {
+		switch {
+		case !w.Present:
+			return 2
+		case w.Named && !w.Handles:
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(all, func(a, b Worker) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.ID, b.ID)) })
+	return all[:min(len(all), n)]
+}
+
+const (
+	// Arrivals are counted in periods. The newest is not over, and does not count yet.
+	period  = int64(10 * time.Second)
+	periods = 7
+	// meteredKeys bounds the fairness keys of a priority whose arrivals are counted separately.
+	meteredKeys = 16
+	// meteredRuns is over about how many attempts the run time is averaged.
+	meteredRuns = 256
+)
+
+// Meter measures how long the tasks of a partition run and how fast they arrive. The zero value is ready for use. It
+// allocates only for fairness keys.
+type Meter struct {
+	runs, mean, square float64
+
+	current int64 // the newest period: its time divided by period
+	plain   [rows.MaxPriority + 1]counts
+	keyed   *[rows.MaxPriority + 1]keyedCounts
+}
+
+// counts are tasks by period, the newest first.
+type counts [periods]int32
+
+type keyedCounts struct {
+	keys  map[string]*keyCounts
+	mixed counts // of the keys for which there was no room
+}
+
+type keyCounts struct {
+	counts
+	weight float32
+}
+
+// Ran records an attempt that has taken so many nanoseconds.
+func (m *Meter) Ran(d int64) {
+	// Unlike a rate over the last seconds, this mean also exists for tasks that take hours, and outlasts a pause.
+	m.runs = min(m.runs+1, meteredRuns)
+	s, share := float64(d)*1e-9, 1/m.runs
+	m.mean += (s - m.mean) * share
+	m.square += (s*s - m.square) * share
+}
+
+// Added records a new task. now is a monotonic clock in nanoseconds. key may alias a body.
+func (m *Meter) Added(now int64, priority uint8, key []byte, weight float32) {
+	m.turn(now)
+	if len(key) == 0 {
+		m.plain[priority][0]++
+		return
+	}
+	if m.keyed == nil {
+		m.keyed = new([rows.MaxPriority + 1]keyedCounts)
+	}
+	lane := &m.keyed[priority]
+	k := lane.keys[string(key)]
+	if k == nil {
+		// The first keys to come get the places. Busy keys are the most likely to be among them, and keep theirs.
+		if len(lane.keys) >= meteredKeys {
+			lane.mixed[0]++
+			return
+		}
+		if lane.keys == nil {
+			lane.keys = map[string]*keyCounts{}
+		}
+		k = &keyCounts{weight: weight}
+		lane.keys[string(key)] = k
+	}
+	k.counts[0]++
+}
+
+// turn moves on to the period of now.
+func (m *Meter) turn(now int64) {
+	by := int(min(now/period-m.current, periods))
+	if by <= 0 {
+		return
+	}
+	m.current = now / period
+	for priority := range m.plain {
+		m.plain[priority].shift(by)
+		if m.keyed != nil {
+			lane := &m.keyed[priority]
+			lane.mixed.shift(by)
+			maps.DeleteFunc(lane.keys, func(_ string, k *keyCounts) bool {
+				k.shift(by)
+				return k.counts == counts{}
+			})
+		}
+	}
+}
+
+func (c *counts) shift(by int) {
+	copy(c[by:], c[:])
+	clear(c[:by])
+}
+
+// usual returns how many tasks most periods have had at least.
+func (c counts) usual() int64 {
+	over := c[1:]
+	slices.Sort(over)
+	return int64(over[(len(over)-1)/2])
+}
+
+// steady returns the tasks per second that can be expected to keep coming. flowing says that tasks of any sort have
+// come in most periods.
+func (c counts) steady(flowing bool) float64 {
+	// A producer that has just added a million tasks is not going to do so every minute. So periods far above the usual
+	// do not count, and a few stray tasks only as part of a larger flow.
+	usual := c.usual()
+	if usual == 0 && !flowing {
+		return 0
+	}
+	var sum, n int64
+	for _, count := range c[1:] {
+		if int64(count) <= 3*usual+3 {
+			sum, n = sum+int64(count), n+1
+		}
+	}
+	return float64(sum) / time.Duration(n*period).Seconds()
+}
+
+// Report fills in the run time and the arrivals.
+func (m *Meter) Report(now int64, a *Activity) {
+	m.turn(now)
+	a.Runs, a.RunTime, a.RunSquare = m.runs, m.mean, m.square
+	var total counts
+	m.each(func(_ Arrival, c counts) {
+		for i, n := range c {
+			total[i] += n
+		}
+	})
+	m.each(func(arrival Arrival, c counts) {
+		if arrival.Rate = c.steady(total.usual() > 0); arrival.Rate > 0 {
+			a.Arrivals = append(a.Arrivals, arrival)
+		}
+	})
+}
+
+// each calls fn for everything that is counted separately, always in the same order.
+func (m *Meter) each(fn func(Arrival, counts)) {
+	for priority := range uint8(len(m.plain)) {
+		fn(Arrival{Priority: priority, Weight: 1}, m.plain[priority])
+		if m.keyed == nil {
+			continue
+		}
+		lane := &m.keyed[priority]
+		for _, key := range slices.Sorted(maps.Keys(lane.keys)) {
+			fn(Arrival{Priority: priority, Key: key, Weight: float64(lane.keys[key].weight)}, lane.keys[key].counts)
+		}
+		fn(Arrival{Priority: priority, Mixed: true, Weight: meteredKeys}, lane.mixed)
+	}
+}

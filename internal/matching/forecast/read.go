@@ -1,0 +1,406 @@
+package forecast
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Source is a partition to be surveyed.
+type Source struct {
+	View     rows.View
+	Meta     *rows.Meta // from the same view
+	Limits   *Limits
+	Activity Activity
+	// Now is the wall clock, and Drift how far that is ahead of the partition's clock, both in nanoseconds.
+	Now, Drift int64
+	// Rows bounds the rows that are read of the backlog, of each timer index, of the keys and of the task's line. Beyond
+	// that, the backlog is sampled. With 0, the survey has only counts.
+	Rows int
+	// Task is the task in question, if it is in this partition.
+	Task *rows.Found
+}
+
+const (
+	// keptStreams is how many streams are summarised separately, apart from that of the task.
+	keptStreams = 12
+	// keptGroups bounds the entries for leases, and those for scheduled tasks.
+	keptGroups = 64
+	// keptOwn is how many tasks with the key in question keep their exact places.
+	keptOwn = 16
+	// keptLine is of how many tasks in its line the streams are looked up.
+	keptLine = 32
+	// keptParents bounds Task.Parents.
+	keptParents = 8
+)
+
+// reader builds a survey.
+type reader struct {
+	Source
+	survey  Survey
+	streams map[streamID]*builder
+	order   []*builder // as they were found
+	mine    *builder   // that of the task
+	leased  map[uint64]bool
+
+	// followers is by key. Keys that are missing have usualFollowers.
+	followers      map[string]float64
+	usualFollowers float64
+
+	// anchor is the position in the backlog that matters most: that of the task, or of the head of its group.
+	anchor  *rows.Position
+	headSeq uint64
+	inLine  []uint64 // the first tasks in its line
+	// readyAt is when the task became ready or will, in unix nanoseconds.
+	readyAt int64
+	marked  bool  // it has its place in its stream
+	own     int64 // tasks with its key that were found to have a slot
+}
+
+type streamID struct {
+	priority uint8
+	key      string
+}
+
+// builder is a stream that is being read.
+type builder struct {
+	Stream
+	open  int     // tasks are added to the runs from this one on; those before end at a marked place
+	ahead float64 // tasks before the anchor
+	due   float64 // tasks that came due before the task in question was ready
+	seen  bool    // Lead is set
+}
+
+// Read surveys a partition. Errors are those of the view, or of damaged rows.
+func Read(src Source) (*Survey, error) {
+	r := &reader{Source: src, streams: map[streamID]*builder{}, leased: make(map[uint64]bool, len(src.Activity.Leases))}
+	r.survey = Survey{Activity: src.Activity, Waiting: src.Meta.Counts.Waiting(), Leased: src.Meta.Counts.Leased}
+	if src.Rows == 0 {
+		return &r.survey, nil
+	}
+	// The task comes first, since all later steps look out for it and for the tasks of its key.
+	for _, step := range []func() error{r.readTask, r.readKeys, r.readHeld, r.readLeases, r.readBacklog, r.readTimers} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	r.placeTask()
+	r.addArrivals()
+	r.keepStreams()
+	return &r.survey, nil
+}
+
+func (r *reader) seconds(at int64) float64 { return time.Duration(at - r.Now).Seconds() }
+
+// stream returns the builder for a priority and a fairness key, which may alias a body.
+func (r *reader) stream(priority uint8, key []byte, weight float32) *builder {
+	if b := r.streams[streamID{priority, string(key)}]; b != nil {
+		return b
+	}
+	b := &builder{Stream: Stream{Priority: priority, Key: string(key)}}
+	b.Weight = r.Limits.weight(b.Key, float64(weight))
+	b.Lead = 1 / b.Weight
+	if b.Rate = r.Limits.fairnessRate(b.Key, b.Weight); b.Rate != nil {
+		var used bool
+		if b.Tokens, used = r.Activity.KeyTokens[b.Key]; !used {
+			b.Tokens = max(*b.Rate, 1)
+		}
+	}
+	r.streams[streamID{priority, b.Key}], r.order = b, append(r.order, b)
+	return b
+}
+
+func (r *reader) streamOf(b *rows.Body) *builder {
+	return r.stream(min(cmp.Or(b.Priority, rows.DefaultPriority), rows.MaxPriority), []byte(b.FairKey), cmp.Or(b.Weight, 1))
+}
+
+// add appends tasks. Those with about as many followers share a run, which bounds the runs between two marks.
+func (b *builder) add(run Run) {
+	for i := b.open; i < len(b.Ready); i++ {
+		if to := &b.Ready[i]; to.Own == run.Own && math.Ilogb(to.Followers+1) == math.Ilogb(run.Followers+1) {
+			to.Followers += (run.Followers - to.Followers) * run.Count / (to.Count + run.Count)
+			to.Count += run.Count
+			return
+		}
+	}
+	b.Ready = append(b.Ready, run)
+}
+
+// mark appends a task that keeps its exact place.
+func (b *builder) mark(run Run) {
+	b.Ready = append(b.Ready, run)
+	b.open = len(b.Ready)
+}
+
+// readTask finds out which gates the task has yet to pass.
+func (r *reader) readTask() error {
+	f := r.Task
+	if f == nil || f.Gone || f.State == rows.StoredDead {
+		return nil
+	}
+	t := &Task{ID: f.ID.String(), Key: f.Ties.GetKey(), Attempts: f.Attempt, Leased: f.State == rows.StoredLeased}
+	r.survey.Task, r.mine, r.readyAt = t, r.streamOf(&f.Body), f.AddedAt
+	switch f.State {
+	case rows.StoredLeased:
+		return nil
+	case rows.StoredFresh:
+		at := f.Loc.Position(f.Seq)
+		r.anchor = &at
+	case rows.StoredScheduled:
+		r.readyAt = rows.WallTime(f.At, r.Drift)
+	case rows.StoredHeld:
+		r.readyAt = max(rows.WallTime(f.Held.At, r.Drift), r.Now)
+		t.RunAgain = f.Held.Reasons&rows.HeldByRunAgain != 0
+	}
+	if f.State != rows.StoredFresh {
+		t.Due = max(r.seconds(r.readyAt), 0)
+	}
+	if f.Body.ExpiresAt != 0 && !f.Started() {
+		in := r.seconds(f.Body.ExpiresAt)
+		t.Expires = &in
+	}
+	if f.Held.Reasons&rows.HeldByDependency != 0 {
+		if err := r.readParents(t); err != nil {
+			return err
+		}
+	}
+	err := r.readLine(t)
+	t.Ready = t.Due == 0 && t.Line == nil && f.State != rows.StoredHeld
+	return err
+}
+
+func (r *reader) readParents(t *Task) error {
+	seq, w := r.Task.Seq, &rows.Wait{Seq: r.Task.Seq}
+	if _, err := rows.Get(r.View, r.Meta.UID, w); err != nil {
+		return err
+	}
+	t.Open = w.Left()
+	// The members of a batch keep their edges when they end, so there may be many to pass over.
+	left := r.Rows
+	return rows.Each(r.View, r.Meta.UID, &rows.Edge{Seq: seq}, &rows.Edge{Seq: seq + 1}, func(e *rows.Edge) bool {
+		if left--; !e.Done {
+			t.Parents = append(t.Parents, Parent{e.Parent.Queue, e.Parent.ID.String()})
+		}
+		return left > 0 && len(t.Parents) < keptParents
+	})
+}
+
+// readLeases summarises the leases in groups of similar age.
+func (r *reader) readLeases() error {
+	var own, others []Lease
+	for _, l := range r.Activity.Leases {
+		r.leased[l.Seq] = true
+		if t := r.survey.Task; t != nil && l.Seq == r.Task.Seq {
+			t.Age = l.Age
+		}
+		if r.isOwn([]byte(l.Key)) {
+			own = append(own, l)
+		} else {
+			others = append(others, l)
+		}
+	}
+	if len(own) > 0 {
+		// A worker may have several tasks of a group at once. They have left the line.
+		line := r.survey.Task.Line
+		if r.Limits.Ordered {
+			line.Before = max(line.Before+line.Admitted-int64(len(own)), 0)
+		}
+		r.own += int64(len(own))
+		line.Admitted = max(line.Admitted, r.own)
+	}
+	for i, leases := range [][]Lease{own, others} {
+		slices.SortFunc(leases, func(a, b Lease) int { return cmp.Or(cmp.Compare(a.Age, b.Age), cmp.Compare(a.Seq, b.Seq)) })
+		for group := range slices.Chunk(leases, len(leases)/keptGroups+1) {
+			l, b := group[len(group)/2], r.mine
+			run := Run{Count: float64(len(group)), Own: i == 0}
+			for _, each := range group {
+				run.Followers += r.followersOf([]byte(each.Key)) / run.Count
+			}
+			// A lease does not know its fairness key. That does no harm, since it has had its turn.
+			if !run.Own {
+				b = r.stream(l.Priority, nil, 1)
+			}
+			b.Running = append(b.Running, Running{run, l.Age})
+		}
+	}
+	return nil
+}
+
+// readTimers summarises the scheduled tasks in groups of similar time. One body stands for each group.
+func (r *reader) readTimers() error {
+	if r.Meta.Counts.Scheduled == 0 {
+		return nil
+	}
+	type timer struct {
+		at  int64
+		seq uint64
+	}
+	// No group may have tasks from both sides of the task's own time.
+	var sides [2][]timer
+	turn := r.Now
+	if r.survey.Task != nil {
+		turn = r.readyAt
+	}
+	for _, clock := range [...]int64{0, rows.OwnTime} {
+		left := r.Rows
+		err := rows.ScanTimerKeys(r.View, r.Meta.UID, clock, func(at int64, seq uint64) bool {
+			at = rows.WallTime(at, r.Drift)
+			switch {
+			case seq == r.headSeq, r.Task != nil && seq == r.Task.Seq: // These two have their places.
+			case at > turn, at == turn && r.Task != nil && seq > r.Task.Seq:
+				sides[1] = append(sides[1], timer{at, seq})
+			default:
+				sides[0] = append(sides[0], timer{at, seq})
+			}
+			left--
+			r.survey.Partial = r.survey.Partial || left == 0 && at <= max(turn, r.Now)
+			return left > 0
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for side, timers := range sides {
+		slices.SortFunc(timers, func(a, b timer) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq)) })
+		groups := slices.Collect(slices.Chunk(timers, len(timers)/keptGroups+1))
+		seqs := make([]uint64, len(groups))
+		for i, group := range groups {
+			seqs[i] = group[len(group)/2].seq
+		}
+		err := r.streamsOf(seqs, func(i int, b *builder) {
+			group := groups[i]
+			r.addTimed(b, Run{Count: float64(len(group))}, r.seconds(group[len(group)/2].at), side == 0)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addTimed adds scheduled tasks. early says that their time is before that of the task in question.
+func (r *reader) addTimed(b *builder, run Run, in float64, early bool) {
+	switch {
+	case in > 0:
+		b.Timed = append(b.Timed, Timed{run, in})
+	case !early:
+		if b == r.mine {
+			r.markTask()
+		}
+		b.add(run)
+	default:
+		b.Ready, b.open = slices.Insert(b.Ready, 0, run), b.open+1
+		b.due += run.Count
+	}
+}
+
+// markTask gives a ready task its place, behind all that its stream has so far, unless it has one.
+func (r *reader) markTask() {
+	if r.survey.Task.Ready && !r.marked {
+		r.marked = true
+		r.mine.mark(Run{Count: 1, Task: true})
+	}
+}
+
+// placeTask completes the task once all others are known.
+func (r *reader) placeTask() {
+	t := r.survey.Task
+	if t == nil || t.Leased {
+		return
+	}
+	if t.Line != nil && t.Line.Admitted > r.own {
+		// These are so far back that the scan has not reached them.
+		r.mine.mark(Run{Count: float64(t.Line.Admitted - r.own), Own: true})
+	}
+	r.markTask()
+	var before float64
+	for _, run := range r.mine.Ready {
+		if run.Task {
+			break
+		}
+		before += run.Count
+	}
+	for _, b := range r.order {
+		// Where positions do not decide, each other key has its share of turns until the task has had its own.
+		share := math.Floor((before + 1) * b.Weight / r.mine.Weight)
+		switch {
+		case b == r.mine:
+			t.Ahead += before
+		case b.Priority < r.mine.Priority:
+			t.Ahead += b.count()
+		case b.Priority > r.mine.Priority:
+		case t.Ready && r.anchor != nil:
+			t.Ahead += max(b.ahead, min(b.due, share))
+		default:
+			t.Ahead += min(b.count(), share)
+		}
+	}
+}
+
+func (r *reader) addArrivals() {
+	for _, a := range r.Activity.Arrivals {
+		if a.Mixed {
+			r.order = append(r.order, &builder{Stream: Stream{Priority: a.Priority, Mixed: true, Weight: a.Weight, Arrivals: a.Rate}})
+			continue
+		}
+		r.stream(a.Priority, []byte(a.Key), float32(a.Weight)).Arrivals = a.Rate
+	}
+}
+
+// keepStreams keeps the largest streams, and merges the others into a few for each priority.
+func (r *reader) keepStreams() {
+	size := func(b *builder) float64 {
+		// That of the task comes first, where Task.Stream says it is.
+		if b == r.mine {
+			return math.Inf(1)
+		}
+		// Arrivals count with a minute's worth.
+		return b.count() + 60*b.Arrivals + b.Held + float64(len(b.InLine))
+	}
+	slices.SortStableFunc(r.order, func(a, b *builder) int { return cmp.Compare(size(b), size(a)) })
+	type class struct {
+		priority         uint8
+		limited, stopped bool
+	}
+	mixed := map[class]*builder{}
+	kept := slices.Clone(r.order[:min(len(r.order), keptStreams+1)])
+	for _, b := range r.order[len(kept):] {
+		c := class{b.Priority, b.Rate != nil, b.Rate != nil && *b.Rate == 0}
+		if mixed[c] == nil {
+			mixed[c] = &builder{Stream: Stream{Priority: b.Priority, Mixed: true, Lead: b.Lead}}
+			kept = append(kept, mixed[c])
+		}
+		mixed[c].merge(b)
+	}
+	for _, b := range kept {
+		// A merged stream spreads its turns evenly, but many keys may have the same pass. Those tasks that are known to be
+		// ahead of the anchor must go before it.
+		if b.Mixed && b.ahead > 0 {
+			b.Lead = min(b.Lead, r.lead(*r.anchor)-b.ahead/b.Weight)
+		}
+		// Conversely, tasks with the pass of the task itself may be behind it.
+		if t := r.survey.Task; r.anchor != nil && t.Ready && b != r.mine && b.Priority == r.mine.Priority && b.due == 0 {
+			b.Lead = max(b.Lead, r.lead(*r.anchor)-(b.ahead-0.01)/b.Weight)
+		}
+		r.survey.Streams = append(r.survey.Streams, b.Stream)
+	}
+}
+
+func (b *builder) merge(from *builder) {
+	b.Weight, b.Tokens, b.Arrivals = b.Weight+from.Weight, b.Tokens+from.Tokens, b.Arrivals+from.Arrivals
+	b.Held, b.InLine = b.Held+from.Held, append(b.InLine, from.InLine...)
+	b.Lead, b.ahead = min(b.Lead, from.Lead), b.ahead+from.ahead
+	if from.Rate != nil {
+		if b.Rate == nil {
+			b.Rate = new(float64)
+		}
+		*b.Rate += *from.Rate
+	}
+	for _, run := range from.Ready {
+		b.add(run)
+	}
+	b.Running, b.Timed = append(b.Running, from.Running...), append(b.Timed, from.Timed...)
+}

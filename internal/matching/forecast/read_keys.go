@@ -1,0 +1,203 @@
+package forecast
+
+import (
+	"encoding/hex"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Only the key of the task in question is followed by name. Of every other key, the survey knows how many tasks will
+// take over the slot of each one that is ready or running.
+
+// readLine sets t.Line if the task has yet to get a slot of its key.
+func (r *reader) readLine(t *Task) error {
+	f := r.Task
+	slots, limited := r.Limits.slots(t.Key)
+	// A task that has its slot goes back into line if the key was stopped since.
+	if admitted := f.State == rows.StoredFresh || f.Admitted; t.Key == "" || !limited || admitted && slots > 0 {
+		return nil
+	}
+	key, err := rows.GetKeyRow(r.View, r.Meta.UID, t.Key)
+	if err != nil {
+		return err
+	}
+	line := &Line{Slots: slots}
+	t.Line, r.anchor = line, nil
+	if r.Limits.Ordered {
+		return r.readGroup(t, key.Lane(rows.GroupLane).Low)
+	}
+	inLine := f.Held.Reasons == rows.HeldByKey
+	for l := &key.Lanes; l != nil; l = l.Next {
+		// Ready tasks of a lower priority keep nobody from a slot. readLeases counts the ones that run.
+		if l.Number <= f.Ties.Lane {
+			line.Admitted += int64(l.Admitted)
+		}
+	}
+	for lane := uint8(1); lane <= f.Ties.Lane; lane++ {
+		l, end := key.Lane(lane), rows.Position{Priority: lane + 1}
+		if l.Waiting == 0 {
+			continue
+		}
+		// A lane that is ahead as a whole need not be counted.
+		limit, n := keptLine, int(l.Waiting)
+		if inLine && lane == f.Ties.Lane {
+			limit, end = lineRows*r.Rows, f.Held.Place.Position(f.Seq)
+		}
+		counted, err := r.scanLine(rows.Position{Priority: lane, Pass: l.Low}, end, limit)
+		if err != nil {
+			return err
+		}
+		if end.Priority == lane {
+			n, line.Cut = counted, counted == limit
+		}
+		line.Before += int64(n)
+	}
+	return nil
+}
+
+// scanLine counts up to limit tasks between two places in the line of the task, and notes the first of them.
+func (r *reader) scanLine(from, to rows.Position, limit int) (n int, err error) {
+	err = rows.ScanLine(r.View, r.Meta.UID, r.survey.Task.Key, from, to, func(seq uint64) bool {
+		if len(r.inLine) < keptLine {
+			r.inLine = append(r.inLine, seq)
+		}
+		n++
+		return n < limit
+	})
+	return n, err
+}
+
+// streamsOf calls fn with the stream of each of some tasks, except for those whose bodies are in the backlog.
+func (r *reader) streamsOf(seqs []uint64, fn func(i int, b *builder)) error {
+	body := func(v rows.View, i int) ([]byte, bool, error) {
+		return rows.GetBody(v, r.Meta.UID, &rows.Location{Deferred: true}, seqs[i])
+	}
+	v := rows.ReadAhead(r.View, len(seqs), func(v rows.View, i int) { _, _, _ = body(v, i) })
+	for i := range seqs {
+		stored, ok, err := body(v, i)
+		if ok && err == nil {
+			_, err = rows.BodyID(stored)
+		}
+		if err != nil {
+			return err
+		}
+		if ok {
+			fn(i, r.stream(rows.BodyShare(stored)))
+		}
+	}
+	return nil
+}
+
+// readHeld finds out in which streams the tasks will be that wait for their keys.
+func (r *reader) readHeld() error {
+	if r.Meta.Counts.Held == 0 {
+		return nil
+	}
+	var held []uint64
+	left := r.Rows
+	err := rows.ScanHeldRows(r.View, r.Meta.UID, func(seq uint64, reasons rows.HoldReasons) bool {
+		if left--; reasons == rows.HeldByKey {
+			held = append(held, seq)
+		}
+		return left > 0 && len(held) < keptGroups
+	})
+	if err == nil {
+		err = r.streamsOf(held, func(_ int, b *builder) { b.Held++ })
+	}
+	if err != nil {
+		return err
+	}
+	place := 0
+	return r.streamsOf(r.inLine, func(_ int, b *builder) { b.InLine, place = append(b.InLine, place), place+1 })
+}
+
+// lineRows is how many rows of a line are read in the place of one body.
+const lineRows = 10
+
+// readGroup counts the earlier tasks of the task's group, and looks at the first.
+func (r *reader) readGroup(t *Task, low uint64) error {
+	seq, line := r.Task.Seq, t.Line
+	n, err := r.scanLine(rows.Position{Priority: rows.GroupLane, Pass: low}, rows.GroupPlace(seq).Position(seq), lineRows*r.Rows)
+	if err != nil || n == 0 {
+		return err
+	}
+	line.Before, line.Cut = int64(n), n == lineRows*r.Rows
+	if line.Head, err = rows.FirstAhead(r.View, r.Meta.UID, t.Key, seq); err != nil {
+		return err
+	}
+	var id routing.TaskID
+	_, _ = hex.Decode(id[:], []byte(strings.ReplaceAll(line.Head, "-", ""))) // FirstAhead has just formatted it
+	head, ok, err := rows.FindTask(r.View, r.Meta.UID, id)
+	if err != nil || !ok || head.Gone {
+		return err
+	}
+	switch head.State {
+	case rows.StoredDead:
+		if !r.Limits.SkipDead {
+			line.HeadState = HeadDead
+		}
+		return nil
+	case rows.StoredHeld:
+		// A head that is held by its key alone is about to get the slot.
+		if head.Held.Reasons != rows.HeldByKey {
+			line.HeadState = HeadHeld
+		}
+		return nil
+	case rows.StoredLeased:
+		line.HeadState = HeadLeased
+	case rows.StoredFresh:
+		at := head.Loc.Position(head.Seq)
+		r.anchor = &at
+	case rows.StoredScheduled:
+		in := r.seconds(rows.WallTime(head.At, r.Drift))
+		if in > 0 {
+			line.HeadState = HeadTimed
+		}
+		b := r.streamOf(&head.Body)
+		b.Timed = append(b.Timed, Timed{Run{Count: 1, Own: true}, max(in, 0)})
+		r.headSeq, r.own = head.Seq, 1
+	}
+	line.Admitted, line.Before, r.inLine = 1, line.Before-1, r.inLine[1:]
+	return nil
+}
+
+// readKeys finds out how many tasks wait behind each one that has a slot.
+func (r *reader) readKeys() error {
+	if r.Meta.Counts.Held == 0 {
+		return nil
+	}
+	r.followers = map[string]float64{}
+	var sum float64
+	err := rows.ScanKeyRows(r.View, r.Meta.UID, func(name []byte, row *rows.KeyRow) bool {
+		var waiting, admitted float64
+		for l := &row.Lanes; l != nil; l = l.Next {
+			waiting, admitted = waiting+float64(l.Waiting), admitted+float64(l.Admitted)
+		}
+		each := waiting / max(admitted, 1)
+		r.followers[string(name)], sum = each, sum+each
+		return len(r.followers) < r.Rows
+	})
+	if len(r.followers) == r.Rows {
+		r.usualFollowers = sum / float64(r.Rows)
+	}
+	return err
+}
+
+// isOwn reports whether a task with this key is one that the task in question waits for.
+func (r *reader) isOwn(key []byte) bool {
+	t := r.survey.Task
+	return t != nil && t.Line != nil && string(key) == t.Key
+}
+
+// followersOf returns how many tasks will take over the slot of a task. Those of the key in question are in its Line.
+func (r *reader) followersOf(key []byte) float64 {
+	if len(key) == 0 || r.isOwn(key) {
+		return 0
+	}
+	if n, ok := r.followers[string(key)]; ok {
+		return n
+	}
+	return r.usualFollowers
+}

@@ -1,0 +1,182 @@
+package forecast
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Explanation says why a task waits.
+type Explanation struct {
+	Start Estimate
+	// Reasons has the most important one first.
+	Reasons []Reason
+}
+
+// Reason is one of the things that hold a task.
+type Reason struct {
+	Cause Cause
+	Text  string
+	// TaskID is the task of the same queue to look at next, if there is one.
+	TaskID   string
+	Remedies []Remedy
+}
+
+// Remedy is a change, with the start that it alone would lead to.
+type Remedy struct {
+	Text, Command string
+	Start         Estimate
+}
+
+const (
+	// A cause is worth naming if the wait is shorter by the share noticeable without it. From decisive on, a limit is the
+	// better answer than the tasks ahead, although the task would start even sooner without those.
+	noticeable = 0.05
+	decisive   = 0.5
+	// searches bounds how often Explain looks for causes behind those that it knows.
+	searches = 3
+)
+
+// Start returns when the task would start after a change. The scene must have a task that waits.
+func (sc *Scene) Start(w WhatIf) Estimate { return sc.estimate(change{WhatIf: w}) }
+
+// Explain says what holds the task. The scene must have a task that waits.
+func (sc *Scene) Explain() Explanation {
+	e := Explanation{Start: sc.estimate(change{})}
+	// A task that expires first is held by whatever would hold it otherwise.
+	lasting, t := *sc, *sc.task
+	t.Expires, lasting.task = nil, &t
+	causes := sc.under(change{}).blocks()
+	// One cause can hide another: a task that is delayed may not start when it is made due either. So the search goes on
+	// behind those that have been found. Without workers there is nothing to learn about the rest.
+	for round := 0; round < searches && !slices.Contains(causes, NoWorker); round++ {
+		c := change{without: causeSet(0).with(causes...)}
+		left := lasting.estimate(c)
+		if len(causes) > 0 && left.Never == NoCause && left.Wait <= max(sc.Basis().RunTime, 1) {
+			break
+		}
+		found := lasting.rank(c, left, slices.DeleteFunc(sc.candidates(), c.without.has))
+		if causes = append(causes, found...); len(found) == 0 {
+			break
+		}
+	}
+	// What the task visibly waits for is named even if its end would not help yet.
+	for _, c := range sc.gates() {
+		if !slices.Contains(causes, c) {
+			causes = append(causes, c)
+		}
+	}
+	if e.Start.Never == Expires {
+		causes = append(causes, Expires)
+	}
+	for _, c := range causes {
+		e.Reasons = append(e.Reasons, sc.reason(c, e.Start))
+	}
+	return e
+}
+
+// gates returns what holds the task according to its state, in the order in which it passes them.
+func (sc *Scene) gates() (all []Cause) {
+	t := sc.task
+	if t.Open != 0 {
+		all = append(all, Dependency)
+	}
+	if t.RunAgain {
+		all = append(all, RunAgain)
+	}
+	if t.Due > 0 {
+		all = append(all, Time)
+	}
+	if l := t.Line; l != nil && sc.Limits.Ordered && l.Head != "" {
+		all = append(all, Group)
+	} else if l != nil && l.Admitted+l.Before >= int64(l.Slots) {
+		all = append(all, KeyConcurrency)
+	}
+	if t.Ready && t.Ahead >= 1 {
+		all = append(all, Backlog)
+	}
+	return all
+}
+
+// candidates returns the causes that are worth an experiment.
+func (sc *Scene) candidates() (all []Cause) {
+	limited := false
+	if sc.task != nil {
+		all, limited = sc.gates(), sc.mine().Rate != nil
+		if !slices.Contains(all, Backlog) {
+			all = append(all, Backlog)
+		}
+	} else {
+		limited = sc.Limits.FairnessRate != nil || len(sc.Limits.FairnessRates) > 0
+		if sc.Limits.Ordered || sc.Limits.KeyConcurrency != nil || len(sc.Limits.KeyOverrides) > 0 {
+			all = append(all, KeyConcurrency)
+		}
+	}
+	if limited {
+		all = append(all, FairnessRateLimit)
+	}
+	return append(all, RateLimit, Concurrency, WorkersBusy)
+}
+
+// rank returns those of some causes without which the wait would be shorter, the most important first.
+func (sc *Scene) rank(c change, with Estimate, causes []Cause) []Cause {
+	gains := map[Cause]float64{}
+	for _, cause := range causes {
+		if cause == RateLimit && cmp.Or(c.Rate, sc.Limits.Rate) == nil || cause == Concurrency && sc.Limits.Concurrency == nil {
+			continue
+		}
+		experiment := c
+		experiment.without = c.without.with(cause)
+		switch e := sc.estimate(experiment); {
+		case e.Never != NoCause:
+		case with.Never != NoCause:
+			gains[cause] = 1
+		case with.Wait > 0:
+			gains[cause] = 1 - e.Wait/with.Wait
+		}
+	}
+	score := func(cause Cause) float64 {
+		gain := gains[cause]
+		// Nearly every wait ends with more workers or with no task ahead, so these say the least.
+		switch {
+		case gain < decisive || cause == WorkersBusy:
+			return gain
+		case cause == Backlog:
+			return 1 + gain
+		}
+		return 2 + gain
+	}
+	causes = slices.DeleteFunc(causes, func(cause Cause) bool { return gains[cause] < noticeable })
+	slices.SortStableFunc(causes, func(a, b Cause) int { return cmp.Compare(score(b), score(a)) })
+	return causes
+}
+
+// Outcome says when a queue will have caught up.
+type Outcome struct {
+	CaughtUp  Estimate
+	LimitedBy Cause
+	Workers   int
+}
+
+// CatchUp returns when no task will be waiting for a worker or for its key any more, after a change. The scene must have
+// no task.
+func (sc *Scene) CatchUp(whatIf WhatIf) Outcome {
+	c := change{WhatIf: whatIf}
+	w := sc.under(c)
+	o := Outcome{Workers: w.workerCount}
+	// A queue without work has caught up even if it is paused.
+	if newSimulation(w, 0, 1).pending == 0 && sc.addRate == 0 {
+		return o
+	}
+	o.CaughtUp = sc.estimate(c)
+	if blocks := w.blocks(); len(blocks) > 0 {
+		o.LimitedBy = blocks[0]
+		return o
+	}
+	if causes := sc.rank(c, o.CaughtUp, sc.candidates()); len(causes) > 0 {
+		o.LimitedBy = causes[0]
+	} else if o.CaughtUp.Never != NoCause || o.CaughtUp.Wait > 0 {
+		// Several limits are equally tight, so that none makes a difference alone.
+		o.LimitedBy = Backlog
+	}
+	return o
+}

@@ -1,0 +1,410 @@
+package forecast
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// Cause is something that keeps tasks from starting. The numbers are those of the API's WaitCause.
+type Cause uint8
+
+// The causes.
+const (
+	NoCause Cause = iota
+	Time
+	Paused
+	RateLimit
+	FairnessRateLimit
+	Concurrency
+	KeyConcurrency
+	Group
+	Dependency
+	RunAgain
+	Backlog
+	WorkersBusy
+	NoWorker
+	NoWorkerOfKind
+	Dead
+	Expires
+)
+
+// causeSet has a bit for each cause.
+type causeSet uint32
+
+func (s causeSet) has(c Cause) bool { return s&(1<<c) != 0 }
+
+func (s causeSet) with(causes ...Cause) causeSet {
+	for _, c := range causes {
+		s |= 1 << c
+	}
+	return s
+}
+
+// Estimate says in how many seconds something will happen.
+type Estimate struct {
+	Wait    float64
+	AtLeast bool
+	// Never is why it will not happen, or NoCause.
+	Never Cause
+}
+
+// WhatIf is a change that a forecast assumes.
+type WhatIf struct {
+	Workers     *int
+	MoreWorkers int
+	// Rate is the queue's rate limit; infinite for none.
+	Rate *float64
+}
+
+// Basis has the measurements behind a forecast.
+type Basis struct {
+	Workers  int
+	Capacity float64
+	// RunTime is a guess unless Measured is set.
+	RunTime  float64
+	Measured bool
+	AddRate  float64
+}
+
+// Scene is a queue at one moment. Count takes in all of its partitions, and Include the few that are simulated. A Scene
+// is not safe for concurrent use while it is being filled.
+type Scene struct {
+	Limits Limits
+	// Namespace, Queue and Kind are for texts and commands. Namespace is empty for the default one.
+	Namespace, Queue, Kind string
+	// Parents are scenes for some of the tasks that the task depends on. Blocked is the ID of one that is dead.
+	Parents []*Scene
+	Blocked string
+
+	surveys []*Survey
+	task    *Task // of the first survey
+
+	workers                  map[uint64]Worker
+	waiting, leased, asked   float64
+	runs, runSum, runSquares float64
+	finished, finishRate     float64
+	behind                   bool
+	addRate                  float64
+	tokens                   *float64
+}
+
+// maxWorkers bounds the workers that a scene tells apart.
+const maxWorkers = 20_000
+
+// Count adds the totals of a partition. It must be called once for each.
+func (sc *Scene) Count(s *Survey) {
+	a := &s.Activity
+	if sc.workers == nil {
+		sc.workers = map[uint64]Worker{}
+	}
+	for _, w := range a.Workers {
+		if known, ok := sc.workers[w.ID]; ok || len(sc.workers) < maxWorkers {
+			sc.workers[w.ID] = Worker{w.ID, w.Present || known.Present, w.Named || known.Named, w.Handles || known.Handles}
+		}
+	}
+	sc.waiting, sc.leased, sc.asked = sc.waiting+float64(s.Waiting), sc.leased+float64(s.Leased), sc.asked+float64(a.Asked)
+	sc.runs, sc.runSum, sc.runSquares = sc.runs+a.Runs, sc.runSum+a.Runs*a.RunTime, sc.runSquares+a.Runs*a.RunSquare
+	if a.FinishedIn > 0 {
+		sc.finished, sc.finishRate = sc.finished+float64(a.Finished), sc.finishRate+float64(a.Finished)/a.FinishedIn
+	}
+	sc.behind = sc.behind || a.Behind
+	for _, arrival := range a.Arrivals {
+		sc.addRate += arrival.Rate
+	}
+	sc.tokens = cmp.Or(sc.tokens, a.Tokens)
+}
+
+// Include adds the backlog of a partition. That with the task must come first. The others also stand for all partitions
+// that are left out.
+func (sc *Scene) Include(s *Survey) {
+	if len(sc.surveys) == 0 {
+		sc.task = s.Task
+	}
+	sc.surveys = append(sc.surveys, s)
+}
+
+// Task returns the task in question, or nil if there is none.
+func (sc *Scene) Task() *Task { return sc.task }
+
+// Basis returns the measurements that forecasts of the scene rest on.
+func (sc *Scene) Basis() Basis {
+	b := Basis{AddRate: sc.addRate, Measured: sc.runs > 0}
+	for _, w := range sc.workers {
+		if w.Present {
+			b.Workers++
+		}
+	}
+	if b.Workers > 0 {
+		b.Capacity = max(sc.leased+sc.asked, float64(b.Workers))
+	}
+	if b.Measured {
+		b.RunTime = sc.runSum / sc.runs
+	}
+	// Short tasks are in the hands of a worker for only a part of its time. If it never had to wait for one, what it has
+	// finished tells more than how long each took.
+	const enough = 200
+	if sc.behind && sc.asked == 0 && sc.finished >= enough && sc.finished >= 10*b.Capacity && b.Capacity > 0 {
+		b.RunTime = b.Capacity / sc.finishRate
+	}
+	return b
+}
+
+// handled reports whether some worker may have a handler for the kind of the task.
+func (sc *Scene) handled() bool {
+	for _, w := range sc.workers {
+		if w.Present && (!w.Named || w.Handles) {
+			return true
+		}
+	}
+	return false
+}
+
+// change is how a simulation differs from the scene.
+type change struct {
+	WhatIf
+	without      causeSet
+	fairnessRate *float64 // of the task's fairness key, over all partitions
+	urgent       bool     // the task has priority 1
+	headReady    bool     // the first task of its group is ready at once
+}
+
+// world has the numbers of a scene under a change.
+type world struct {
+	*Scene
+	change
+	workerCount int
+	// places is how many tasks can run at a time, and rate how many can start per second.
+	places, rate float64
+	// spread is the standard deviation of runTime relative to it, up to 1.
+	runTime, spread float64
+	// guessed says that tasks take at least runTime, and perhaps much longer.
+	guessed bool
+}
+
+const (
+	// minRunTime keeps the simulated time moving.
+	minRunTime = 1e-4
+	// overdue is from which multiple of the usual run time on nobody can tell when a task will end.
+	overdue = 4
+)
+
+func (sc *Scene) under(c change) *world {
+	b := sc.Basis()
+	w := &world{Scene: sc, change: c, workerCount: b.Workers, places: b.Capacity, rate: math.Inf(1), runTime: b.RunTime, guessed: !b.Measured}
+	if b.Measured {
+		mean := sc.runSum / sc.runs
+		w.spread = min(math.Sqrt(max(sc.runSquares/sc.runs-mean*mean, 0))/max(mean, minRunTime), 1)
+	}
+	// If most tasks have run for much longer than those that ended, the mean is out of date.
+	if age := sc.medianAge(); !b.Measured || age > overdue*w.runTime && age > 1 {
+		w.runTime, w.guessed = age, true
+	}
+	w.runTime = max(w.runTime, minRunTime)
+
+	each := 1.0
+	if b.Workers > 0 {
+		each = b.Capacity / float64(b.Workers)
+	}
+	if c.Workers != nil {
+		w.workerCount = *c.Workers
+	}
+	if w.workerCount = max(w.workerCount+c.MoreWorkers, 0); w.workerCount != b.Workers {
+		w.places = math.Ceil(each*float64(w.workerCount) - 1e-9)
+	}
+	if c.without.has(WorkersBusy) {
+		w.places += sc.waiting + sc.addRate*w.runTime*2
+	}
+	if limit := sc.Limits.Concurrency; limit != nil && !c.without.has(Concurrency) {
+		w.places = min(w.places, float64(*limit))
+	}
+	if rate := cmp.Or(c.Rate, sc.Limits.Rate); rate != nil && !c.without.has(RateLimit) {
+		w.rate = *rate
+	}
+	return w
+}
+
+// running returns all leases that were surveyed, the oldest first.
+func (sc *Scene) running() (all []Running) {
+	for _, s := range sc.surveys {
+		for i := range s.Streams {
+			all = append(all, s.Streams[i].Running...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Running) int { return cmp.Compare(b.Age, a.Age) })
+	return all
+}
+
+func (sc *Scene) medianAge() float64 {
+	if all := sc.running(); len(all) > 0 {
+		return all[len(all)/2].Age
+	}
+	return 0
+}
+
+// remaining returns for how long a task of some age will go on. rank is the share of running tasks that are at least as
+// old.
+func (w *world) remaining(age, rank float64) float64 {
+	// If all tasks take equally long, the age tells everything. If their times vary widely it tells nothing, and they end
+	// at an even rate.
+	left := w.runTime - age
+	if left < 0 {
+		left = min(-left/2, w.runTime)
+	}
+	return (1-w.spread)*left + w.spread*rank*w.runTime
+}
+
+// streamRate returns the rate limit of a stream in one partition, which may be infinite.
+func (w *world) streamRate(s *Stream) float64 {
+	mine := w.task == nil || !s.Mixed && s.Key == w.mine().Key
+	switch {
+	case s.Rate == nil, mine && w.without.has(FairnessRateLimit):
+		return math.Inf(1)
+	case mine && w.fairnessRate != nil:
+		return *w.fairnessRate / float64(max(w.Limits.Partitions, 1))
+	}
+	return *s.Rate
+}
+
+func (sc *Scene) mine() *Stream { return &sc.surveys[0].Streams[sc.task.Stream] }
+
+// standsFor returns how many partitions like it a survey represents.
+func (sc *Scene) standsFor(survey int) float64 {
+	others, rest := sc.surveys, sc.waiting
+	if sc.task != nil {
+		if survey == 0 {
+			return 1
+		}
+		others, rest = others[1:], rest-float64(others[0].Waiting)
+	}
+	var included float64
+	for _, s := range others {
+		included += float64(s.Waiting)
+	}
+	if len(sc.surveys) >= sc.Limits.Partitions || included == 0 {
+		return 1
+	}
+	return max(rest/included, 1)
+}
+
+// blocks returns what keeps tasks from starting for good, whatever the backlog is like.
+func (w *world) blocks() (all []Cause) {
+	add := func(c Cause, applies bool) {
+		if applies && !w.without.has(c) {
+			all = append(all, c)
+		}
+	}
+	add(Paused, w.Limits.Paused)
+	add(NoWorker, w.workerCount == 0)
+	add(RateLimit, w.rate <= 0)
+	add(Concurrency, w.Limits.Concurrency != nil && *w.Limits.Concurrency <= 0)
+	if t := w.task; t != nil {
+		add(FairnessRateLimit, w.streamRate(w.mine()) <= 0)
+		add(KeyConcurrency, t.Line != nil && t.Line.Slots <= 0)
+		add(Group, t.Line != nil && t.Line.HeadState == HeadDead && !w.headReady)
+		add(Dependency, w.Blocked != "")
+		// Workers that are only imagined have all handlers, if there are no real ones to compare with.
+		add(NoWorkerOfKind, w.Basis().Workers > 0 && w.workerCount > 0 && !w.handled())
+	}
+	return all
+}
+
+// outrun reports whether tasks arrive faster than they can start: for a task those that go before it, and for a queue
+// all.
+func (w *world) outrun() bool {
+	var load float64
+	for n, s := range w.surveys {
+		var urgent, sameKey float64
+		for i := range s.Streams {
+			st := &s.Streams[i]
+			if w.task == nil && st.Arrivals > 0 && st.Arrivals >= w.streamRate(st) {
+				return true
+			}
+			if w.task == nil || st.Priority < w.priority() {
+				urgent += min(st.Arrivals, w.streamRate(st))
+				if w.task != nil && n == 0 && !st.Mixed && st.Key == w.mine().Key {
+					sameKey += st.Arrivals
+				}
+			}
+		}
+		// The priorities of a fairness key share its limit.
+		if sameKey > 0 && sameKey >= w.streamRate(w.mine()) {
+			return true
+		}
+		load += urgent * w.standsFor(n)
+	}
+	return load > 0 && load >= min(w.places/w.runTime, w.rate)
+}
+
+// priority returns that of the task under the change. 0 is ahead of all.
+func (w *world) priority() uint8 {
+	switch {
+	case w.without.has(Backlog):
+		return 0
+	case w.urgent:
+		return 1
+	}
+	return w.mine().Priority
+}
+
+// estimate returns when the task starts, or without a task, when the queue has caught up.
+func (sc *Scene) estimate(c change) Estimate {
+	w := sc.under(c)
+	if blocks := w.blocks(); len(blocks) > 0 {
+		return Estimate{Never: blocks[0]}
+	}
+	// A queue that is empty for a moment does not stay so if more arrives than can start.
+	if sc.task == nil && w.outrun() {
+		return Estimate{Never: Backlog}
+	}
+	due := w.due()
+	if due.Never != NoCause {
+		return due
+	}
+	e := w.simulate(due.Wait)
+	e.AtLeast = e.Never == NoCause && (e.AtLeast || due.AtLeast || slices.ContainsFunc(sc.surveys, func(s *Survey) bool { return s.Partial }))
+	if t := sc.task; t != nil && t.Expires != nil && e.Never == NoCause && e.Wait > *t.Expires {
+		return Estimate{Never: Expires}
+	}
+	return e
+}
+
+// due returns when the time of the task has come, and the tasks that it depends on have ended.
+func (w *world) due() (due Estimate) {
+	t := w.task
+	if t == nil {
+		return due
+	}
+	if !w.without.has(Time) {
+		due.Wait = t.Due
+	}
+	due.AtLeast = t.RunAgain && !w.without.has(RunAgain)
+	if l := t.Line; l != nil && !w.without.has(Group) && !w.without.has(KeyConcurrency) {
+		due.AtLeast = due.AtLeast || l.Cut || l.HeadState == HeadHeld
+	}
+	if t.Open == 0 || w.without.has(Dependency) {
+		return due
+	}
+	due.AtLeast = due.AtLeast || t.Open != int64(len(w.Parents))
+	// Changes of the queue help the parents too, but changes of the task do not.
+	shared := change{WhatIf: w.WhatIf, without: w.without & causeSet(0).with(Paused, RateLimit, Concurrency, WorkersBusy)}
+	for _, p := range w.Parents {
+		end := p.end(shared)
+		if end.Never != NoCause {
+			return Estimate{Never: Dependency}
+		}
+		due.Wait, due.AtLeast = max(due.Wait, end.Wait), due.AtLeast || end.AtLeast
+	}
+	return due
+}
+
+// end returns when the task will be completed, if its attempt succeeds.
+func (sc *Scene) end(c change) Estimate {
+	w := sc.under(c)
+	if t := sc.task; t.Leased {
+		return Estimate{Wait: w.remaining(t.Age, 1), AtLeast: w.guessed || t.Age > overdue*w.runTime}
+	}
+	e := sc.estimate(c)
+	e.Wait, e.AtLeast = e.Wait+w.runTime, e.AtLeast || w.guessed
+	return e
+}

@@ -1,0 +1,519 @@
+package forecast
+
+import (
+	"cmp"
+	"container/heap"
+	"math"
+	"slices"
+)
+
+const (
+	// maxSteps bounds one run of the simulation. If it is not enough, the next run has batches that are growth times as
+	// large, so the run that ends has had at least a few thousand steps.
+	maxSteps = 24_000
+	growth   = 8
+	maxBatch = 1 << 36
+	// detail is in how many pieces something is simulated at least: the line of a key, or the work of all workers.
+	detail = 32
+	// tiny makes up for rounding.
+	tiny = 1e-6
+)
+
+// simulate returns when the task starts if it is due at some time, or when the queue has caught up.
+func (w *world) simulate(due float64) Estimate {
+	for batch := 1.0; ; batch *= growth {
+		s := newSimulation(w, due, batch)
+		ended := s.run()
+		switch {
+		case math.IsInf(s.now, 1):
+			// Nothing was left to happen. Of the things that stop tasks for good, blocks does not know only the limits of
+			// other fairness keys.
+			return Estimate{Never: FairnessRateLimit}
+		case ended && batch > 1 && s.now-due < due/(detail*growth):
+			// Such a short wait after such a long time comes from the batches.
+			return Estimate{Wait: due}
+		case ended:
+			return Estimate{Wait: s.now, AtLeast: s.guessed}
+		case s.now >= due && w.outrun():
+			// Batches would leave gaps between the arrivals that real tasks do not have.
+			return Estimate{Never: Backlog}
+		case batch >= maxBatch:
+			return Estimate{Wait: max(s.now, due), AtLeast: true}
+		}
+	}
+}
+
+// simulation hands out the tasks of a world, up to batch at a time.
+type simulation struct {
+	w     *world
+	batch float64
+	now   float64
+	parts []*part
+	turn  float64 // the virtual time of the partitions' turns
+	free  float64 // places
+	limit bucket
+	// events has the ends of tasks, and scheduled tasks.
+	events events
+	serial int
+	// guessed says that the result depends on a run time that is not known.
+	guessed bool
+
+	// pending counts the runs that are ready, and those that will follow a running task.
+	pending int
+
+	mine *flow   // where the task goes
+	due  float64 // when it does; infinite once it is there
+	// The task's key has slots, of which some are used, and a line of tasks before it.
+	slots, used, line float64
+	// pattern has the flows of the first tasks in line. Later ones repeat it; admitted is how far it has been used.
+	pattern  []*flow
+	admitted int
+}
+
+// part is a partition. Polls visit the partitions in turn, and take what goes first there.
+type part struct {
+	flows []*flow // by priority
+	base  [8]float64
+	// A partition that stands for many gets as many turns.
+	turns, next float64
+}
+
+// flow is a stream in a simulation.
+type flow struct {
+	part     *part
+	priority uint8
+	weight   float64
+	pass     float64 // of its first task
+	limit    *bucket
+	ready    []item
+	// Tasks arrive at the rate arrivals. Those up to the time arrived have been added.
+	arrivals, arrived float64
+	// held is its share of the tasks that wait for their keys, and followed how many of these it has got.
+	held, followed float64
+}
+
+// item is a run of tasks. depth is for those of the task's key: how many tasks of the line each stands for.
+type item struct {
+	Run
+	depth float64
+}
+
+// bucket is a rate limit. A batch may overdraw it.
+type bucket struct{ rate, tokens, at float64 }
+
+// next returns when there is a token.
+func (b *bucket) next() float64 {
+	if math.IsInf(b.rate, 1) || b.tokens >= 1-tiny && b.rate > 0 {
+		return b.at
+	}
+	return b.at + max(1-b.tokens, tiny)/b.rate
+}
+
+func (b *bucket) take(now, n float64) {
+	if !math.IsInf(b.rate, 1) {
+		b.tokens, b.at = min(b.tokens+(now-b.at)*b.rate, max(b.rate, 1))-n, now
+	}
+}
+
+// event frees places, and makes tasks ready.
+type event struct {
+	at     float64
+	serial int // orders the events of one moment
+	places float64
+	slots  float64 // of the task's key
+	flow   *flow
+	then   Run
+	// guessed says that it may happen much later.
+	guessed bool
+}
+
+type events []*event
+
+func (e events) Len() int { return len(e) }
+func (e events) Less(i, j int) bool {
+	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].serial < e[j].serial
+}
+func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
+func (e *events) Push(x any)   { *e = append(*e, x.(*event)) }
+func (e *events) Pop() any {
+	last := (*e)[len(*e)-1]
+	*e = (*e)[:len(*e)-1]
+	return last
+}
+
+func (s *simulation) schedule(e *event) {
+	s.serial++
+	e.serial = s.serial
+	if e.places > 0 && e.then.Count > 0 {
+		s.pending++
+	}
+	heap.Push(&s.events, e)
+}
+
+// push appends ready tasks to a flow.
+func (s *simulation) push(f *flow, it item) {
+	if it.Count <= tiny {
+		return
+	}
+	if n := len(f.ready); n == 0 {
+		// A key gains nothing from having been idle.
+		f.pass = max(f.pass, f.part.base[f.priority]+1/f.weight)
+	} else if last := &f.ready[n-1]; !it.Task && !last.Task && last.Own == it.Own && last.Followers == it.Followers && last.depth == it.depth {
+		last.Count += it.Count
+		return
+	}
+	f.ready = append(f.ready, it)
+	s.pending++
+}
+
+// run reports whether the simulation has come to its end within its steps.
+func (s *simulation) run() bool {
+	for range maxSteps {
+		s.admit()
+		if s.mine == nil && s.pending == 0 {
+			return true
+		}
+		var f *flow
+		if s.free > tiny && s.limit.next() <= s.now {
+			f = s.pick()
+		}
+		switch {
+		case f == nil:
+			if s.advance(); math.IsInf(s.now, 1) {
+				return true
+			}
+		case f.ready[0].Task:
+			return true
+		default:
+			s.start(f)
+		}
+	}
+	return false
+}
+
+// admit gives free slots of the task's key to the tasks in its line, and at last to the task itself.
+func (s *simulation) admit() {
+	for s.line > 0 && s.slots-s.used > tiny {
+		depth := s.depth(s.line / s.slots)
+		n, to := min(s.slots-s.used, s.line/depth), s.mine
+		if len(s.pattern) > 0 {
+			n = min(n, max(math.Floor(s.slots/detail), 1))
+			to, s.admitted = s.pattern[s.admitted%len(s.pattern)], s.admitted+1
+		}
+		s.push(to, item{Run{Count: n, Own: true}, depth})
+		if s.used, s.line = s.used+n, s.line-n*depth; s.line < tiny {
+			s.line = 0
+		}
+	}
+	if s.due <= s.now && s.line == 0 && s.slots-s.used > 1-tiny {
+		s.arrive(s.mine)
+		s.push(s.mine, item{Run: Run{Count: 1, Task: true}})
+		s.due = math.Inf(1)
+	}
+}
+
+// depth returns how many tasks of a key run one after the other in one step, if each slot has so many left.
+func (s *simulation) depth(rounds float64) float64 {
+	return max(math.Floor(min(rounds/detail, s.batch)), 1)
+}
+
+// pick returns the flow whose task goes next, or nil.
+func (s *simulation) pick() (best *flow) {
+	for _, p := range s.parts {
+		if best != nil && p.next >= best.part.next {
+			continue
+		}
+		var first *flow
+		for _, f := range p.flows {
+			if first != nil && f.priority > first.priority {
+				break
+			}
+			if len(f.ready) == 0 {
+				continue
+			}
+			if f.limit.next() > s.now {
+				// A key does not save up the turns that it cannot take.
+				f.pass = max(f.pass, p.base[f.priority]+1/f.weight)
+			} else if first == nil || f.pass < first.pass {
+				first = f
+			}
+		}
+		best = cmp.Or(first, best)
+	}
+	return best
+}
+
+// start hands out a batch from the front of a flow.
+func (s *simulation) start(f *flow) {
+	it, p := &f.ready[0], f.part
+	depth := it.depth
+	if !it.Own {
+		// All keys have to advance at the pace of the task's own, or the backlog would seem longer in each of its rounds.
+		// Only keys that are too few to fill a batch may go faster.
+		rounds := it.Followers + 1
+		if s.used > 0 && it.Count >= s.batch {
+			rounds = s.line / s.slots
+		} else if s.used > 0 {
+			rounds = max(rounds, s.line/s.slots)
+		}
+		depth = min(s.depth(rounds), math.Floor(it.Followers+1))
+	}
+	// The batch has width tasks with their followers. It takes as many places as it can get, and keeps them until all
+	// are done. Its tasks count as started at once, so the batches of all places together must stay small.
+	width := min(it.Count, max(math.Floor(s.batch/depth), 1))
+	places := min(width, max(s.free, 1))
+	width = min(width, places*max(math.Floor(s.batch*detail/s.w.places/depth), 1))
+	size := width * depth
+
+	end := &event{at: s.now + size*s.w.runTime/places, places: places, flow: f, guessed: s.w.guessed}
+	if it.Own {
+		end.slots = width
+	} else {
+		end.then = following(width, it.Followers+1-depth)
+	}
+	s.schedule(end)
+	s.free -= places
+	s.limit.take(s.now, size)
+	f.limit.take(s.now, size)
+	p.base[f.priority] = max(p.base[f.priority], f.pass)
+	f.pass += size / f.weight
+	s.turn = max(s.turn, p.next)
+	p.next = s.turn + size/p.turns
+	if it.Count -= width; it.Count <= tiny {
+		f.ready = f.ready[1:]
+		s.pending--
+	}
+}
+
+// following returns the tasks that take over when n tasks end, each of which has so many followers left.
+func following(n, followers float64) Run {
+	if followers <= tiny {
+		return Run{}
+	}
+	return Run{Count: n * min(followers, 1), Followers: max(followers-1, 0)}
+}
+
+// advance moves on to the next moment at which something happens.
+func (s *simulation) advance() {
+	next := math.Inf(1)
+	later := func(at float64) {
+		if at > s.now {
+			next = min(next, at)
+		}
+	}
+	if len(s.events) > 0 {
+		next = s.events[0].at
+	}
+	later(s.due)
+	later(s.limit.next())
+	for _, p := range s.parts {
+		for _, f := range p.flows {
+			later(f.nextArrival(s.batch))
+			if len(f.ready) > 0 {
+				later(f.limit.next())
+			}
+		}
+	}
+	if s.now = next; math.IsInf(next, 1) {
+		return
+	}
+	for _, p := range s.parts {
+		for _, f := range p.flows {
+			if f.nextArrival(s.batch) <= s.now {
+				s.push(f, item{Run: Run{Count: s.batch}})
+				f.arrived = s.now
+			}
+		}
+	}
+	for len(s.events) > 0 && s.events[0].at <= s.now {
+		e := heap.Pop(&s.events).(*event)
+		// An end matters only if something waits for it.
+		s.guessed = s.guessed || e.guessed && (s.free <= tiny && s.pending > 0 || e.slots > 0)
+		s.free, s.used = s.free+e.places, s.used-e.slots
+		if e.places > 0 && e.then.Count > 0 {
+			s.pending--
+		}
+		if e.then.Count > 0 && e.places > 0 {
+			s.push(e.flow.follower(e.then.Count), item{e.then, 1})
+		} else if e.then.Count > 0 {
+			s.push(e.flow, item{e.then, 1})
+		}
+	}
+}
+
+// follower returns the flow for n tasks that take over the slots of some in f. The tasks of a key can differ in priority
+// and fairness key, so the flows of the partition take turns by their shares.
+func (f *flow) follower(n float64) *flow {
+	best, least := f, math.Inf(1)
+	for _, to := range f.part.flows {
+		if to.held > 0 && (to.followed+n/2)/to.held < least {
+			best, least = to, (to.followed+n/2)/to.held
+		}
+	}
+	best.followed += n
+	return best
+}
+
+// nextArrival returns when another batch of new tasks is complete.
+func (f *flow) nextArrival(batch float64) float64 {
+	if f.arrivals == 0 {
+		return math.Inf(1)
+	}
+	return f.arrived + batch/f.arrivals
+}
+
+// arrive adds the tasks that have arrived at a flow since its last batch.
+func (s *simulation) arrive(f *flow) {
+	if n := math.Floor((s.now - f.arrived) * f.arrivals); n > 0 {
+		s.push(f, item{Run: Run{Count: n}})
+		f.arrived = s.now
+	}
+}
+
+func newSimulation(w *world, due, batch float64) *simulation {
+	s := &simulation{w: w, batch: batch, free: w.places, due: math.Inf(1), slots: math.Inf(1), limit: bucket{rate: w.rate, tokens: 1}}
+	if w.tokens != nil {
+		s.limit.tokens = *w.tokens
+	}
+	var running []lease
+	for n, survey := range w.surveys {
+		p := &part{turns: w.standsFor(n)}
+		s.parts = append(s.parts, p)
+		limits := map[string]*bucket{} // The priorities of a fairness key share its limit.
+		for i := range survey.Streams {
+			st := &survey.Streams[i]
+			f := &flow{part: p, priority: st.Priority, weight: st.Weight, held: st.Held, arrivals: st.Arrivals * p.turns, limit: limits[st.Key]}
+			if f.limit == nil || st.Mixed {
+				f.limit = &bucket{rate: w.streamRate(st) * p.turns, tokens: st.Tokens * p.turns}
+			}
+			if !st.Mixed {
+				limits[st.Key] = f.limit
+			}
+			p.flows = append(p.flows, f)
+		}
+		if n == 0 && w.task != nil {
+			s.placeTask(p, due)
+		}
+		for i := range survey.Streams {
+			running = append(running, s.fill(p.flows[i], &survey.Streams[i])...)
+		}
+		// Of equal passes the earlier task goes first, which is rarely the one in question.
+		slices.Reverse(p.flows)
+		slices.SortStableFunc(p.flows, func(a, b *flow) int { return cmp.Compare(a.priority, b.priority) })
+	}
+	s.occupy(running)
+	return s
+}
+
+// placeTask decides in which flow the task waits, and for what.
+func (s *simulation) placeTask(p *part, due float64) {
+	w, t := s.w, s.w.task
+	s.mine = p.flows[t.Stream]
+	if priority := w.priority(); priority != s.mine.priority {
+		// The task joins its fairness key in the other priority. Flows of one key are known by their common limit.
+		i := slices.IndexFunc(p.flows, func(f *flow) bool { return f.priority == priority && f.limit == s.mine.limit })
+		if i < 0 {
+			i, p.flows = len(p.flows), append(p.flows, &flow{part: p, priority: priority, weight: s.mine.weight, limit: s.mine.limit})
+		}
+		s.mine = p.flows[i]
+	}
+	if !t.Ready || s.mine != p.flows[t.Stream] {
+		s.due = due
+	}
+	if l := t.Line; l != nil && !w.without.has(Group) {
+		s.slots, s.line = float64(l.Slots), float64(l.Before)
+		for place := 0; place < keptLine && !w.without.has(Backlog); place++ {
+			if i := slices.IndexFunc(w.surveys[0].Streams, func(st Stream) bool { return slices.Contains(st.InLine, place) }); i >= 0 {
+				s.pattern = append(s.pattern, p.flows[i])
+			}
+		}
+		if w.without.has(KeyConcurrency) {
+			s.slots = float64(l.Admitted + l.Before + 1)
+			if w.Limits.Ordered {
+				s.slots = 1
+			}
+		}
+	}
+}
+
+// lease is a group of running tasks with their flow.
+type lease struct {
+	Running
+	flow *flow
+}
+
+// fill puts the tasks of a stream into its flow, and returns those that are running.
+func (s *simulation) fill(f *flow, st *Stream) (running []lease) {
+	w, scale := s.w, f.part.turns
+	// Without the limits of keys, a queue has all of their tasks ready.
+	freed := w.task == nil && w.without.has(KeyConcurrency)
+	for _, run := range st.Ready {
+		switch {
+		case run.Task && f != s.mine, run.Own && w.without.has(Group):
+		case run.Own && w.without.has(Backlog):
+			s.used += run.Count
+			s.push(s.mine, item{run, 1})
+		case run.Own:
+			s.used += run.Count
+			s.push(f, item{run, 1})
+		case freed:
+			s.push(f, item{Run: Run{Count: run.Count * scale * (1 + run.Followers)}})
+		default:
+			run.Count *= scale
+			s.push(f, item{run, 1})
+		}
+	}
+	if len(st.Ready) > 0 {
+		f.pass = st.Lead
+	}
+	for _, t := range st.Timed {
+		if t.Own {
+			if w.without.has(Group) {
+				continue
+			}
+			if s.used += t.Count; w.headReady {
+				t.In = 0
+			}
+		}
+		t.Count *= scale
+		s.schedule(&event{at: t.In, flow: f, then: t.Run})
+	}
+	for _, r := range st.Running {
+		if freed {
+			s.push(f, item{Run: Run{Count: r.Count * scale * r.Followers}})
+			r.Followers = 0
+		}
+		running = append(running, lease{r, f})
+	}
+	return running
+}
+
+// occupy takes the places of the tasks that are running, until their likely ends.
+func (s *simulation) occupy(running []lease) {
+	w := s.w
+	var surveyed float64
+	for _, l := range running {
+		surveyed += l.Count
+	}
+	// Of the other leases only the number is known.
+	if rest := w.leased - surveyed; rest >= 1 {
+		n := min(math.Floor(rest), detail)
+		for i := 0.5; i < n; i++ {
+			running = append(running, lease{Running: Running{Run{Count: rest / n}, w.runTime * i / n}})
+		}
+	}
+	slices.SortStableFunc(running, func(a, b lease) int { return cmp.Compare(b.Age, a.Age) })
+	var older float64
+	for _, l := range running {
+		older += l.Count
+		e := &event{at: w.remaining(l.Age, older/max(w.leased, surveyed)), places: l.Count, flow: l.flow, guessed: w.guessed}
+		if l.Own && !w.without.has(Group) {
+			e.slots, e.guessed = l.Count, w.guessed || l.Age > overdue*w.runTime
+			s.used += l.Count
+		} else if l.flow != nil {
+			e.then = following(l.Count*l.flow.part.turns, l.Followers)
+		}
+		s.free -= l.Count
+		s.schedule(e)
+	}
+}

@@ -1,0 +1,180 @@
+package forecast
+
+import (
+	"math"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Limits are the settings of a queue that decide when tasks start. nil means no limit.
+type Limits struct {
+	Paused      bool
+	Rate        *float64
+	Concurrency *int32
+	// Partitions share the rate limits of fairness keys equally.
+	Partitions int
+	// FairnessRate is for each fairness key, times its weight. FairnessRates and Weights override it for single keys.
+	FairnessRate           *float64
+	FairnessRates, Weights map[string]float64
+	// KeyConcurrency is for each key, unless it is in KeyOverrides.
+	KeyConcurrency    *int32
+	KeyOverrides      map[string]int32
+	Ordered, SkipDead bool
+}
+
+// weight returns the weight of a fairness key whose tasks say w.
+func (l *Limits) weight(key string, w float64) float64 {
+	if override, ok := l.Weights[key]; ok {
+		w = override
+	}
+	return min(max(w, rows.MinWeight), rows.UnitPass)
+}
+
+// fairnessRate returns the limit of a fairness key in one partition.
+func (l *Limits) fairnessRate(key string, weight float64) *float64 {
+	rate, ok := l.FairnessRates[key]
+	if !ok {
+		if l.FairnessRate == nil {
+			return nil
+		}
+		rate = *l.FairnessRate * weight
+	}
+	// The upper bound keeps sums of rates finite, which JSON requires.
+	rate = min(rate/float64(max(l.Partitions, 1)), math.MaxInt32)
+	return &rate
+}
+
+// slots returns how many tasks of a key may run at a time. ok is false if there is no limit.
+func (l *Limits) slots(key string) (n int32, ok bool) {
+	if n, ok = l.KeyOverrides[key]; !ok && l.KeyConcurrency != nil {
+		n, ok = *l.KeyConcurrency, true
+	}
+	if l.Ordered && (!ok || n > 1) {
+		return 1, true
+	}
+	return n, ok
+}
+
+// Survey is the summary of one partition. Its size does not depend on the number of tasks. It travels between nodes as
+// JSON.
+type Survey struct {
+	Activity Activity
+	// Waiting counts the tasks that are neither leased nor dead.
+	Waiting, Leased int64
+	Streams         []Stream
+	// Partial says that tasks are missing whose time comes before that of the task, or has come.
+	Partial bool
+	// Task is the one that was asked about, if it is waiting or leased.
+	Task *Task
+}
+
+// Stream has the tasks of one priority and fairness key, which start in the order in which they became ready.
+type Stream struct {
+	Priority uint8
+	Key      string
+	// Mixed says that it stands for many small keys, whose weights and rates it sums up.
+	Mixed  bool `json:",omitempty"`
+	Weight float64
+	// Rate is the partition's part of the key's limit, in tasks per second, and Tokens what is left of it.
+	Rate   *float64 `json:",omitempty"`
+	Tokens float64  `json:",omitempty"`
+	// Lead is after how many rounds of its priority its first task goes. A key of weight 1 has one turn per round.
+	Lead     float64
+	Arrivals float64 `json:",omitempty"` // per second
+	// Held is how many of a sample of the tasks that wait for their keys are of this stream. InLine has the places of its
+	// tasks among the first ones in the line of the task in question.
+	Held    float64   `json:",omitempty"`
+	InLine  []int     `json:",omitempty"`
+	Ready   []Run     `json:",omitempty"`
+	Running []Running `json:",omitempty"`
+	Timed   []Timed   `json:",omitempty"`
+}
+
+// Run is a number of ready tasks that are alike.
+type Run struct {
+	Count float64
+	// Followers is how many tasks wait for the key's slot of each of them, one after the other.
+	Followers float64 `json:",omitempty"`
+	// Own says that they have the key of the task in question, and Task that this is the task itself.
+	Own  bool `json:",omitempty"`
+	Task bool `json:",omitempty"`
+}
+
+// Running are tasks that workers have had for Age seconds.
+type Running struct {
+	Run
+	Age float64
+}
+
+// Timed are tasks that become ready in so many seconds.
+type Timed struct {
+	Run
+	In float64
+}
+
+// Task is the task whose start is in question.
+type Task struct {
+	ID, Key string
+	// Stream is the index of its stream. If Ready is set, it has its place there already.
+	Stream int
+	Ready  bool
+	// Leased says that a worker has had it for Age seconds.
+	Leased bool
+	Age    float64
+	// Due is in how many seconds its time comes, and Attempts how many it has had.
+	Due      float64
+	Attempts int32
+	// Expires is in how many seconds its time to live ends.
+	Expires *float64
+	// Ahead is the number of ready tasks in its partition that go before it.
+	Ahead          float64
+	AheadEstimated bool
+	Line           *Line
+	// Open is the number of its dependencies that have not ended, or -1 for an open batch. Parents has the first of them.
+	Open     int64
+	Parents  []Parent
+	RunAgain bool
+}
+
+// Parent is a task that another one depends on.
+type Parent struct{ Queue, ID string }
+
+// Line is the wait of a task for its key.
+type Line struct {
+	Slots int32
+	// Admitted tasks have these slots, and Before others wait ahead of the task, or more if Cut is set.
+	Admitted, Before int64
+	Cut              bool
+	// Head is the ID of the first task of a group.
+	Head      string
+	HeadState HeadState
+}
+
+// HeadState says what the first task of a group is doing.
+type HeadState uint8
+
+// The states of a head.
+const (
+	HeadReady HeadState = iota
+	HeadLeased
+	HeadTimed
+	HeadDead
+	HeadHeld // by other tasks than those of its group
+)
+
+func (s *Stream) count() (n float64) {
+	for _, r := range s.Ready {
+		n += r.Count
+	}
+	return n
+}
+
+// Valid reports whether a survey from another node can be simulated.
+func (s *Survey) Valid() bool {
+	for i := range s.Streams {
+		if st := &s.Streams[i]; st.Priority > rows.MaxPriority || !(st.Weight > 0) {
+			return false
+		}
+	}
+	return s.Task == nil || s.Task.Stream >= 0 && s.Task.Stream < len(s.Streams)
+}

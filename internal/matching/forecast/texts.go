@@ -1,0 +1,212 @@
+package forecast
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// reason puts a cause into words, and tries out its remedies. start is when the task starts without them.
+func (sc *Scene) reason(cause Cause, start Estimate) Reason {
+	t, b, r := sc.task, sc.Basis(), Reason{Cause: cause}
+	// offer adds a remedy for the cause itself, and try one that is mentioned only if it helps.
+	offer := func(text, command string, c change) {
+		r.Remedies = append(r.Remedies, Remedy{text, command, sc.estimate(c)})
+	}
+	try := func(text, command string, c change) {
+		if e := sc.estimate(c); e.Never == NoCause && (start.Never != NoCause || e.Wait < start.Wait*(1-noticeable)) {
+			r.Remedies = append(r.Remedies, Remedy{text, command, e})
+		}
+	}
+	update := func(flag, value string) string { return sc.command("queue update", []string{sc.Queue}, flag, value) }
+	removed := change{without: causeSet(0).with(cause)}
+	switch cause {
+	case Time:
+		r.Text = "it is delayed for another " + span(t.Due)
+		if t.Attempts > 0 {
+			r.Text = fmt.Sprintf("attempt %d is due in %s", t.Attempts+1, span(t.Due))
+		}
+		offer("make it due now", sc.command("task reschedule", []string{sc.Queue, t.ID}), removed)
+	case Paused:
+		r.Text = "the queue is paused"
+		offer("resume the queue", sc.command("queue resume", []string{sc.Queue}), removed)
+	case RateLimit:
+		r.Text = fmt.Sprintf("the queue has a rate limit of %s/s", number(*sc.Limits.Rate))
+		offer("remove the rate limit", update("--rate-limit", "none"), removed)
+	case FairnessRateLimit:
+		mine := sc.mine()
+		rate := *mine.Rate * float64(max(sc.Limits.Partitions, 1))
+		r.Text = fmt.Sprintf("its fairness key %q has a rate limit of %s/s", mine.Key, number(rate))
+		if mine.Key == "" {
+			r.Text = fmt.Sprintf("tasks without a fairness key have a rate limit of %s/s", number(rate))
+		}
+		// A single key cannot be exempted from the limit, only given a higher one.
+		raised := max(math.Ceil(10*rate), 10)
+		offer(fmt.Sprintf("raise that limit to %s/s", number(raised)), update("--fairness-limit", mine.Key+"="+number(raised)), change{fairnessRate: &raised})
+	case Concurrency:
+		r.Text = fmt.Sprintf("the queue may run %s at a time", amount(float64(*sc.Limits.Concurrency), "task"))
+		offer("remove the concurrency limit", update("--concurrency", "none"), removed)
+	case KeyConcurrency:
+		before := t.Line.Admitted + t.Line.Before
+		r.Text = fmt.Sprintf("its key %q may run %s at a time, and has %s before it", t.Key, amount(float64(t.Line.Slots), "task"), t.Line.size())
+		offer("raise the limit of the key", update("--key-override", fmt.Sprintf("%s=%d", t.Key, before+1)), removed)
+	case Group:
+		l := t.Line
+		states := [...]string{HeadReady: "waits for a worker", HeadLeased: "is running", HeadTimed: "waits for its time", HeadDead: "is dead", HeadHeld: "waits for other tasks"}
+		r.TaskID = l.Head
+		r.Text = fmt.Sprintf("its group %q has %s before it; the first, %s, %s", t.Key, l.size(), l.Head, states[min(l.HeadState, HeadHeld)])
+		switch head := []string{sc.Queue, l.Head}; l.HeadState {
+		case HeadDead:
+			offer("redrive that task", sc.command("queue redrive", head), change{headReady: true})
+		case HeadTimed:
+			offer("make that task due now", sc.command("task reschedule", head), change{headReady: true})
+		}
+		if l.Admitted+l.Before == 1 {
+			offer("cancel that task", sc.command("task cancel", []string{sc.Queue, l.Head}), removed)
+		}
+	case Dependency:
+		r.Text, r.TaskID = sc.dependencies()
+	case RunAgain:
+		r.Text = "the task with the same unique value has not ended"
+	case Backlog:
+		r.Text = sc.tasksAhead(start)
+		if t.Line == nil && sc.mine().Priority > 1 {
+			try("give it priority 1", sc.command("task update", []string{sc.Queue, t.ID}, "--priority", "1"), change{urgent: true})
+		}
+	case WorkersBusy:
+		r.Text = fmt.Sprintf("%s can run %s at a time", amount(float64(b.Workers), "worker"), amount(b.Capacity, "task"))
+		if b.Measured {
+			r.Text += ", and a task takes " + span(b.RunTime)
+		}
+		try("start "+amount(float64(b.Workers), "more worker"), "", change{WhatIf: WhatIf{MoreWorkers: b.Workers}})
+	case NoWorker:
+		r.Text = "no worker polls the queue"
+		offer("start a worker", sc.command("work", []string{sc.Queue})+" -- CMD", change{WhatIf: WhatIf{MoreWorkers: 1}})
+	case NoWorkerOfKind:
+		r.Text = fmt.Sprintf("no worker has a handler for the kind %q, so its attempts will fail", sc.Kind)
+		offer("add a handler for that kind to the workers", "", removed)
+	case Expires:
+		r.Text = "its time to live ends in " + span(*t.Expires) + ", before its turn comes"
+	}
+	return r
+}
+
+// DeadTask returns the reason of a task that is dead. It needs no surveys.
+func (sc *Scene) DeadTask(id string) Reason {
+	return Reason{Cause: Dead, Text: "it is dead", Remedies: []Remedy{{
+		Text: "redrive it", Command: sc.command("queue redrive", []string{sc.Queue, id}), Start: Estimate{AtLeast: true},
+	}}}
+}
+
+func (l *Line) size() string {
+	if l.Cut {
+		return "at least " + amount(float64(l.Admitted+l.Before), "task")
+	}
+	return amount(float64(l.Admitted+l.Before), "task")
+}
+
+func (sc *Scene) tasksAhead(start Estimate) string {
+	t := sc.task
+	text := amount(t.Ahead, "task") + " will go before it"
+	switch {
+	case t.Ahead < 1:
+		text = "other tasks will go before it"
+	case t.AheadEstimated:
+		text = "about " + text
+	case sc.surveys[0].Partial:
+		text = "at least " + text
+	}
+	if t.Ahead >= 1 && sc.Limits.Partitions > 1 {
+		text += fmt.Sprintf(" in its partition, which is one of %d", sc.Limits.Partitions)
+	}
+	if start.Never == Backlog {
+		text += ", and tasks of a higher priority arrive faster than they can start"
+	}
+	return text
+}
+
+// dependencies describes what the task depends on, and names one of these tasks in the same queue.
+func (sc *Scene) dependencies() (text, id string) {
+	t := sc.task
+	if sc.Blocked != "" {
+		return "it depends on task " + sc.Blocked + ", which is dead", sc.Blocked
+	}
+	text = "it depends on " + amount(float64(t.Open), "unfinished task")
+	if t.Open < 0 {
+		text = "its batch is still open"
+	}
+	// Other queues are not named, since the caller may have no right to read them.
+	for _, p := range t.Parents {
+		if p.Queue == sc.Queue {
+			return text + ", including " + p.ID, p.ID
+		}
+	}
+	return text, ""
+}
+
+// command returns a command line of the program.
+func (sc *Scene) command(name string, args []string, flags ...string) string {
+	if sc.Namespace != "" {
+		flags = append(flags, "--namespace", sc.Namespace)
+	}
+	words := append(args[:len(args):len(args)], flags...)
+	if strings.HasPrefix(args[0], "-") {
+		words = append(append(flags, "--"), args...)
+	}
+	line := "switchyard " + name
+	for _, word := range words {
+		line += " " + shellWord(word)
+	}
+	return line
+}
+
+// shellWord quotes a word for a POSIX shell, if it has to be. Producers choose keys, and an operator may paste the
+// command without reading it.
+func shellWord(word string) string {
+	plain := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=", r)
+	}
+	// zsh expands a word that begins with an equals sign.
+	if word != "" && word[0] != '=' && !strings.ContainsFunc(word, func(r rune) bool { return !plain(r) }) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// amount writes "1 task" and "1,200 tasks".
+func amount(n float64, word string) string {
+	s := strconv.FormatFloat(math.Round(n), 'f', 0, 64)
+	if s == "1" {
+		return "1 " + word
+	}
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s + " " + word + "s"
+}
+
+func number(x float64) string { return strconv.FormatFloat(x, 'f', -1, 32) }
+
+// Duration converts seconds, and cuts them at a century.
+func Duration(seconds float64) time.Duration {
+	const century = 100 * 365 * 24 * 60 * 60
+	return time.Duration(min(max(seconds, 0), century) * float64(time.Second))
+}
+
+// span writes a time as exactly as a forecast deserves.
+func span(seconds float64) string {
+	d := Duration(seconds)
+	switch {
+	case d >= 10*time.Second:
+		d = d.Round(time.Second)
+	case d >= time.Second:
+		d = d.Round(100 * time.Millisecond)
+	case d >= time.Millisecond:
+		d = d.Round(time.Millisecond)
+	default:
+		d = d.Round(time.Microsecond)
+	}
+	return d.String()
+}

@@ -1,0 +1,71 @@
+package partition
+
+import (
+	"slices"
+	"time"
+)
+
+// The kinds that workers say they handle. They are for people and forecasts; matching never looks at them.
+
+const (
+	// kindLists bounds the different lists that a partition keeps. The workers of a queue run a few programs at most, so
+	// they share these, and a thousand pollers cost no more than one.
+	kindLists = 16
+	// kindsTTL is for how long a worker may poll without naming its kinds before they are forgotten. It is longer than
+	// a poll can wait.
+	kindsTTL = int64(2 * time.Minute)
+)
+
+type kindList struct{ kinds []string }
+
+// namedKinds returns the kinds of a worker, or nil if they are not known.
+func (r *pollerRecord) namedKinds() []string {
+	if r.kinds == nil || r.last-r.namedAt > kindsTTL {
+		return nil
+	}
+	return r.kinds.kinds
+}
+
+// named records the kinds of a poll that has begun.
+func (h *pollerHistory) named(identity string, kinds []string, now int64) {
+	r := h.by[identity]
+	if r == nil {
+		return
+	}
+	r.kinds, r.namedAt = nil, now
+	if i := slices.IndexFunc(h.lists, func(l *kindList) bool { return slices.Equal(l.kinds, kinds) }); i >= 0 {
+		r.kinds = h.lists[i]
+	} else if len(h.lists) < kindLists {
+		r.kinds = &kindList{slices.Clone(kinds)}
+		h.lists = append(h.lists, r.kinds)
+	}
+	// Otherwise the worker counts as one that handles everything, until pruneKinds has made room.
+}
+
+// pruneKinds drops the lists that no worker has any more.
+func (h *pollerHistory) pruneKinds() {
+	h.lists = slices.DeleteFunc(h.lists, func(l *kindList) bool {
+		for _, r := range h.by {
+			if r.kinds == l {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// TrimKinds leaves out the kinds of pollers, so that the rest take at most so many bytes of memory.
+func (d *Describe) TrimKinds(bytes int) {
+	const stringHeader = 16
+	for i := range d.Pollers {
+		size := 0
+		for _, kind := range d.Pollers[i].Kinds {
+			size += stringHeader + len(kind)
+		}
+		if size > bytes {
+			d.Pollers[i].Kinds = nil
+			continue
+		}
+		bytes -= size
+	}
+}

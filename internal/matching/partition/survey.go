@@ -1,0 +1,113 @@
+package partition
+
+import (
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Survey returns what a forecast needs and only the owner knows. It is answered at once.
+type Survey struct {
+	Request
+	// Kind is the one for which the workers are to be checked.
+	Kind string
+	// Leases bounds Activity.Leases, and Workers bounds Activity.Workers.
+	Leases, Workers int
+
+	Activity forecast.Activity // result
+	Drift    int64             // result: how far the wall clock is ahead of the partition's
+}
+
+const (
+	// arrivesWithin is the longest delay with which a task counts as an arrival.
+	arrivesWithin = int64(time.Minute)
+	// presentFor is for how long a worker without a poll or a lease is taken to be between two polls.
+	presentFor = int64(5 * time.Second)
+	// surveyedItems bounds the leases that are searched for workers, and surveyedKeys the fairness keys whose tokens are
+	// reported.
+	surveyedItems = 10_000
+	surveyedKeys  = 64
+)
+
+func (c *Partition) survey(s *Survey) {
+	a := &s.Activity
+	s.Drift = c.drift
+	c.meter.Report(c.now, a)
+	c.surveyWorkers(s)
+	for _, l := range c.leases.heap[:min(c.leases.len(), s.Leases)] {
+		// Only the place of a first lease tells its priority. For a task with a key, the lane does.
+		priority := l.Loc.Priority
+		if priority == 0 && l.Ties != nil {
+			priority = l.Ties.Lane
+		}
+		if priority == 0 {
+			priority = rows.DefaultPriority
+		}
+		a.Leases = append(a.Leases, forecast.Lease{Seq: l.seq, Age: time.Duration(c.ranFor(l)).Seconds(), Key: l.Ties.GetKey(), Priority: priority})
+	}
+	// The rate of the last seconds is what the workers can do only if they had tasks for all of that time.
+	if oldest := c.ready.oldest(); oldest != 0 && c.wall-oldest > 2*statBucket {
+		a.Behind = true
+	}
+	a.Finished, a.FinishedIn = c.stats.lately(c.now)
+	c.surveyTokens(a)
+	c.answerNow(s, nil)
+}
+
+// surveyWorkers finds the workers that are there, and how many tasks their polls ask for.
+func (c *Partition) surveyWorkers(s *Survey) {
+	a := &s.Activity
+	for _, list := range [...]*pollList{&c.pollers, &c.fwd.away} {
+		for p := list.first; p != nil; p = p.next {
+			// A poll that was forwarded here is counted where it came from.
+			if p.Origin == FromWorker {
+				a.Asked += int64(p.Max)
+			}
+		}
+	}
+	present := map[string]bool{}
+	for _, l := range c.leases.heap[:min(c.leases.len(), surveyedItems)] {
+		present[l.Identity] = true
+	}
+	for identity, r := range c.history.by {
+		here := present[identity] || r.waiting > 0 || c.now-r.last <= presentFor
+		delete(present, identity)
+		// A worker that is busy in another partition may have named its kinds only here.
+		if kinds := r.namedKinds(); here || kinds != nil {
+			a.Workers = append(a.Workers, forecast.NewWorker(identity, here, kinds != nil, slices.Contains(kinds, s.Kind)))
+		}
+	}
+	for identity := range present {
+		a.Workers = append(a.Workers, forecast.NewWorker(identity, true, false, false))
+	}
+	a.Workers = forecast.FirstWorkers(a.Workers, s.Workers)
+}
+
+// surveyTokens reports how far the rate limits are used up.
+func (c *Partition) surveyTokens(a *forecast.Activity) {
+	if l := c.ready.limit; l != nil && l.ledger != nil {
+		state := l.ledger.State()
+		tokens := min(state.Free+l.rate*time.Duration(c.time()-state.At).Seconds(), max(l.rate, 1))
+		a.Tokens = &tokens
+	}
+	// Keys that are not set aside have a token, or no poll has asked for one.
+	for _, k := range c.ready.blocked[:min(len(c.ready.blocked), surveyedKeys)] {
+		if b := k.bucket; b != nil {
+			if a.KeyTokens == nil {
+				a.KeyTokens = map[string]float64{}
+			}
+			a.KeyTokens[k.key] = min(b.tokens+b.rate*time.Duration(c.now-b.at).Seconds(), b.room())
+		}
+	}
+}
+
+// lately returns how many attempts workers have ended in the last 5 to 10 s, and in how many seconds exactly.
+func (s *stats) lately(now int64) (n int64, seconds float64) {
+	s.turn(now)
+	for _, slot := range [...]int{s.slot, (s.slot + statBuckets - 1) % statBuckets} {
+		n += s.buckets[slot][StatCompleted] + s.buckets[slot][StatFailed]
+	}
+	return n, time.Duration(min(statBucket+now%statBucket, now-s.started)).Seconds()
+}

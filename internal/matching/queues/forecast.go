@@ -1,0 +1,304 @@
+package queues
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"math"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// Gathering the scene for package forecast, and putting its answers into the API's terms.
+
+const (
+	// SurveyRows is how many rows of each sort are read in the partition of the task. Of the others, only the shares of
+	// their streams matter, so otherRows are enough.
+	SurveyRows = 10_000
+	otherRows  = 2000
+	// surveyedPartitions bounds the partitions whose backlogs are read. The others are only counted.
+	surveyedPartitions = 8
+	// surveyedParents bounds the dependencies whose own starts are forecast, direct or not.
+	surveyedParents = 3
+	// forecastsAtOnce bounds the forecasts of a node, for the sake of its memory. Most of their time is spent waiting for
+	// partitions. simulationsAtOnce bounds those that keep a core busy.
+	forecastsAtOnce   = 16
+	simulationsAtOnce = 2
+)
+
+// ExplainTask says why a task waits; see TaskService.
+func (q *Queues) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*v1.ExplainTaskResponse, error) {
+	leave, err := takePlace(ctx, q.forecasts)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	parents := surveyedParents
+	sc, state, err := q.taskScene(ctx, row, req.GetId(), req.GetKey(), &parents)
+	if err != nil {
+		return nil, err
+	}
+	resp := &v1.ExplainTaskResponse{State: state}
+	t := sc.Task()
+	if state == v1.TaskState_TASK_STATE_DEAD {
+		resp.Start, resp.Reasons = estimateProto(forecast.Estimate{Never: forecast.Dead}), reasonsProto(sc.DeadTask(req.GetId()))
+	}
+	if t == nil || t.Leased {
+		return resp, nil
+	}
+	done, err := takePlace(ctx, q.simulations)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	e := sc.Explain()
+	resp.Start, resp.Reasons, resp.Basis = estimateProto(e.Start), reasonsProto(e.Reasons...), basisProto(sc.Basis())
+	resp.TasksAhead, resp.TasksAheadEstimated = int64(math.Round(t.Ahead)), t.AheadEstimated
+	if req.GetWhatIf() != nil {
+		resp.WhatIfStart = estimateProto(sc.Start(whatIfOf(req.GetWhatIf())))
+	}
+	return resp, nil
+}
+
+// forecastQueue says when a queue will have caught up, as it is and after a change.
+func (q *Queues) forecastQueue(ctx context.Context, row *v1.StoredQueue, change *v1.WhatIf) (*v1.QueueForecast, error) {
+	leave, err := takePlace(ctx, q.forecasts)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	sc := newScene(row)
+	if err := q.surveyOthers(ctx, row, sc, -1); err != nil {
+		return nil, err
+	}
+	done, err := takePlace(ctx, q.simulations)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	outcome := func(w forecast.WhatIf) *v1.QueueForecast_Outcome {
+		o := sc.CatchUp(w)
+		return &v1.QueueForecast_Outcome{CaughtUp: estimateProto(o.CaughtUp), LimitedBy: v1.WaitCause(o.LimitedBy), Workers: int32(o.Workers)}
+	}
+	return &v1.QueueForecast{Present: outcome(forecast.WhatIf{}), Changed: outcome(whatIfOf(change)), Basis: basisProto(sc.Basis())}, nil
+}
+
+// takePlace waits until there is room in a semaphore.
+func takePlace(ctx context.Context, places chan struct{}) (leave func(), err error) {
+	select {
+	case places <- struct{}{}:
+		return func() { <-places }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func newScene(row *v1.StoredQueue) *forecast.Scene {
+	sc := &forecast.Scene{Limits: ForecastLimits(row), Queue: row.GetName()}
+	if row.GetNamespace() != "default" {
+		sc.Namespace = row.GetNamespace()
+	}
+	return sc
+}
+
+// taskScene returns the scene of a task, and its state. The scene has no task if that is dead or has ended. parents is
+// how many of its dependencies may still be surveyed.
+func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key string, parents *int) (*forecast.Scene, v1.TaskState, error) {
+	sc := newScene(row)
+	get := &v1.GetTaskRequest{Namespace: row.GetNamespace(), Queue: row.GetName(), Id: id, Key: key}
+	got, err := q.GetTask(ctx, get)
+	task := got.GetTask()
+	// Only a task that is still there has a kind.
+	if err != nil || task.GetKind() == "" || task.GetState() == v1.TaskState_TASK_STATE_DEAD {
+		return sc, task.GetState(), err
+	}
+	sc.Kind = task.GetKind()
+	var survey *forecast.Survey
+	var home int32
+	err = q.find(ctx, row.GetNamespace(), row.GetName(), id, task.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (err error) {
+		home = h.GetPartition()
+		survey, err = askSurvey(ctx, peer, &v1.SurveyPartitionRequest{
+			Namespace: row.GetNamespace(), Queue: row.GetName(), Partition: home, TaskId: id, Kind: sc.Kind, Rows: SurveyRows,
+		})
+		return err
+	})
+	if reason.Of(err) == reason.TaskNotFound || err == nil && survey.Task == nil {
+		// It has ended or died in the meantime.
+		got, err = q.GetTask(ctx, get)
+		return sc, got.GetTask().GetState(), err
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	sc.Count(survey)
+	sc.Include(survey)
+	if err := q.surveyOthers(ctx, row, sc, home); err != nil {
+		return nil, 0, err
+	}
+	if survey.Task.Leased {
+		return sc, v1.TaskState_TASK_STATE_LEASED, nil
+	}
+	return sc, task.GetState(), q.surveyParents(ctx, row, sc, parents)
+}
+
+// surveyParents adds the scenes of some tasks that the task of a scene depends on. Those in other queues are left out,
+// because the caller may have no right to read them.
+func (q *Queues) surveyParents(ctx context.Context, row *v1.StoredQueue, sc *forecast.Scene, left *int) error {
+	for _, p := range sc.Task().Parents {
+		if p.Queue != row.GetName() || *left == 0 {
+			continue
+		}
+		*left--
+		parent, state, err := q.taskScene(ctx, row, p.ID, "", left)
+		switch {
+		case reason.Of(err) == reason.TaskNotFound: // It has ended, and the news is on its way.
+		case err != nil:
+			return err
+		case state == v1.TaskState_TASK_STATE_DEAD:
+			sc.Blocked = p.ID
+		case parent.Task() != nil:
+			sc.Parents = append(sc.Parents, parent)
+		}
+	}
+	return nil
+}
+
+// surveyOthers adds all partitions but one to a scene.
+func (q *Queues) surveyOthers(ctx context.Context, row *v1.StoredQueue, sc *forecast.Scene, but int32) error {
+	var others []int32
+	for n := range CountsOf(row).GetRead() {
+		if n != but {
+			others = append(others, n)
+		}
+	}
+	ask := func(numbers []int32, rows int32, got func(i int32, s *forecast.Survey)) error {
+		var mu sync.Mutex
+		return q.each(ctx, int32(len(numbers)), func(ctx context.Context, i int32) error {
+			req := &v1.SurveyPartitionRequest{Namespace: row.GetNamespace(), Queue: row.GetName(), Partition: numbers[i], Kind: sc.Kind, Rows: rows}
+			return q.callOwner(ctx, routing.Root(req.Namespace, req.Queue).Sibling(req.Partition), func(peer v1.MatchingServiceServer) error {
+				s, err := askSurvey(ctx, peer, req)
+				if err == nil {
+					mu.Lock()
+					defer mu.Unlock()
+					got(i, s)
+				}
+				return err
+			})
+		})
+	}
+	// Of many partitions, those with the most tasks are read. Finding them takes a first round.
+	many := len(others) > surveyedPartitions
+	if many {
+		waiting := map[int32]int64{}
+		err := ask(others, 0, func(i int32, s *forecast.Survey) {
+			waiting[others[i]] = s.Waiting
+			sc.Count(s)
+		})
+		if err != nil {
+			return err
+		}
+		slices.SortStableFunc(others, func(a, b int32) int { return cmp.Compare(waiting[b], waiting[a]) })
+		others = others[:surveyedPartitions]
+	}
+	surveys := make([]*forecast.Survey, len(others))
+	if err := ask(others, otherRows, func(i int32, s *forecast.Survey) { surveys[i] = s }); err != nil {
+		return err
+	}
+	for _, s := range surveys {
+		if !many {
+			sc.Count(s)
+		}
+		sc.Include(s)
+	}
+	return nil
+}
+
+func askSurvey(ctx context.Context, peer v1.MatchingServiceServer, req *v1.SurveyPartitionRequest) (*forecast.Survey, error) {
+	resp, err := peer.SurveyPartition(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	s := &forecast.Survey{}
+	if err := json.Unmarshal(resp.GetSurvey(), s); err != nil || !s.Valid() {
+		return nil, reason.New(codes.Internal, reason.Internal, nil, "the summary of partition %d cannot be read; do all nodes run the same version?", req.GetPartition())
+	}
+	return s, nil
+}
+
+// ForecastLimits returns the settings of a queue that a forecast depends on.
+func ForecastLimits(row *v1.StoredQueue) forecast.Limits {
+	l := forecast.Limits{Paused: row.GetPaused(), Partitions: int(CountsOf(row).GetRead())}
+	c := row.GetConfig()
+	if c == nil {
+		return l
+	}
+	l.Rate, l.FairnessRate, l.Concurrency, l.KeyConcurrency = c.RateLimit, c.KeyRateLimit, c.Concurrency, c.KeyConcurrency
+	l.Ordered, l.SkipDead = c.Ordered, c.SkipDead
+	l.FairnessRates, l.Weights, l.KeyOverrides = map[string]float64{}, map[string]float64{}, map[string]int32{}
+	for _, k := range c.FairnessKeys {
+		if k.RateLimit != nil {
+			l.FairnessRates[k.Key] = *k.RateLimit
+		}
+		if k.Weight > 0 {
+			l.Weights[k.Key] = k.Weight
+		}
+	}
+	for _, o := range c.KeyOverrides {
+		if o.Concurrency != nil {
+			l.KeyOverrides[o.Key] = *o.Concurrency
+		}
+	}
+	return l
+}
+
+func whatIfOf(w *v1.WhatIf) (out forecast.WhatIf) {
+	if w == nil {
+		return out
+	}
+	out.MoreWorkers, out.Rate = int(w.MoreWorkers), w.RateLimit
+	if w.Workers != nil {
+		out.Workers = new(int(*w.Workers))
+	}
+	if w.NoRateLimit {
+		out.Rate = new(math.Inf(1))
+	}
+	return out
+}
+
+func estimateProto(e forecast.Estimate) *v1.Estimate {
+	if e.Never != forecast.NoCause {
+		return &v1.Estimate{NeverBecause: v1.WaitCause(e.Never)}
+	}
+	return &v1.Estimate{Wait: durationpb.New(forecast.Duration(e.Wait)), AtLeast: e.AtLeast}
+}
+
+func reasonsProto(reasons ...forecast.Reason) (out []*v1.WaitReason) {
+	for _, r := range reasons {
+		p := &v1.WaitReason{Cause: v1.WaitCause(r.Cause), Text: r.Text, TaskId: r.TaskID}
+		for _, m := range r.Remedies {
+			p.Remedies = append(p.Remedies, &v1.WaitReason_Remedy{Text: m.Text, Command: m.Command, Start: estimateProto(m.Start)})
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+func basisProto(b forecast.Basis) *v1.ForecastBasis {
+	p := &v1.ForecastBasis{Workers: int32(b.Workers), Capacity: int64(b.Capacity), AddRate: b.AddRate}
+	if b.Measured {
+		p.RunTime = durationpb.New(forecast.Duration(b.RunTime))
+	}
+	return p
+}

@@ -1,0 +1,112 @@
+package matching
+
+import (
+	"context"
+	"encoding/json"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// A partition whose backlog is read lists up to surveyedWorkers workers, and one that is only counted countedWorkers.
+const (
+	surveyedWorkers = 2000
+	countedWorkers  = 100
+)
+
+// SurveyPartition implements v1.MatchingServiceServer.
+func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionRequest) (*v1.SurveyPartitionResponse, error) {
+	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
+	if err := checkNumber(id.Number); err != nil {
+		return nil, err
+	}
+	if !e.owns(id) {
+		return nil, errNotOwned
+	}
+	src := forecast.Source{Rows: int(min(max(req.GetRows(), 0), queues.SurveyRows))}
+	if src.Rows > 0 {
+		row, err := e.GetRow(ctx, id.Namespace, id.Queue)
+		if err != nil {
+			return nil, err
+		}
+		limits := queues.ForecastLimits(row)
+		src.Limits = &limits
+	}
+	var survey *forecast.Survey
+	read := func() (err error) {
+		// The leases are asked for just before the view, so that both are of nearly the same moment.
+		if err := e.surveyOwner(ctx, id, req.GetKind(), &src); err != nil {
+			return err
+		}
+		survey, err = queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (*forecast.Survey, error) {
+			return surveyRows(v, id, req.GetTaskId(), src)
+		})
+		return e.StoreError(err)
+	}
+	var err error
+	if src.Rows == 0 {
+		err = read()
+	} else {
+		err = e.withPage(ctx, read)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if survey == nil {
+		return nil, queues.TaskNotFound(id.Queue, req.GetTaskId())
+	}
+	encoded, err := json.Marshal(survey)
+	return &v1.SurveyPartitionResponse{Survey: encoded}, err
+}
+
+// surveyOwner fills in what only the owner of a partition knows. A partition that is not in memory has no workers, and
+// loading it would not bring back what it has measured.
+func (e *Engine) surveyOwner(ctx context.Context, id routing.Partition, kind string, src *forecast.Source) error {
+	src.Now = e.now()
+	o := e.present(id)
+	if o == nil {
+		return nil
+	}
+	s := &partition.Survey{Kind: kind, Leases: src.Rows, Workers: surveyedWorkers}
+	if src.Rows == 0 {
+		s.Workers = countedWorkers
+	}
+	switch err := o.doUnnoticed(ctx, s); err {
+	case nil:
+		src.Activity, src.Drift = s.Activity, s.Drift
+	case errUnloaded:
+	default:
+		return err
+	}
+	return nil
+}
+
+// surveyRows reads a survey. It returns nil if it is to be about a task that the partition does not know.
+func surveyRows(v rows.View, id routing.Partition, task string, src forecast.Source) (_ *forecast.Survey, err error) {
+	src.View = v
+	if src.Meta, err = queues.ViewMeta(v, id); err != nil {
+		return nil, err
+	}
+	if src.Meta == nil {
+		src.Meta = &rows.Meta{}
+	}
+	if task != "" {
+		taskID, err := queues.ParseUUID(task)
+		if err != nil {
+			return nil, err
+		}
+		// A task that was moved away may have come back to another partition.
+		f, ok, err := rows.FindTask(v, src.Meta.UID, taskID)
+		if err != nil || !ok || f.Gone {
+			return nil, err
+		}
+		src.Task = &f
+	}
+	return forecast.Read(src)
+}
