@@ -207,12 +207,15 @@ func (c *Partition) sweepPasses() {
 	}
 	n := min(len(p.stale), sweepRows)
 	for _, s := range p.stale[:n] {
-		if p.get(s.priority, []byte(s.key)) == nil && p.estimate(s.priority, s.key) <= c.base(s.priority) {
+		if e := p.get(s.priority, []byte(s.key)); e != nil {
+			// The key has an entry again. That deletes the row when it goes, if it knows that there is one.
+			e.stored = max(e.stored, 1)
+		} else if c.m.Priorities[s.priority].Fresh == 0 || p.estimate(s.priority, s.key) <= c.base(s.priority) {
+			// Without tasks, the virtual time stands still and would never reach the row.
 			c.open().DeletePass(c.m.UID, s.priority, s.key)
-		} else if p.get(s.priority, []byte(s.key)) == nil {
+		} else {
 			p.stale = append(p.stale, s)
 		}
-		// Otherwise the key has an entry again, and the row is left to that.
 	}
 	p.stale = p.stale[n:]
 }
