@@ -35,6 +35,8 @@ type frame struct {
 	SignedIn bool
 	// Cluster is nil for those who may not see it.
 	Cluster *v1.DescribeClusterResponse
+	// Operations are the changes of many tasks that are running or have just ended.
+	Operations []operation
 	// Notice says what the last request has changed.
 	Notice string
 }
@@ -71,6 +73,9 @@ func (r *request) frame() *frame {
 			}
 		})
 		asking.Go(func() { f.Cluster, _ = r.cluster.DescribeCluster(ctx, &v1.DescribeClusterRequest{}, lately) })
+	}
+	if r.May("read") {
+		asking.Go(func() { f.Operations = r.operations(ctx) })
 	}
 	if !r.live {
 		f.Namespaces = r.knownNamespaces(ctx)

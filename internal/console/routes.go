@@ -29,6 +29,32 @@ func routes() map[string]route {
 		"queue/resume": confirmed("queues", askResume, resumeQueue),
 		"queue/purge":  confirmed("queues", askPurge, purgeQueue),
 		"queue/delete": confirmed("queues", askDelete, deleteQueue),
+
+		"tasks":          {tab: "tasks", get: tasksPage},
+		"tasks/change":   entered("tasks", askTaskChange, changeTasks),
+		"operation/stop": {tab: "tasks", post: stopOperation},
+		"task":           {tab: "tasks", get: taskPage},
+		"task/new":       entered("tasks", askNewTask, addTask),
+		"task/run":       confirmed("tasks", askRunTask, runTask),
+		"task/redrive":   confirmed("tasks", askRedriveTask, redriveTask),
+		"task/cancel":    confirmed("tasks", askCancelTask, cancelTask),
+		"dead":           {tab: "dead", get: deadPage},
+		"dead/mark":      {tab: "dead", post: markError},
+
+		"schedules":       {tab: "schedules", get: schedulesPage},
+		"schedule/new":    entered("schedules", askNewSchedule, createSchedule),
+		"schedule/run":    confirmed("schedules", askRunSchedule, runSchedule),
+		"schedule/pause":  confirmed("schedules", askPauseSchedule, pauseSchedule),
+		"schedule/resume": confirmed("schedules", askResumeSchedule, resumeSchedule),
+		"schedule/delete": confirmed("schedules", askDeleteSchedule, deleteSchedule),
+
+		"workers":             {tab: "workers", get: workersPage},
+		"worker/end":          confirmed("workers", askEndPolls, endPolls),
+		"cluster":             {tab: "cluster", get: clusterPage},
+		"cluster/rebalancing": confirmed("cluster", askRebalancing, setRebalancing),
+		"access":              {tab: "access", get: accessPage},
+		"key/new":             entered("access", askNewKey, createKey),
+		"key/revoke":          confirmed("access", askRevokeKey, revokeKey),
 	}
 }
 

@@ -103,6 +103,10 @@ var Switchyard = Rules{
 		"internal/console/show":        0,
 		"internal/console/session":     0,
 		"internal/console/consoletest": 7,
+		// Searches as people type them, tasks as they read them, and cron in English.
+		"internal/console/taskquery": 1,
+		"internal/console/taskview":  2,
+		"internal/console/cronwords": 0,
 
 		// A frontend in a producer's or worker's own process.
 		"direct": 6,

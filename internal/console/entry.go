@@ -1,0 +1,96 @@
+package console
+
+import (
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+)
+
+// entry is a question that has fields to fill in.
+type entry struct {
+	question
+	Inputs []input
+	// Hidden has what was decided when the question was asked, such as the ID that makes a second post harmless.
+	Hidden url.Values
+}
+
+// input is a field of an entry. It is a line of text, unless it has Lines, Options or Boxes.
+type input struct {
+	Name, Label, Value, Hint string
+	Required, Wide           bool
+	Lines                    int
+	// The Name of an option or a box is what the form sends, and its Value the label.
+	Options, Boxes []fact
+}
+
+// entered is like confirmed for an entry. do gets the entry that was asked.
+func entered(tab string, ask func(*request) (*entry, error), do func(*request, *entry) (*view, error)) route {
+	get := func(r *request) (*view, error) {
+		e, err := ask(r)
+		if err != nil {
+			return nil, err
+		}
+		v := page("entry", e.Title, e)
+		v.still = true
+		return v, nil
+	}
+	post := func(r *request) (*view, error) {
+		asked, err := get(r)
+		if err != nil {
+			return nil, err
+		}
+		// If the form comes back, it has what the user has typed.
+		e := asked.Data.(*entry)
+		for i, in := range e.Inputs {
+			e.Inputs[i].Value = r.Form.Get(in.Name)
+		}
+		if e.Type != "" && r.typed("confirm") != e.Type {
+			return rejected(asked, invalid("nothing was changed, because that is not the name"))
+		}
+		v, err := do(r, e)
+		if err != nil {
+			return rejected(asked, err)
+		}
+		return v, nil
+	}
+	return route{tab: tab, get: get, post: post}
+}
+
+// typed returns a field of the form without the spaces around it.
+func (r *request) typed(name string) string { return strings.TrimSpace(r.Form.Get(name)) }
+
+// typedDuration returns a field as a duration, or nil if it is empty.
+func (r *request) typedDuration(name string) (*durationpb.Duration, error) {
+	if r.typed(name) == "" {
+		return nil, nil
+	}
+	d, ok := taskquery.ParseDuration(r.typed(name))
+	if !ok {
+		return nil, invalid("%.40q is not a length of time, such as 90s, 2h or 30 days", r.typed(name))
+	}
+	return durationpb.New(d), nil
+}
+
+// typedPriority returns the field of priorityInput, or 0 for the default.
+func (r *request) typedPriority() int32 {
+	n, _ := strconv.ParseInt(r.Form.Get("priority"), 10, 32)
+	return int32(n)
+}
+
+func priorityInput(priority int32) input {
+	return input{Name: "priority", Label: "Priority", Value: strconv.Itoa(int(priority)),
+		Options: []fact{{"1", "1, first"}, {"2", "2"}, {"3", "3, the default"}, {"4", "4"}, {"5", "5, last"}}}
+}
+
+// seldom lets the refreshes of an open page repeat an expensive call only every few seconds.
+func (r *request) seldom() maxAge {
+	if r.live {
+		return maxAge{age: 5 * time.Second}
+	}
+	return maxAge{}
+}

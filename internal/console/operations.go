@@ -1,0 +1,114 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+)
+
+const (
+	// shownOperations limits the lines above a page, and listedOperations those that they are chosen from.
+	shownOperations  = 3
+	listedOperations = 100
+	// An operation that has ended is shown for resultTime, or for failureTime if it has failed.
+	resultTime  = time.Minute
+	failureTime = 15 * time.Minute
+)
+
+// operation is a change of many tasks, as a line above a page.
+type operation struct {
+	*v1.Operation
+	now time.Time
+	// Rest is the address of the tasks that it has not changed, if there are any and they can be found.
+	Rest string
+}
+
+// operations returns those that are running or have just ended, the running and the newest first.
+func (r *request) operations(ctx context.Context) []operation {
+	list := func(queue string, running bool) *v1.ListOperationsResponse {
+		req := &v1.ListOperationsRequest{Namespace: r.Namespace, Queue: queue, RunningOnly: running, PageSize: listedOperations}
+		resp, _ := r.queues.ListOperations(ctx, req, maxAge{age: time.Second}) // A page is of use without them.
+		return resp
+	}
+	first := list("", false)
+	all := first.GetOperations()
+	if first.GetNextPageToken() != "" {
+		// Old operations can fill the list, and it covers only so many queues.
+		if len(all) == listedOperations {
+			all = append(all, list("", true).GetOperations()...)
+		}
+		if queue := r.Query.Get("queue"); queue != "" && r.May("read", queue) {
+			all = append(all, list(queue, false).GetOperations()...)
+		}
+	}
+	var shown []operation
+	for _, op := range all {
+		o, keep := operation{Operation: op, now: r.Now}, resultTime
+		if o.Failed() {
+			keep = failureTime
+		}
+		twice := slices.ContainsFunc(shown, func(other operation) bool { return other.Queue == op.Queue && other.Id == op.Id })
+		if twice || op.GetRequest().GetDryRun() || !o.Running() && r.Now.Sub(op.GetEndedAt().AsTime()) > keep {
+			continue
+		}
+		if op.GetIdCount() == 0 && (op.GetState() != v1.Operation_STATE_DONE || op.GetSkipped() > 0) {
+			o.Rest = r.searchURL("tasks", taskquery.Of(op.GetRequest().GetFilter()).With("queue", op.GetQueue()))
+		}
+		shown = append(shown, o)
+	}
+	slices.SortFunc(shown, func(a, b operation) int {
+		if a.Running() != b.Running() {
+			return map[bool]int{true: -1, false: 1}[a.Running()]
+		}
+		return b.GetStartedAt().AsTime().Compare(a.GetStartedAt().AsTime())
+	})
+	return shown[:min(len(shown), shownOperations)]
+}
+
+// Running, Stopping, Stopped and Failed tell its state. One that is stopping is still running.
+func (o operation) Running() bool  { return o.GetEndedAt() == nil }
+func (o operation) Stopping() bool { return o.GetState() == v1.Operation_STATE_STOPPING }
+func (o operation) Stopped() bool  { return o.GetState() == v1.Operation_STATE_STOPPED }
+func (o operation) Failed() bool   { return o.GetState() == v1.Operation_STATE_FAILED }
+
+// Verb says what it does or has done.
+func (o operation) Verb() string {
+	a := taskAction{doing: "Changing", did: "Changed"} // Another node may know more actions.
+	if i := slices.IndexFunc(taskActions, func(a taskAction) bool { return a.action == o.GetRequest().GetAction() }); i >= 0 {
+		a = taskActions[i]
+	}
+	if o.Running() {
+		return a.doing
+	}
+	return a.did
+}
+
+// Which describes its filter.
+func (o operation) Which() string { return taskquery.Of(o.GetRequest().GetFilter()).String() }
+
+// Rate returns the tasks that it has changed per second so far.
+func (o operation) Rate() float64 { return float64(o.GetChanged()) / o.age().Seconds() }
+
+// Left returns how long it will take at its speed so far, or 0 if that is not known.
+func (o operation) Left() time.Duration {
+	if o.GetExamined() == 0 || o.GetExamined() >= o.GetTotal() {
+		return 0
+	}
+	seconds := o.age().Seconds() * float64(o.GetTotal()-o.GetExamined()) / float64(o.GetExamined())
+	return time.Duration(min(seconds+1, 1e9)) * time.Second
+}
+
+func (o operation) age() time.Duration { return max(o.now.Sub(o.GetStartedAt().AsTime()), time.Second) }
+
+// stopOperation asks no question, because whoever stops a change is in a hurry.
+func stopOperation(r *request) (*view, error) {
+	queue := r.Query.Get("queue")
+	resp, err := r.queues.StopOperation(r.ctx, &v1.StopOperationRequest{Namespace: r.Namespace, Queue: queue, Id: r.Query.Get("id")})
+	if err != nil {
+		return nil, err
+	}
+	return redirect(r.searchURL("tasks", taskquery.Of(resp.GetOperation().GetRequest().GetFilter()).With("queue", queue))), nil
+}

@@ -1,0 +1,206 @@
+package console
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+)
+
+const (
+	listedKeys = 100
+	// The page shows fewEvents of the audit log, or manyEvents on request.
+	fewEvents  = 8
+	manyEvents = 100
+	// A key is marked when it expires within expiresSoon, or has not been used for unusedLong.
+	expiresSoon = 7 * 24 * time.Hour
+	unusedLong  = 90 * 24 * time.Hour
+)
+
+// rightWords has the rights in the order of the columns, with what they allow.
+var rightWords = []fact{
+	{"add", "Add tasks, and make calls"},
+	{"work", "Poll, complete and fail tasks"},
+	{"read", "List and describe queues and tasks"},
+	{"payloads", "See payloads and headers"},
+	{"manage", "Change queues; cancel and redrive tasks"},
+	{"operate", "See the state of the cluster"},
+	{"admin", "Everything, including keys"},
+}
+
+// accessState is the data of the page of keys.
+type accessState struct {
+	Keys   []keyRow
+	Rights []string
+	Events []auditRow
+	// Next is the address of further keys.
+	Next string
+	// Made is the key that this request has created.
+	Made *v1.CreateKeyResponse
+}
+
+type keyRow struct {
+	*v1.AccessKey
+	now time.Time
+}
+
+// Has reports whether a grant includes a right, by the name of its column.
+func (keyRow) Has(g *v1.Grant, right string) bool {
+	return slices.Contains(g.GetRights(), v1.Right_RIGHT_ADMIN) || slices.Contains(g.GetRights(), rightNamed(right))
+}
+
+// Everywhere reports whether a grant is not limited to a namespace.
+func (k keyRow) Everywhere(g *v1.Grant) bool {
+	return k.Has(g, "admin") || g.GetNamespace() == "" || g.GetNamespace() == "*"
+}
+
+// Prefix returns how the key begins.
+func (k keyRow) Prefix() string { return access.KeyPrefix + k.GetId() }
+
+// Unused, Expiring and Expired say whether the key needs a look.
+func (k keyRow) Unused() bool {
+	return k.now.Sub(cmp.Or(k.GetLastUseTime(), k.GetCreateTime()).AsTime()) > unusedLong
+}
+func (k keyRow) Expiring() bool { return k.GetExpireTime() != nil && k.Left() < expiresSoon }
+func (k keyRow) Expired() bool  { return k.GetExpireTime() != nil && k.Left() <= 0 }
+
+// Left returns for how long the key is still valid.
+func (k keyRow) Left() time.Duration { return k.GetExpireTime().AsTime().Sub(k.now) }
+
+func rightNamed(name string) v1.Right {
+	return v1.Right(v1.Right_value["RIGHT_"+strings.ToUpper(name)])
+}
+
+type auditRow struct{ *v1.AuditEvent }
+
+var auditVerbs = map[string]string{
+	"CreateQueue": "creates the queue", "UpdateQueue": "changes the settings of", "DeleteQueue": "deletes the queue", "PauseQueue": "pauses the queue",
+	"ResumeQueue": "resumes the queue", "PurgeQueue": "purges the queue", "RedriveDeadTasks": "redrives tasks of", "UpdateTasks": "changes tasks of",
+	"StopOperation": "stops an operation on", "CancelTask": "cancels a task of", "RescheduleTask": "reschedules a task of",
+	"UpdateErrorGroup": "marks an error of", "EndWorkerPolls": "ends a worker’s polls of", "PutSchedule": "sets the schedule",
+	"PauseSchedule": "pauses the schedule", "ResumeSchedule": "resumes the schedule", "RunSchedule": "runs the schedule",
+	"DeleteSchedule": "deletes the schedule", "CreateKey": "creates the key", "RevokeKey": "revokes the key",
+}
+
+// What says what was done or tried. Without words for a method, it is its name.
+func (e auditRow) What() string {
+	var about struct{ Name, Queue, ID string }
+	_ = json.Unmarshal([]byte(e.GetRequest()), &about) // A long request is cut off, and then names nothing.
+	subject := cmp.Or(about.Name, about.Queue, about.ID)
+	if verb := auditVerbs[e.GetMethod()]; verb != "" && subject != "" {
+		return verb + " " + subject
+	}
+	return strings.TrimSpace(e.GetMethod() + " " + subject)
+}
+
+func (r *request) accessState() (*accessState, error) {
+	keys, err := r.keys.ListKeys(r.ctx, &v1.ListKeysRequest{}, r.seldom())
+	if err != nil {
+		return nil, err
+	}
+	last := uint32(fewEvents)
+	if r.Query.Has("log") {
+		last = manyEvents
+	}
+	log, err := r.keys.ListAuditEvents(r.ctx, &v1.ListAuditEventsRequest{Last: last})
+	if err != nil {
+		return nil, err
+	}
+	a, all := &accessState{}, keys.GetKeys()
+	for _, right := range rightWords {
+		a.Rights = append(a.Rights, strings.TrimSuffix(sentence(right.Name), "."))
+	}
+	skip, _ := strconv.Atoi(r.Query.Get("skip"))
+	skip = min(max(skip, 0), len(all))
+	if all = all[skip:]; len(all) > listedKeys {
+		all, a.Next = all[:listedKeys], r.URL("access", "skip", strconv.Itoa(skip+listedKeys))
+	}
+	for _, k := range all {
+		a.Keys = append(a.Keys, keyRow{k, r.Now})
+	}
+	for _, e := range slices.Backward(log.GetEvents()) {
+		a.Events = append(a.Events, auditRow{e})
+	}
+	return a, nil
+}
+
+func accessPage(r *request) (*view, error) {
+	a, err := r.accessState()
+	return page("access", "Access keys", a), err
+}
+
+func askNewKey(r *request) (*entry, error) {
+	e := &entry{
+		question: question{Title: "New key", Text: "Give a program only the rights that it needs. The key is shown once.", Button: "Create the key", Back: r.URL("access")},
+		Inputs: []input{
+			{Name: "name", Label: "Name", Hint: "What the key is for; the audit log shows it", Required: true},
+			{Name: "valid", Label: "Valid for", Hint: "Such as 12h or 90 days. Empty: for ever"},
+			{Label: "Rights", Boxes: rightWords},
+			{Name: "namespace", Label: "Namespace", Value: r.Namespace, Hint: "* stands for all", Required: true},
+			{Name: "queues", Label: "Queues", Hint: "Such as invoices, mail-*. Empty: all"},
+		},
+	}
+	if r.Who.Credential == "" {
+		e.Text = "This is the first key, so it must have the right admin. From then on every caller needs a key, and so do you."
+	}
+	return e, r.need("admin")
+}
+
+// createKey answers with the secret, and does not redirect, so that no address ever leads to it.
+func createKey(r *request, _ *entry) (*view, error) {
+	valid, err := r.typedDuration("valid")
+	if err != nil {
+		return nil, err
+	}
+	grant := &v1.Grant{Namespace: r.typed("namespace"), Queues: strings.Fields(strings.ReplaceAll(r.typed("queues"), ",", " "))}
+	for _, right := range rightWords {
+		if r.Form.Has(right.Name) {
+			grant.Rights = append(grant.Rights, rightNamed(right.Name))
+		}
+	}
+	// The first key locks its maker out, so the rest of the page is read before.
+	a, err := r.accessState()
+	if err != nil {
+		return nil, err
+	}
+	if a.Made, err = r.keys.CreateKey(r.ctx, &v1.CreateKeyRequest{Name: r.typed("name"), Grants: []*v1.Grant{grant}, ValidFor: valid}); err != nil {
+		return nil, err
+	}
+	a.Keys = slices.Insert(a.Keys, 0, keyRow{a.Made.GetKey(), r.Now})
+	return page("access", "Access keys", a), nil
+}
+
+func askRevokeKey(r *request) (*question, error) {
+	keys, err := r.keys.ListKeys(r.ctx, &v1.ListKeysRequest{})
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(keys.GetKeys(), func(k *v1.AccessKey) bool { return k.GetId() == r.Query.Get("id") })
+	if i < 0 {
+		return nil, invalid("there is no such key; it may have been revoked already")
+	}
+	k := keys.GetKeys()[i]
+	q := &question{
+		Title: "Revoke " + k.GetName() + "?", Button: "Revoke the key", Grave: true, Back: r.URL("access"), Facts: []fact{{"Key", access.KeyPrefix + k.GetId() + "…"}},
+		Text: "Within a second, all nodes refuse calls with this key and end those that wait. This cannot be undone.",
+	}
+	for _, g := range k.GetGrants() {
+		q.Facts = append(q.Facts, fact{"May", access.GrantOf(g).String()})
+	}
+	if k.GetId() == r.Who.KeyID {
+		q.Text += " You are signed in with it."
+	}
+	return q, nil
+}
+
+func revokeKey(r *request) (*view, error) {
+	if _, err := r.keys.RevokeKey(r.ctx, &v1.RevokeKeyRequest{Id: r.Query.Get("id")}); err != nil {
+		return nil, err
+	}
+	return r.done(r.URL("access"), "Revoked the key."), nil
+}

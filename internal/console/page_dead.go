@@ -1,0 +1,276 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+)
+
+const (
+	// groupedQueues limits the queues whose failures one page reads, and listedGroups the errors that it shows.
+	groupedQueues = 12
+	listedGroups  = 50
+)
+
+// errorList is the data of the page of dead or retrying tasks.
+type errorList struct {
+	Retrying bool
+	Groups   []*errorRow
+	// Dead and Retried count the tasks in both states, and Tasks those in the one that is shown.
+	Dead, Retried, Tasks tally
+	// Failing counts the errors that still happen, Hidden those that are resolved or ignored, and Others the tasks of errors without room.
+	Failing, Hidden int
+	Others          int64
+	// Partial says that not all queues were looked at, and Silent names those that did not answer.
+	Partial bool
+	Silent  []string
+	// Axis has the labels of the time axis.
+	Axis [3]string
+}
+
+// errorRow is an error group of a queue.
+type errorRow struct {
+	*v1.ErrorGroup
+	Queue string
+	// Tasks is its number of tasks, and Share their percentage.
+	Tasks, Share int64
+	Open         bool
+	// Toggle, See, Change and Trial are addresses.
+	Toggle, See, Change, Trial string
+	// From and Width place the time from the first to the newest failure on an axis of 360.
+	From, Width float64
+}
+
+// groupCall is the call for the errors of one queue in one state.
+type groupCall struct {
+	queue    string
+	retrying bool
+	resp     *v1.ListErrorGroupsResponse
+	err      error
+}
+
+func deadPage(r *request) (*view, error) {
+	s, err := r.scope(r.Query.Get("queue"))
+	if err != nil {
+		return nil, err
+	}
+	list := &errorList{Retrying: r.Query.Get("state") == "retrying", Partial: s.Partial}
+	calls := list.plan(s, r.Query.Get("error") != "")
+	each(calls, func(c *groupCall) {
+		// A task that has failed counts as retrying also while it is ready or running again.
+		filter := &v1.TaskFilter{ErrorContains: r.Query.Get("error"), States: []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}}
+		if c.retrying {
+			filter.States = []v1.TaskState{v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_LEASED,
+				v1.TaskState_TASK_STATE_HELD, v1.TaskState_TASK_STATE_DELAYED}
+		}
+		ctx, cancel := context.WithTimeout(r.ctx, countTime)
+		defer cancel()
+		c.resp, c.err = r.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{
+			Namespace: r.Namespace, Queue: c.queue, Filter: filter, IncludeHidden: r.Query.Has("hidden"),
+		}, r.seldom())
+	})
+	for _, c := range calls {
+		list.add(c)
+	}
+	// If no queue has answered, the reason says more than an empty list.
+	if len(calls) > 0 && !slices.ContainsFunc(calls, func(c groupCall) bool { return c.err == nil }) {
+		return nil, calls[0].err
+	}
+	title := "Dead tasks"
+	if list.Tasks = list.Dead; list.Retrying {
+		list.Tasks, title = list.Retried, "Retrying tasks"
+	}
+	r.arrangeErrors(list)
+	return page("dead", title, list), nil
+}
+
+// plan returns the calls for the queues with the most dead tasks, and for those that probably have the most retrying ones.
+func (l *errorList) plan(s scope, filtered bool) (calls []groupCall) {
+	for _, retrying := range []bool{false, true} {
+		weight, total := func(q scopedQueue) int64 { return q.counts.GetDead() }, &l.Dead
+		if retrying {
+			weight, total = func(q scopedQueue) int64 {
+				return q.counts.GetDelayed() + min(waiting(q.counts)+q.counts.GetLeased(), 1)
+			}, &l.Retried
+		}
+		total.AtLeast = s.Partial
+		queues := slices.DeleteFunc(slices.Clone(s.queues), func(q scopedQueue) bool { return q.counts != nil && weight(q) == 0 })
+		slices.SortStableFunc(queues, func(a, b scopedQueue) int { return cmp.Compare(weight(b), weight(a)) })
+		for i, q := range queues {
+			switch {
+			case l.Retrying && !retrying && !filtered:
+				total.N += q.counts.GetDead() // Only their number is shown.
+			case i < groupedQueues:
+				calls = append(calls, groupCall{queue: q.name, retrying: retrying})
+			default:
+				total.AtLeast, l.Partial = true, l.Partial || retrying == l.Retrying
+			}
+		}
+	}
+	return calls
+}
+
+func (l *errorList) add(c groupCall) {
+	total := &l.Dead
+	if c.retrying {
+		total = &l.Retried
+	}
+	total.N += c.resp.GetTasks()
+	total.AtLeast = total.AtLeast || c.err != nil || c.resp.GetStoppedEarly()
+	if c.retrying != l.Retrying {
+		return
+	}
+	if c.err != nil {
+		l.Silent = append(l.Silent, c.queue)
+	}
+	l.Hidden += int(c.resp.GetHiddenGroups())
+	l.Others += c.resp.GetOtherTasks()
+	for _, g := range c.resp.GetGroups() {
+		l.Groups = append(l.Groups, &errorRow{ErrorGroup: g, Queue: c.queue, Tasks: g.GetDead() + g.GetRetrying()})
+	}
+}
+
+// arrangeErrors sorts the groups, and gives them their links and their places on the time axis.
+func (r *request) arrangeErrors(l *errorList) {
+	slices.SortFunc(l.Groups, func(a, b *errorRow) int {
+		return cmp.Or(cmp.Compare(b.Tasks, a.Tasks), strings.Compare(a.Id+a.Queue, b.Id+b.Queue))
+	})
+	kept := min(len(l.Groups), listedGroups)
+	for _, g := range l.Groups[kept:] {
+		l.Others += g.Tasks
+	}
+	l.Groups = l.Groups[:kept]
+
+	span, layout := time.Hour, "15:04"
+	if slices.ContainsFunc(l.Groups, func(g *errorRow) bool { return r.Now.Sub(g.GetFirstAt().AsTime()) > span }) {
+		span, layout = 24*time.Hour, "Mon 15:04"
+	}
+	l.Axis = [3]string{r.Now.Add(-span).Format(layout), r.Now.Add(-span / 2).Format("15:04"), "now"}
+	place := func(t time.Time) float64 { return min(max(360-360*r.Now.Sub(t).Seconds()/span.Seconds(), 0), 355) }
+
+	for i, g := range l.Groups {
+		if g.Failing() {
+			l.Failing++
+		}
+		g.Share = (100*g.Tasks + l.Tasks.N/2) / max(l.Tasks.N, 1)
+		g.From = place(g.GetFirstAt().AsTime())
+		g.Width = place(g.GetNewestAt().AsTime()) - g.From + 5
+		key := g.Id + g.Queue
+		g.Open = r.Query.Get("open") == key || i == 0 && !r.Query.Has("open")
+		if g.Toggle = r.Here("open", key); g.Open {
+			g.Toggle = r.Here("open", "none")
+		}
+		// The group's count is that of the search, so the change has the same text to look for.
+		q := taskquery.Query{}.With("queue", g.Queue).With("error-group", g.Id).With("error", r.Query.Get("error"))
+		if l.Retrying {
+			g.Change = r.searchURL("tasks/change", q.With("state", "retrying"), "action", "run", "select", "all", "back", "dead")
+			g.See = r.searchURL("tasks", q.With("state", "retrying").With("state", "ready").With("state", "leased").With("state", "held").With("state", "delayed"))
+			continue
+		}
+		q = q.With("state", "dead")
+		g.See = r.searchURL("tasks", q)
+		g.Change = r.searchURL("tasks/change", q, "action", "redrive", "select", "all", "back", "dead")
+		g.Trial = r.searchURL("tasks/change", q, "action", "redrive", "select", "some", "back", "dead")
+	}
+}
+
+// Heading is the verdict of the page.
+func (l *errorList) Heading() string {
+	state := "dead"
+	if l.Retrying {
+		state = "retrying"
+	}
+	switch {
+	case l.Tasks.N == 0 && l.Tasks.AtLeast:
+		return "No " + state + " task was found"
+	case l.Tasks.N == 0:
+		return "No " + state + " tasks"
+	}
+	errors := tally{int64(len(l.Groups) + l.Hidden), l.Others > 0}
+	return strings.Replace(l.Tasks.Tasks(), "task", state+" task", 1) + ", " + strings.Replace(errors.Tasks(), "task", "error", 1)
+}
+
+// Failing, Quiet, Resolved and Ignored tell the status.
+func (g *errorRow) Failing() bool  { return g.GetStatus() == v1.ErrorStatus_ERROR_STATUS_FAILING }
+func (g *errorRow) Quiet() bool    { return g.GetStatus() == v1.ErrorStatus_ERROR_STATUS_QUIET }
+func (g *errorRow) Resolved() bool { return g.GetStatus() == v1.ErrorStatus_ERROR_STATUS_RESOLVED }
+func (g *errorRow) Ignored() bool  { return g.GetStatus() == v1.ErrorStatus_ERROR_STATUS_IGNORED }
+
+// Pieces returns the text with its placeholders marked.
+func (g *errorRow) Pieces() []taskview.Piece {
+	return taskview.Placeholders(cmp.Or(g.GetText(), "(no text)"))
+}
+
+// Kind names the kinds of the tasks.
+func (g *errorRow) Kind() string {
+	top := g.GetKinds().GetTop()
+	switch {
+	case len(top) == 0:
+		return "Tasks"
+	case len(top) == 1 && g.GetKinds().GetOtherTasks() == 0:
+		return top[0].GetValue()
+	}
+	return top[0].GetValue() + " and other kinds"
+}
+
+// valueTable has the most frequent values of a placeholder.
+type valueTable struct {
+	Name string
+	Rows []valueRow
+}
+
+type valueRow struct {
+	Value string
+	Tasks int64
+	// Width is the share in percent, but enough to be seen.
+	Width string
+}
+
+// Values returns the tables for the first placeholders, or else one of the kinds.
+func (g *errorRow) Values() (tables []valueTable) {
+	varied := g.GetVaried()
+	if len(varied) == 0 {
+		varied = []*v1.ErrorGroup_Values{g.GetKinds()}
+	}
+	for _, v := range varied[:min(len(varied), 2)] {
+		t, rest := valueTable{Name: strings.TrimSuffix(sentence(v.GetType()), ".")}, g.Tasks
+		add := func(value string, tasks int64) {
+			t.Rows = append(t.Rows, valueRow{value, tasks, fmt.Sprintf("%.1f", max(100*float64(tasks)/float64(g.Tasks), 1))})
+			rest -= tasks
+		}
+		for _, c := range v.GetTop()[:min(len(v.GetTop()), 4)] {
+			add(c.GetValue(), c.GetTasks())
+		}
+		if rest > 0 {
+			add("others", rest)
+		}
+		tables = append(tables, t)
+	}
+	return tables
+}
+
+var errorMarks = map[string]struct {
+	action v1.UpdateErrorGroupRequest_Action
+	notice string
+}{
+	"resolve": {v1.UpdateErrorGroupRequest_ACTION_RESOLVE, "The error is hidden until a task of %s fails like this again."},
+	"ignore":  {v1.UpdateErrorGroupRequest_ACTION_IGNORE, "The error is hidden in %s until you reopen it."},
+	"reopen":  {v1.UpdateErrorGroupRequest_ACTION_REOPEN, "The error is shown in %s again."},
+}
+
+// markError asks no question, because it changes no task and can be undone.
+func markError(r *request) (*view, error) {
+	queue, mark := r.Query.Get("queue"), errorMarks[r.Form.Get("mark")]
+	_, err := r.queues.UpdateErrorGroup(r.ctx, &v1.UpdateErrorGroupRequest{Namespace: r.Namespace, Queue: queue, Id: r.Query.Get("id"), Action: mark.action})
+	if err != nil {
+		return nil, err
+	}
+	return r.done(r.URL("dead", "state", r.Query.Get("state")), mark.notice, queue), nil
+}

@@ -1,0 +1,206 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/cronwords"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
+)
+
+const (
+	listedSchedules = 50
+	// knownFires is the most that a call returns. More than bandFires in a day are drawn as a band.
+	knownFires = 100
+	bandFires  = 48
+	ribbonSpan = 24 * time.Hour
+)
+
+// scheduleList is the data of the page of schedules.
+type scheduleList struct {
+	Rows []scheduleRow
+	// Soonest is the one that fires next, if any.
+	Soonest *scheduleRow
+	Axis    []string
+	Next    string
+}
+
+type scheduleRow struct {
+	*v1.Schedule
+	// Last is the state of its last task, or 0 if that is not known.
+	Last taskState
+	now  time.Time
+}
+
+func schedulesPage(r *request) (*view, error) {
+	resp, err := r.schedules.ListSchedules(r.ctx, &v1.ListSchedulesRequest{
+		Namespace: r.Namespace, Queue: r.Query.Get("queue"), PageSize: listedSchedules, PageToken: r.Query.Get("page"),
+	}, r.seldom())
+	if err != nil {
+		return nil, err
+	}
+	list := &scheduleList{Next: resp.GetNextPageToken(), Axis: []string{"now"}}
+	for i := range time.Duration(4) {
+		list.Axis = append(list.Axis, r.Now.Add((i+1)*ribbonSpan/4).Format("15:04"))
+	}
+	for _, s := range resp.GetSchedules() {
+		list.Rows = append(list.Rows, scheduleRow{Schedule: s, now: r.Now})
+	}
+	// The list has the next fire of each, so a row is of use even if these calls fail.
+	each(list.Rows, func(s *scheduleRow) {
+		more, err := r.schedules.GetSchedule(r.ctx, &v1.GetScheduleRequest{Namespace: r.Namespace, Queue: s.Queue, Name: s.Name, NextFires: knownFires}, r.seldom())
+		if err == nil {
+			s.Schedule = more.GetSchedule()
+		}
+		if s.LastTaskId != "" {
+			last, _ := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: s.Queue, Id: s.LastTaskId, Key: s.GetSpec().GetTask().GetKey()}, r.seldom())
+			s.Last = taskState(last.GetTask().GetState())
+		}
+	})
+	for i, s := range list.Rows {
+		if len(s.NextFires) > 0 && (list.Soonest == nil || s.NextFires[0].AsTime().Before(list.Soonest.NextFires[0].AsTime())) {
+			list.Soonest = &list.Rows[i]
+		}
+	}
+	return page("schedules", "Schedules", list), nil
+}
+
+// When says when it fires, or nothing if the expression has to speak for itself.
+func (s scheduleRow) When() string {
+	if every := s.GetSpec().GetEvery(); every != nil {
+		return "Every " + show.Duration(every.AsDuration())
+	}
+	return cronwords.Say(s.GetSpec().GetCron())
+}
+
+// Until returns the time until the next fire.
+func (s scheduleRow) Until() time.Duration {
+	return s.NextFires[0].AsTime().Sub(s.now).Truncate(time.Second)
+}
+
+// ribbon has the fires of the next day as paths on an axis of 1000.
+type ribbon struct {
+	Label, Fires string
+	// Band is for fires that are too close to tell apart, and Unknown for the time after the last fire that is known.
+	Band, Unknown string
+}
+
+// Ribbon returns the fires of the next day.
+func (s scheduleRow) Ribbon() ribbon {
+	var places []float64
+	for _, at := range s.NextFires {
+		if x := 1000 * at.AsTime().Sub(s.now).Seconds() / ribbonSpan.Seconds(); x <= 1000 {
+			places = append(places, max(x, 0))
+		}
+	}
+	b := ribbon{Label: show.Plural(int64(len(places)), "fire") + " in the next 24 hours"}
+	// A schedule that treats all hours alike goes on as it has begun. Of any other, only the known fires are drawn.
+	fields := strings.Fields(s.GetSpec().GetCron())
+	steady := s.GetSpec().GetEndAt() == nil && (len(fields) == 0 || len(fields) >= 5 && strings.Join(fields[len(fields)-4:], "") == "****")
+	if len(places) == knownFires {
+		b.Label = "At least " + b.Label
+	}
+	if len(places) > bandFires && steady {
+		b.Band = fmt.Sprintf("M%.0f 12H1000", places[0])
+		return b
+	}
+	for _, x := range places {
+		b.Fires += fmt.Sprintf("M%.0f 4v16", x)
+	}
+	if len(places) == knownFires {
+		b.Unknown = fmt.Sprintf("M%.0f 12H1000", slices.Max(places))
+	}
+	return b
+}
+
+// askAboutSchedule returns the question before a change of the schedule that the URL names.
+func askAboutSchedule(verb, effect string) func(*request) (*question, error) {
+	return func(r *request) (*question, error) {
+		queue, name := r.Query.Get("queue"), r.Query.Get("name")
+		q := &question{Title: verb + " " + name + "?", Text: effect, Button: verb + " the schedule", Facts: []fact{{"Queue", queue}}, Back: r.URL("schedules")}
+		if verb == "Delete" {
+			q.Type, q.Grave = name, true
+		}
+		return q, r.need("manage", queue)
+	}
+}
+
+var (
+	askRunSchedule    = askAboutSchedule("Run", "It fires once more, now, even if it is paused. Its rule for overlaps applies.")
+	askPauseSchedule  = askAboutSchedule("Pause", "It adds no task until you resume it, and does not make up for the fires in between.")
+	askResumeSchedule = askAboutSchedule("Resume", "It fires again from its next time on.")
+	askDeleteSchedule = askAboutSchedule("Delete", "The tasks that it has added stay. This cannot be undone.")
+)
+
+// afterSchedule returns to the list, unless the change has failed.
+func (r *request) afterSchedule(verb string, err error) (*view, error) {
+	if err != nil {
+		return nil, err
+	}
+	return r.done(r.URL("schedules"), "%s %s.", verb, r.Query.Get("name")), nil
+}
+
+func runSchedule(r *request) (*view, error) {
+	_, err := r.schedules.RunSchedule(r.ctx, &v1.RunScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name")})
+	return r.afterSchedule("Fired", err)
+}
+
+func pauseSchedule(r *request) (*view, error) {
+	_, err := r.schedules.PauseSchedule(r.ctx, &v1.PauseScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name")})
+	return r.afterSchedule("Paused", err)
+}
+
+func resumeSchedule(r *request) (*view, error) {
+	_, err := r.schedules.ResumeSchedule(r.ctx, &v1.ResumeScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name")})
+	return r.afterSchedule("Resumed", err)
+}
+
+func deleteSchedule(r *request) (*view, error) {
+	_, err := r.schedules.DeleteSchedule(r.ctx, &v1.DeleteScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name")})
+	return r.afterSchedule("Deleted", err)
+}
+
+func askNewSchedule(r *request) (*entry, error) {
+	return &entry{
+		question: question{Title: "New schedule", Text: "Each time that it fires, it adds one task to its queue.", Button: "Create the schedule", Back: r.URL("schedules")},
+		Inputs: slices.Concat([]input{
+			{Name: "name", Label: "Name", Required: true},
+			{Name: "queue", Label: "Queue", Value: r.Query.Get("queue"), Required: true},
+			{Name: "when", Label: "When", Hint: "Cron, such as 30 2 * * *, or an interval, such as 15m", Required: true},
+			{Name: "zone", Label: "Time zone", Hint: "For cron, such as Europe/Berlin. Empty: UTC"},
+			{Name: "kind", Label: "Kind of the task", Required: true, Wide: true},
+		}, payloadInputs(nil), []input{
+			{Name: "overlap", Label: "If the last task has not ended", Options: []fact{
+				{"OVERLAP_ALLOW", "Add the new one anyway"}, {"OVERLAP_SKIP", "Add none"}, {"OVERLAP_REPLACE", "Cancel the last one"},
+			}},
+		}),
+	}, r.need("manage")
+}
+
+func createSchedule(r *request, _ *entry) (*view, error) {
+	task, err := r.typedTask()
+	if err != nil {
+		return nil, err
+	}
+	spec := &v1.ScheduleSpec{Task: task, TimeZone: r.typed("zone"), Overlap: v1.ScheduleSpec_Overlap(v1.ScheduleSpec_Overlap_value[r.Form.Get("overlap")])}
+	if spec.Every, err = r.typedDuration("when"); err != nil {
+		spec.Cron = r.typed("when")
+	}
+	// The call would replace a schedule of this name, with settings that the form does not have.
+	queue, name := r.typed("queue"), r.typed("name")
+	_, err = r.schedules.GetSchedule(r.ctx, &v1.GetScheduleRequest{Namespace: r.Namespace, Queue: queue, Name: name})
+	if err == nil || reason.From(err).Code() != codes.NotFound {
+		return nil, cmp.Or(err, invalid("%s already has a schedule with this name", queue))
+	}
+	if _, err := r.schedules.PutSchedule(r.ctx, &v1.PutScheduleRequest{Namespace: r.Namespace, Queue: queue, Name: name, Spec: spec}); err != nil {
+		return nil, err
+	}
+	return r.done(r.URL("schedules"), "Created %s.", name), nil
+}

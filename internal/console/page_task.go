@@ -1,0 +1,175 @@
+package console
+
+import (
+	"cmp"
+	"html/template"
+	"strings"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
+	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+)
+
+// taskState is the state of a task, with what pages say about it.
+type taskState v1.TaskState
+
+// String returns the state as a word: "Ready".
+func (s taskState) String() string {
+	name := strings.TrimPrefix(v1.TaskState(s).String(), "TASK_STATE_")
+	return name[:1] + strings.ToLower(name[1:])
+}
+
+var stateLooks = map[string]struct{ class, icon string }{
+	"Ready": {"ready", "wait"}, "Leased": {"leased", "hand"}, "Delayed": {"delayed", "clock"}, "Held": {"delayed", "pause"},
+	"Retrying": {"retrying", "again"}, "Dead": {"dead", "x"}, "Completed": {"done", "check"}, "Moved": {"muted", "right"},
+}
+
+// Class and Icon say how the state looks.
+func (s taskState) Class() string { return cmp.Or(stateLooks[s.String()].class, "muted") }
+func (s taskState) Icon() string  { return cmp.Or(stateLooks[s.String()].icon, "stop") }
+
+func (s taskState) is(state v1.TaskState) bool { return v1.TaskState(s) == state }
+
+// Dead, Leased, Timed, Waiting and Ended sort the states by what can be done in them. A timed task waits for its time.
+func (s taskState) Dead() bool   { return s.is(v1.TaskState_TASK_STATE_DEAD) }
+func (s taskState) Leased() bool { return s.is(v1.TaskState_TASK_STATE_LEASED) }
+func (s taskState) Ended() bool  { return !s.resting() && !s.Leased() }
+
+func (s taskState) Timed() bool {
+	return s.is(v1.TaskState_TASK_STATE_DELAYED) || s.is(v1.TaskState_TASK_STATE_RETRYING)
+}
+
+func (s taskState) Waiting() bool {
+	return s.Timed() || s.is(v1.TaskState_TASK_STATE_READY) || s.is(v1.TaskState_TASK_STATE_HELD)
+}
+
+func (s taskState) resting() bool { return s.Waiting() || s.Dead() }
+
+// Moment writes a time.Time or a Timestamp like show.Moment, and a dash for none.
+func (r *request) Moment(t any) template.HTML { return r.writeTime(t, show.Moment) }
+
+// taskDetail is the data of a task's page.
+type taskDetail struct {
+	*v1.Task
+	Status taskState
+	Track  []taskview.Stop
+	Shown  taskview.Payload
+	// Why is nil unless the task waits and the server has said why.
+	Why *v1.ExplainTaskResponse
+	// Group is the ID of the group of its last error.
+	Group   string
+	Command string
+}
+
+func (r *request) namedTask(id string) (*v1.Task, error) {
+	resp, err := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Id: id})
+	return resp.GetTask(), err
+}
+
+func taskPage(r *request) (*view, error) {
+	t, err := r.namedTask(r.Query.Get("id"))
+	if err != nil {
+		return nil, err
+	}
+	d := &taskDetail{
+		Task: t, Status: taskState(t.GetState()), Track: taskview.Track(t.GetAttempts(), r.Now), Group: taskview.Group(t.GetLastError()),
+		Command: "switchyard task get " + taskquery.Quote(t.GetQueue()) + " " + t.GetId(),
+	}
+	if r.Namespace != defaultNamespace {
+		d.Command += " --namespace " + taskquery.Quote(r.Namespace)
+	}
+	if !r.live {
+		d.Shown = taskview.Show(t.GetPayload(), r.Query.Get("as"))
+	}
+	if d.Status.Waiting() {
+		// The page says what the task is even if no forecast can be made.
+		d.Why, _ = r.tasks.ExplainTask(r.ctx, &v1.ExplainTaskRequest{Namespace: r.Namespace, Queue: t.GetQueue(), Id: t.GetId(), Key: t.GetKey()}, r.seldom())
+	}
+	return page("task", cmp.Or(t.GetKind(), "Task"), d), nil
+}
+
+// Next returns the number of the next attempt, and Left how many there can still be, or 0 if there is no limit.
+func (d *taskDetail) Next() int32 { return d.GetAttempt() + 1 }
+func (d *taskDetail) Left() int32 { return max(d.GetMaxAttempts()-d.GetAttempt(), 0) }
+
+// Reasons returns what holds the task besides its time, which the verdict has already.
+func (d *taskDetail) Reasons() (reasons []*v1.WaitReason) {
+	for _, reason := range d.Why.GetReasons() {
+		if reason.GetCause() != v1.WaitCause_WAIT_CAUSE_TIME {
+			reasons = append(reasons, reason)
+		}
+	}
+	return reasons
+}
+
+// Pause returns the time between the last attempt and the next, or 0 if that is not known.
+func (d *taskDetail) Pause() time.Duration {
+	if len(d.Track) == 0 || !d.Status.Timed() {
+		return 0
+	}
+	return max(d.GetRunAt().AsTime().Sub(d.Track[0].Newest().End), 0)
+}
+
+// Forgotten returns the number of attempts before the track, and FirstWait how long the task waited for the first one.
+func (d *taskDetail) Forgotten() int32 { return d.oldest().Number - 1 }
+
+func (d *taskDetail) FirstWait() time.Duration {
+	return d.oldest().Start.Sub(d.GetAddedAt().AsTime())
+}
+
+func (d *taskDetail) oldest() taskview.Try { return d.Track[len(d.Track)-1].Oldest() }
+
+// askAboutTask returns the question before a change of the task that the URL names.
+func askAboutTask(verb, effect string, grave bool) func(*request) (*question, error) {
+	return func(r *request) (*question, error) {
+		if err := r.need("manage", r.Query.Get("queue")); err != nil {
+			return nil, err
+		}
+		t, err := r.namedTask(r.Query.Get("id"))
+		return &question{
+			Title: verb + " this task?", Text: effect, Button: verb + " the task", Grave: grave, Back: r.TaskURL(t.GetQueue(), t.GetId()),
+			Facts: []fact{{"Queue", t.GetQueue()}, {"Kind", t.GetKind()}, {"ID", t.GetId()}, {"State", taskState(t.GetState()).String()}},
+		}, err
+	}
+}
+
+var (
+	askRunTask     = askAboutTask("Run", "It stops waiting for its time. It still waits for a worker, its key and its dependencies.", false)
+	askRedriveTask = askAboutTask("Redrive", "It becomes ready again, with all its attempts. The list of its attempts starts anew.", false)
+	askCancelTask  = askAboutTask("Cancel", "It is removed, even if a worker holds it. This cannot be undone.", true)
+)
+
+func runTask(r *request) (*view, error) {
+	queue, id := r.Query.Get("queue"), r.Query.Get("id")
+	if _, err := r.tasks.RescheduleTask(r.ctx, &v1.RescheduleTaskRequest{Namespace: r.Namespace, Queue: queue, Id: id}); err != nil {
+		return nil, err
+	}
+	return r.afterTask("The task no longer waits for its time."), nil
+}
+
+func redriveTask(r *request) (*view, error) {
+	req := &v1.RedriveDeadTasksRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Ids: []string{r.Query.Get("id")}}
+	if _, err := r.queues.RedriveDeadTasks(r.ctx, req); err != nil {
+		return nil, err
+	}
+	return r.afterTask("Redrove the task."), nil
+}
+
+func cancelTask(r *request) (*view, error) {
+	queue, id := r.Query.Get("queue"), r.Query.Get("id")
+	if _, err := r.tasks.CancelTask(r.ctx, &v1.CancelTaskRequest{Namespace: r.Namespace, Queue: queue, Id: id}); err != nil {
+		return nil, err
+	}
+	return r.afterTask("Cancelled the task."), nil
+}
+
+// afterTask returns to the task. An old task is forgotten the moment it ends, and then the way leads to its queue's tasks.
+func (r *request) afterTask(notice string) *view {
+	queue, id := r.Query.Get("queue"), r.Query.Get("id")
+	if _, err := r.namedTask(id); err != nil {
+		return r.done(r.URL("tasks", "queue", queue), "%s", notice)
+	}
+	return r.done(r.TaskURL(queue, id), "%s", notice)
+}

@@ -1,0 +1,211 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+)
+
+// taskList is the data of the page that finds tasks.
+type taskList struct {
+	Query taskquery.Query
+	Chips []chip
+	Rows  []taskRow
+	scope
+	finding
+	// Queue is the one that has all tasks that match. It is empty if they may be in several.
+	Queue string
+	Match tally
+	Took  time.Duration
+	// The addresses of other pages are empty where there is none.
+	First, Previous, Next string
+	// All says that all tasks that match are selected, and Ticked that those of this page are.
+	All, Ticked bool
+	Actions     []taskAction
+}
+
+type chip struct {
+	taskquery.Condition
+	// Without is the address of the search without this condition.
+	Without string
+}
+
+// taskRow is a task in a list.
+type taskRow struct {
+	*v1.Task
+	header string // the name of the one that the search asks for
+}
+
+// Status, Error, Header, Head and Tail are the columns.
+func (t taskRow) Status() taskState       { return taskState(t.GetState()) }
+func (t taskRow) Error() []taskview.Piece { return taskview.Error(t.GetLastError()) }
+func (t taskRow) Head() string            { return t.GetId()[:min(len(t.GetId()), 13)] }
+func (t taskRow) Tail() string            { return t.GetId()[len(t.Head()):] }
+
+func (t taskRow) Header() string {
+	if len(t.GetHeaders()) == 0 {
+		return ""
+	}
+	name := cmp.Or(t.header, slices.Min(slices.Collect(maps.Keys(t.GetHeaders()))))
+	return name + "=" + t.GetHeaders()[name]
+}
+
+// searchURL returns the address of a route with the conditions of a query, and further pairs of names and values.
+func (r *request) searchURL(path string, q taskquery.Query, pairs ...string) string {
+	values := q.Values()
+	if r.namesNamespace() {
+		values.Set("ns", r.Namespace)
+	}
+	return address(path, values, pairs)
+}
+
+// TaskURL returns the address of a task's page.
+func (r *request) TaskURL(queue, id string) string { return r.URL("task", "queue", queue, "id", id) }
+
+func tasksPage(r *request) (*view, error) {
+	list := &taskList{Query: taskquery.Parse(r.Query)}
+	v := page("tasks", "Tasks", list)
+	// The rows stay as they were found, because people tick them. Only the frame is refreshed.
+	if r.live {
+		return v, nil
+	}
+	if typed := strings.TrimSpace(r.Query.Get("q")); typed != "" {
+		return redirect(r.searchURL("tasks", r.refine(list.Query, typed))), nil
+	}
+	for _, c := range list.Query {
+		list.Chips = append(list.Chips, chip{c, r.searchURL("tasks", list.Query.Without(c))})
+	}
+	err := r.need("read")
+	if err == nil {
+		list.scope, err = r.scope(list.Query.Get("queue"))
+	}
+	if id := list.Query.Get("id"); id != "" && err == nil {
+		var queue string
+		if queue, err = r.queueOfTask(list.scope, id); err == nil {
+			return redirect(r.TaskURL(queue, id)), nil
+		}
+	}
+	if err == nil {
+		err = r.findTasks(list)
+	}
+	// A condition that is wrong must leave the page in place, so that it can be removed.
+	if e := reason.From(err); e != nil && (e.Code() == codes.InvalidArgument || e.Code() == codes.NotFound) {
+		return rejected(v, invalid("%s", e.Message()))
+	}
+	return v, err
+}
+
+// refine adds what was typed to a query. A single word that no error has is taken for a kind.
+func (r *request) refine(q taskquery.Query, typed string) taskquery.Query {
+	c, guessed := taskquery.Read(typed, r.Now)
+	if guessed && !strings.Contains(typed, " ") {
+		s, _ := r.scope(q.Get("queue")) // The page to which this leads reports errors.
+		finds := func(name string) bool {
+			filter, err := q.With(name, typed).Filter()
+			if err != nil {
+				return false
+			}
+			f, _ := r.search(s, filter, "", "", 1)
+			return len(f.tasks) > 0
+		}
+		if !finds("error") && finds("kind") {
+			c.Name = "kind"
+		}
+	}
+	return q.With(c.Name, c.Value)
+}
+
+// queueOfTask returns the name of a queue that has a task.
+func (r *request) queueOfTask(s scope, id string) (found string, failure error) {
+	var mu sync.Mutex
+	each(s.queues, func(q *scopedQueue) {
+		_, err := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: q.name, Id: id})
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			found = max(found, q.name)
+		} else if reason.From(err).Code() != codes.NotFound {
+			failure = err
+		}
+	})
+	switch {
+	case found != "":
+		return found, nil
+	case failure != nil:
+		return "", failure
+	case s.Partial:
+		return "", invalid("none of the %d queues that were searched has this task; add its queue to the search", len(s.queues))
+	}
+	return "", invalid("no task has this ID; one that has ended is forgotten 10 minutes after it was added")
+}
+
+// findTasks fills in the rows, and what can be done with them.
+func (r *request) findTasks(list *taskList) error {
+	filter, err := list.Query.Filter()
+	if err != nil {
+		return invalid("%v", err)
+	}
+	began := time.Now()
+	list.Queue = list.Query.Get("queue")
+	from, token := cmp.Or(list.Queue, r.Query.Get("from")), r.Query.Get("page")
+	if list.finding, err = r.search(list.scope, filter, from, token, listedTasks); err != nil {
+		return err
+	}
+	header, _, _ := strings.Cut(list.Query.Get("header"), "=")
+	for _, t := range list.tasks {
+		list.Rows = append(list.Rows, taskRow{t, header})
+	}
+
+	if token != "" || r.Query.Has("from") {
+		list.First = r.searchURL("tasks", list.Query)
+	}
+	if list.Queue != "" && list.previousToken != "" {
+		list.Previous = r.searchURL("tasks", list.Query, "page", list.previousToken)
+	}
+	if list.nextQueue != "" {
+		list.Next = r.searchURL("tasks", list.Query, "from", list.nextQueue, "page", list.nextToken)
+	}
+
+	// A search that fits on one page has counted already.
+	list.Match = tally{int64(len(list.Rows)), list.First != "" || list.Next != "" || list.Partial}
+	if list.Queue != "" && list.Match.AtLeast && len(list.Rows) > 0 {
+		if list.Match, err = r.countTasks(list.queues[0], filter); err != nil {
+			return err
+		}
+		list.Match.N = max(list.Match.N, int64(len(list.Rows)))
+	}
+	list.Took = max(time.Since(began), 100*time.Millisecond)
+
+	list.All = r.Query.Get("select") == "all" && list.Queue != ""
+	list.Ticked = r.Query.Has("select")
+	for _, a := range taskActions {
+		applies := func(t taskRow) bool { return r.May("manage", t.GetQueue()) && a.applies(t.Status()) }
+		if slices.ContainsFunc(list.Rows, applies) {
+			list.Actions = append(list.Actions, a)
+		}
+	}
+	return nil
+}
+
+// Conditions returns the query for hidden fields.
+func (l *taskList) Conditions() url.Values { return l.Query.Values() }
+
+// Dead reports whether the search is for dead tasks only.
+func (l *taskList) Dead() bool { return slices.Equal(l.Query.Values()["state"], []string{"dead"}) }
+
+// Searched returns the number of queues that the search covers.
+func (s scope) Searched() int { return len(s.queues) }
+
+// Full reports whether the page has ended because it has no room, and not because the search has run out of time.
+func (l *taskList) Full() bool { return len(l.Rows) >= listedTasks }

@@ -1,0 +1,202 @@
+package console
+
+import (
+	"crypto/rand"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+)
+
+// trialTasks is how many tasks are redriven to see whether a fix works.
+const trialTasks = 10
+
+// taskAction is something that can be done to many tasks.
+type taskAction struct {
+	action v1.TaskAction
+	// Key names it in URLs, and Label is on its button in a list.
+	Key, Label, Icon string
+	Grave            bool
+	// The words go before a number of tasks.
+	verb, doing, did string
+	effect           string
+	applies          func(taskState) bool
+}
+
+// taskActions has the actions in the order of their buttons.
+var taskActions = []taskAction{
+	{action: v1.TaskAction_TASK_ACTION_REDRIVE, Key: "redrive", Label: "Redrive", Icon: "again", verb: "Redrive", doing: "Redriving", did: "Redrove",
+		effect: "Dead tasks become ready again, with all their attempts. Others stay as they are.", applies: taskState.Dead},
+	{action: v1.TaskAction_TASK_ACTION_RUN_NOW, Key: "run", Label: "Run now", Icon: "hand", verb: "Run", doing: "Ending the wait of", did: "Ended the wait of",
+		effect: "Delayed and retrying tasks stop waiting for their time. Others stay as they are.", applies: taskState.Timed},
+	{action: v1.TaskAction_TASK_ACTION_DELAY, Key: "delay", Label: "Delay", verb: "Delay", doing: "Delaying", did: "Delayed",
+		effect: "Waiting tasks are postponed, unless they start later anyway or would expire first.", applies: taskState.Waiting},
+	{action: v1.TaskAction_TASK_ACTION_MOVE, Key: "move", Label: "Move to a queue", verb: "Move", doing: "Moving", did: "Moved",
+		effect: "Waiting and dead tasks go to another queue, where they have all their attempts. Tasks that depend on them are treated as if they had failed.", applies: taskState.resting},
+	{action: v1.TaskAction_TASK_ACTION_SET_PRIORITY, Key: "priority", Label: "Change priority", verb: "Reprioritise", doing: "Reprioritising", did: "Reprioritised",
+		effect: "Waiting and dead tasks get another priority. Ready ones go to its end.", applies: taskState.resting},
+	{action: v1.TaskAction_TASK_ACTION_CANCEL, Key: "cancel", Label: "Cancel tasks", Grave: true, verb: "Cancel", doing: "Cancelling", did: "Cancelled",
+		effect: "The tasks are removed, also those that workers hold. This cannot be undone.", applies: func(s taskState) bool { return !s.Ended() }},
+	// Only other clients start this one.
+	{action: v1.TaskAction_TASK_ACTION_DROP, doing: "Dropping", did: "Dropped", applies: func(taskState) bool { return false }},
+}
+
+// taskChange is an action with the tasks that it is for.
+type taskChange struct {
+	taskAction
+	query  taskquery.Query
+	filter *v1.TaskFilter
+	// all says that it is for all tasks of the query's queue that match.
+	all bool
+}
+
+func (r *request) taskChange() (c taskChange, err error) {
+	i := slices.IndexFunc(taskActions, func(a taskAction) bool { return a.Key != "" && a.Key == r.Query.Get("action") })
+	if i < 0 {
+		return c, invalid("the address names no action")
+	}
+	c = taskChange{taskAction: taskActions[i], query: taskquery.Parse(r.Query), all: r.Query.Get("select") == "all"}
+	if c.filter, err = c.query.Filter(); err != nil {
+		return c, invalid("%v", err)
+	}
+	// A filter has no place for an ID, so it would select more than the address says.
+	if c.query.Get("id") != "" || r.Query.Has("select") && c.query.Get("queue") == "" {
+		return c, invalid("to change the tasks that match, the search must name a queue and no ID")
+	}
+	return c, nil
+}
+
+// byQueue sorts the values of checkboxes, which are an ID and a queue with a space between them.
+func byQueue(ticked []string) map[string][]string {
+	ids := map[string][]string{}
+	for _, value := range ticked {
+		id, queue, _ := strings.Cut(value, " ")
+		ids[queue] = append(ids[queue], id)
+	}
+	return ids
+}
+
+func askTaskChange(r *request) (*entry, error) {
+	c, err := r.taskChange()
+	if err != nil {
+		return nil, err
+	}
+	e := &entry{question: question{Text: c.effect, Grave: c.Grave, Back: r.searchURL("tasks", c.query)}}
+	if r.Query.Get("back") == "dead" {
+		e.Back = r.URL("dead")
+	}
+	e.Hidden = url.Values{"operation": {"console-" + strings.ToLower(rand.Text())}, "task": r.Query["task"]}
+	if r.posted() {
+		e.Hidden = url.Values{"operation": r.Form["operation"], "task": r.Form["task"]}
+	}
+	count, queues, err := r.selectTasks(c, e)
+	if err != nil {
+		return nil, err
+	}
+	e.Title = c.verb + " " + count.Tasks() + " of " + strings.Join(queues, ", ") + "?"
+	e.Button = c.verb + " " + count.String()
+
+	switch c.action {
+	case v1.TaskAction_TASK_ACTION_DELAY:
+		e.Inputs = []input{{Name: "delay", Label: "For how long", Hint: "From now, such as 90s or 2h", Required: true}}
+	case v1.TaskAction_TASK_ACTION_MOVE:
+		e.Inputs = []input{{Name: "to", Label: "To the queue", Hint: "It must exist.", Required: true}}
+	case v1.TaskAction_TASK_ACTION_SET_PRIORITY:
+		e.Inputs = []input{priorityInput(1)}
+	}
+	if c.all {
+		e.Text += " The server does this by itself, to all tasks that match when it reaches them. You can stop it."
+		e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks a second", Hint: "Empty: as fast as possible"})
+		for _, cond := range c.query {
+			e.Facts = append(e.Facts, fact{strings.TrimSuffix(sentence(cond.Label()), "."), cond.Value})
+		}
+		if c.Grave {
+			e.Type = queues[0]
+		}
+	}
+	return e, nil
+}
+
+// selectTasks returns how many tasks a change is for, and their queues. It puts the tasks of a trial into the entry, so that
+// the answer changes those that the question was about.
+func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []string, _ error) {
+	if queue := c.query.Get("queue"); r.Query.Has("select") {
+		if err := r.need("manage", queue); err != nil {
+			return count, nil, err
+		}
+		s, err := r.scope(queue)
+		if err != nil {
+			return count, nil, err
+		}
+		if c.all {
+			// The button counts only what a redrive would change.
+			if c.action == v1.TaskAction_TASK_ACTION_REDRIVE && (len(c.filter.States) == 0 || slices.Contains(c.filter.States, v1.TaskState_TASK_STATE_DEAD)) {
+				c.filter.States = []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}
+			}
+			count, err = r.countTasks(s.queues[0], c.filter)
+			return count, []string{queue}, err
+		}
+		if !r.posted() {
+			f, err := r.search(s, c.filter, queue, "", trialTasks)
+			if err != nil {
+				return count, nil, err
+			}
+			e.Hidden.Del("task")
+			for _, t := range f.tasks {
+				e.Hidden.Add("task", t.GetId()+" "+queue)
+			}
+		}
+	}
+	ticked := e.Hidden["task"]
+	if len(ticked) == 0 || len(ticked) > listedTasks {
+		return count, nil, invalid("go back and tick 1 to %d tasks, or select all that match", listedTasks)
+	}
+	queues = slices.Sorted(maps.Keys(byQueue(ticked)))
+	for _, queue := range queues {
+		if err := r.need("manage", queue); err != nil {
+			return count, nil, err
+		}
+	}
+	return tally{N: int64(len(ticked))}, queues, nil
+}
+
+func changeTasks(r *request, e *entry) (*view, error) {
+	c, err := r.taskChange()
+	if err != nil {
+		return nil, err
+	}
+	delay, err := r.typedDuration("delay")
+	if err != nil {
+		return nil, err
+	}
+	var rate float64
+	if text := r.typed("rate"); text != "" {
+		if rate, err = strconv.ParseFloat(text, 64); err != nil || !(rate > 0) {
+			return nil, invalid("%.40q is not a number of tasks a second", text)
+		}
+	}
+	selected := byQueue(e.Hidden["task"])
+	if c.all {
+		selected = map[string][]string{c.query.Get("queue"): nil}
+	}
+	// Each queue gets an operation with the form's ID. So if one fails, the form can be sent again.
+	for _, queue := range slices.Sorted(maps.Keys(selected)) {
+		req := &v1.UpdateTasksRequest{
+			Namespace: r.Namespace, Queue: queue, OperationId: e.Hidden.Get("operation"), Ids: selected[queue],
+			Action: c.action, Delay: delay, Priority: r.typedPriority(), ToQueue: r.typed("to"), RateLimit: rate,
+		}
+		if c.all && len(c.query) == 1 {
+			req.All = true
+		} else if c.all {
+			req.Filter = c.filter
+		}
+		if _, err := r.queues.UpdateTasks(r.ctx, req); err != nil {
+			return nil, err
+		}
+	}
+	return redirect(e.Back), nil
+}

@@ -1,0 +1,266 @@
+package taskquery
+
+import (
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// Condition is one part of a query.
+type Condition struct{ Name, Value string }
+
+// Query selects the tasks that meet all its conditions, except that several states or kinds stand for any of them.
+// Its methods never change it.
+type Query []Condition
+
+// names has the conditions in the order in which they are shown.
+var names = []string{
+	"queue", "id", "state", "kind", "header", "key", "fairness-key", "added-after", "added-before",
+	"min-attempts", "max-attempts", "error", "error-group",
+}
+
+// maxValues limits how often a condition can be repeated.
+const maxValues = 100
+
+func repeatable(name string) bool { return name == "state" || name == "kind" || name == "header" }
+
+// Label returns the name of the condition for people.
+func (c Condition) Label() string {
+	if c.Name == "error" {
+		return "error has"
+	}
+	return strings.ReplaceAll(c.Name, "-", " ")
+}
+
+// Parse returns the query in the parameters of a URL. It ignores all other parameters.
+func Parse(values url.Values) Query {
+	var q Query
+	for _, name := range names {
+		list := values[name]
+		for _, value := range list[:min(len(list), maxValues)] {
+			q = q.With(name, value)
+		}
+	}
+	return q
+}
+
+// Values returns the query as parameters of a URL.
+func (q Query) Values() url.Values {
+	values := url.Values{}
+	for _, c := range q {
+		values.Add(c.Name, c.Value)
+	}
+	return values
+}
+
+// Get returns the first value of a condition, or "".
+func (q Query) Get(name string) string { return q.Values().Get(name) }
+
+// With adds a condition, in place of an earlier one that cannot be repeated. An empty value adds nothing.
+func (q Query) With(name, value string) Query {
+	if value == "" {
+		return q
+	}
+	q = slices.DeleteFunc(slices.Clone(q), func(c Condition) bool {
+		return c.Name == name && (c.Value == value || !repeatable(name))
+	})
+	q = append(q, Condition{name, value})
+	slices.SortStableFunc(q, func(a, b Condition) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
+	return q
+}
+
+// Without removes a condition.
+func (q Query) Without(c Condition) Query {
+	return slices.DeleteFunc(slices.Clone(q), func(other Condition) bool { return other == c })
+}
+
+var (
+	uuid   = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
+	header = regexp.MustCompile(`^[\w.-]+=\S*$`)
+	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|error[ -]group|error has|error)(?::\s*|\s+)(.+)$`)
+)
+
+// Read returns the condition that a person means by a text such as "kind email.send", "older than 2h", "dead" or
+// "tenant=acme". Any other text is looked for in errors, and then guessed is set.
+func Read(text string, now time.Time) (c Condition, guessed bool) {
+	text = strings.TrimSpace(text)
+	if m := named.FindStringSubmatch(text); m != nil {
+		name := strings.ReplaceAll(strings.TrimSuffix(strings.ToLower(m[1]), " has"), " ", "-")
+		bound, isAge := map[string]string{"older-than": "added-before", "newer-than": "added-after"}[name]
+		if !isAge {
+			return Condition{name, m[2]}, false
+		}
+		// An age becomes a time, so that the next page and a change select the same tasks as the first page.
+		if age, ok := ParseDuration(m[2]); ok {
+			return Condition{bound, now.Add(-age).Format(time.RFC3339)}, false
+		}
+		return Condition{bound, m[2]}, false
+	}
+	switch {
+	case uuid.MatchString(text):
+		return Condition{"id", strings.ToLower(text)}, false
+	case state(text) != 0:
+		return Condition{"state", strings.ToLower(text)}, false
+	case header.MatchString(text):
+		return Condition{"header", text}, false
+	}
+	return Condition{"error", text}, true
+}
+
+// ParseDuration reads a duration that is not negative, as Go writes it ("1h30m") or as the console does ("1 h 30 min", "2 days").
+func ParseDuration(text string) (time.Duration, bool) {
+	text = strings.NewReplacer(" ", "", "min", "m", "days", "d", "day", "d").Replace(text)
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		n, err := strconv.ParseUint(days, 10, 16)
+		return time.Duration(n) * 24 * time.Hour, err == nil
+	}
+	d, err := time.ParseDuration(text)
+	return d, err == nil && d >= 0
+}
+
+func state(word string) v1.TaskState {
+	return v1.TaskState(v1.TaskState_value["TASK_STATE_"+strings.ToUpper(word)])
+}
+
+// Filter returns all conditions but the queue and the ID as a filter. The error is a sentence for the person who typed them.
+func (q Query) Filter() (*v1.TaskFilter, error) {
+	f := &v1.TaskFilter{}
+	for _, c := range q {
+		switch c.Name {
+		case "state":
+			if state(c.Value) == 0 {
+				return nil, fmt.Errorf("%q is not a state; try ready, delayed, retrying, held, leased or dead", c.Value)
+			}
+			f.States = append(f.States, state(c.Value))
+		case "kind":
+			f.Kinds = append(f.Kinds, c.Value)
+		case "header":
+			if f.Headers == nil {
+				f.Headers = map[string]string{}
+			}
+			name, value, _ := strings.Cut(c.Value, "=")
+			// Dropping one of the two would select more tasks than the page says.
+			if _, twice := f.Headers[name]; twice {
+				return nil, fmt.Errorf("the header %q has two conditions; remove one", name)
+			}
+			f.Headers[name] = value
+		case "key":
+			f.Key = c.Value
+		case "fairness-key":
+			f.FairnessKey = c.Value
+		case "added-after", "added-before":
+			at, err := time.Parse(time.RFC3339, c.Value)
+			if err != nil {
+				return nil, fmt.Errorf(`%q is not a time; try "older than 2h" or "added before 2026-03-01T10:00:00Z"`, c.Value)
+			}
+			if c.Name == "added-after" {
+				f.AddedAfter = timestamppb.New(at)
+			} else {
+				f.AddedBefore = timestamppb.New(at)
+			}
+		case "min-attempts", "max-attempts":
+			n, err := strconv.ParseUint(c.Value, 10, 31)
+			if err != nil {
+				return nil, fmt.Errorf("%q is not a number of attempts", c.Value)
+			}
+			if c.Name == "min-attempts" {
+				f.MinAttempts = int32(n)
+			} else {
+				f.MaxAttempts = new(int32(n))
+			}
+		case "error":
+			f.ErrorContains = c.Value
+		case "error-group":
+			f.ErrorGroup = c.Value
+		}
+	}
+	return f, nil
+}
+
+// Of returns the conditions of a filter.
+func Of(f *v1.TaskFilter) Query {
+	var q Query
+	for _, s := range f.GetStates() {
+		q = q.With("state", strings.ToLower(strings.TrimPrefix(s.String(), "TASK_STATE_")))
+	}
+	for _, kind := range f.GetKinds() {
+		q = q.With("kind", kind)
+	}
+	var headers []string
+	for name, value := range f.GetHeaders() {
+		if value != "" {
+			name += "=" + value
+		}
+		headers = append(headers, name)
+	}
+	slices.Sort(headers)
+	for _, h := range headers {
+		q = q.With("header", h)
+	}
+	if at := f.GetAddedAfter(); at != nil {
+		q = q.With("added-after", at.AsTime().Format(time.RFC3339Nano))
+	}
+	if at := f.GetAddedBefore(); at != nil {
+		q = q.With("added-before", at.AsTime().Format(time.RFC3339Nano))
+	}
+	if n := f.GetMinAttempts(); n > 0 {
+		q = q.With("min-attempts", fmt.Sprint(n))
+	}
+	if f != nil && f.MaxAttempts != nil {
+		q = q.With("max-attempts", fmt.Sprint(*f.MaxAttempts))
+	}
+	return q.With("key", f.GetKey()).With("fairness-key", f.GetFairnessKey()).With("error", f.GetErrorContains()).With("error-group", f.GetErrorGroup())
+}
+
+// String returns the conditions as a phrase: "state dead, error has timeout".
+func (q Query) String() string {
+	parts := make([]string, len(q))
+	for i, c := range q {
+		parts[i] = c.Label() + " " + c.Value
+	}
+	return strings.Join(parts, ", ")
+}
+
+// Command returns the command that lists the same tasks. The query must name a queue.
+func (q Query) Command(namespace string) string {
+	command := "switchyard task list " + Quote(q.Get("queue"))
+	if namespace != "default" {
+		command += " --namespace " + Quote(namespace)
+	}
+	for _, c := range q {
+		if c.Name != "queue" && c.Name != "id" {
+			command += " --" + c.Name + " " + Quote(c.Value)
+		}
+	}
+	return command
+}
+
+var plainWord = regexp.MustCompile(`^[\w.,:/@+-][\w.,:/@+=-]*$`)
+
+// Quote returns text as one word of a shell. Control characters are escaped, because a terminal would act on them when they
+// are pasted, quotation marks or not.
+func Quote(text string) string {
+	switch {
+	case plainWord.MatchString(text):
+		return text
+	case !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }):
+		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	var b strings.Builder
+	for _, c := range []byte(text) {
+		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
+			fmt.Fprintf(&b, `\x%02x`, c)
+		} else {
+			b.WriteByte(c)
+		}
+	}
+	return "$'" + b.String() + "'"
+}

@@ -1,0 +1,104 @@
+package taskview
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
+)
+
+// Piece is a part of a text. Marked pieces are set off from the others.
+type Piece struct {
+	Text   string
+	Marked bool
+}
+
+// split marks what the first group of each match covers, and drops the rest of the match unless keep is set.
+func split(text string, pattern *regexp.Regexp, keep bool) []Piece {
+	var pieces []Piece
+	at := 0
+	for _, m := range pattern.FindAllStringSubmatchIndex(text, -1) {
+		if keep {
+			m[0], m[1] = m[2], m[3]
+		}
+		pieces = append(pieces, Piece{Text: text[at:m[0]]}, Piece{text[m[2]:m[3]], true})
+		at = m[1]
+	}
+	return append(pieces, Piece{Text: text[at:]})
+}
+
+var (
+	placeholder = regexp.MustCompile(`<(number|id|address|path|time|name)>`)
+	indentedKey = regexp.MustCompile(`(?m)^ +("(?:[^"\\]|\\.)*"):`)
+)
+
+// Placeholders marks the placeholders in the text of an error group, without their brackets.
+func Placeholders(text string) []Piece { return split(text, placeholder, false) }
+
+// Error returns an error in one line, without its stack trace. The values that do not count for its group are marked.
+func Error(text string) []Piece {
+	p := errorgroup.Parse(text)
+	var pieces []Piece
+	for i, part := range strings.Split(p.Shape, "\x00") {
+		if i > 0 {
+			pieces = append(pieces, Piece{p.Values[i-1].Text, true})
+		}
+		pieces = append(pieces, Piece{Text: part})
+	}
+	return pieces
+}
+
+// MaxShown is the number of bytes that a page shows of a payload. A dump shows a quarter of that, because it is four times as long.
+const MaxShown = 32 << 10
+
+// Payload is a payload in one of its forms.
+type Payload struct {
+	// Forms has those of "JSON", "Text" and "Hex" that suit the payload, and Form is the one of Pieces.
+	Forms []string
+	Form  string
+	// Pieces has the keys of JSON marked.
+	Pieces []Piece
+	// Cut says that only the beginning is shown.
+	Cut bool
+}
+
+// Show returns a payload in the form that is asked for, or else in the first that suits it.
+func Show(payload []byte, form string) Payload {
+	var p Payload
+	if utf8.Valid(payload) {
+		// Indenting takes space by the square of the depth, so the brackets are limited too.
+		if len(payload) <= MaxShown && bytes.Count(payload, []byte("["))+bytes.Count(payload, []byte("{")) <= 500 && json.Valid(payload) {
+			p.Forms = append(p.Forms, "JSON")
+		}
+		p.Forms = append(p.Forms, "Text")
+	}
+	p.Forms = append(p.Forms, "Hex")
+	p.Form = p.Forms[0]
+	for _, f := range p.Forms {
+		if f == form {
+			p.Form = f
+		}
+	}
+	cut := func(b []byte, limit int) []byte {
+		p.Cut = len(b) > limit
+		return b[:min(len(b), limit)]
+	}
+	switch p.Form {
+	case "JSON":
+		var indented bytes.Buffer
+		_ = json.Indent(&indented, payload, "", "  ") // It is valid.
+		p.Pieces = split(strings.ToValidUTF8(string(cut(indented.Bytes(), 2*MaxShown)), ""), indentedKey, true)
+	case "Text":
+		p.Pieces = []Piece{{Text: strings.ToValidUTF8(string(cut(payload, MaxShown)), "")}}
+	default:
+		p.Pieces = []Piece{{Text: hex.Dump(cut(payload, MaxShown/4))}}
+	}
+	return p
+}
+
+// Group returns the ID of the group of an error.
+func Group(text string) string { return errorgroup.Parse(text).ID() }

@@ -1,0 +1,78 @@
+package taskview
+
+import (
+	"slices"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// Try is one attempt.
+type Try struct {
+	Number        int32
+	Start, End    time.Time
+	Worker, Error string
+	Running, Lost bool
+}
+
+// Took returns how long the attempt has run.
+func (t Try) Took() time.Duration { return t.End.Sub(t.Start) }
+
+// Stop is a place on the track: one attempt, or several in a row that repeat the error of the stop above.
+type Stop struct {
+	// Tries has the newest first.
+	Tries []Try
+	// Waited is the time between the previous attempt and the first of these; 0 if that is not known.
+	Waited time.Duration
+}
+
+// Newest returns the last attempt of the stop.
+func (s Stop) Newest() Try { return s.Tries[0] }
+
+// Oldest returns the first attempt of the stop.
+func (s Stop) Oldest() Try { return s.Tries[len(s.Tries)-1] }
+
+// Longest returns the time of the slowest attempt.
+func (s Stop) Longest() (d time.Duration) {
+	for _, t := range s.Tries {
+		d = max(d, t.Took())
+	}
+	return d
+}
+
+// Workers returns the number of different workers.
+func (s Stop) Workers() int {
+	seen := map[string]bool{}
+	for _, t := range s.Tries {
+		seen[t.Worker] = true
+	}
+	return len(seen)
+}
+
+// Track returns the stops for the attempts of GetTask, the newest first. An attempt that is running counts until now.
+func Track(attempts []*v1.Attempt, now time.Time) []Stop {
+	var stops []Stop
+	var later Try
+	folding := false
+	for _, a := range slices.Backward(attempts) {
+		t := Try{
+			Number: a.GetNumber(), Start: a.GetStartedAt().AsTime(), End: now, Worker: a.GetWorkerIdentity(), Error: a.GetError(),
+			Running: a.GetOutcome() == v1.Attempt_OUTCOME_RUNNING, Lost: a.GetOutcome() == v1.Attempt_OUTCOME_LEASE_EXPIRED,
+		}
+		if a.GetEndedAt() != nil {
+			t.End = a.GetEndedAt().AsTime()
+		}
+		// The newest of equal failures keeps a stop of its own, which shows the error.
+		repeats := len(stops) > 0 && !later.Running && t.Lost == later.Lost && t.Error == later.Error
+		if repeats && folding {
+			stops[len(stops)-1].Tries = append(stops[len(stops)-1].Tries, t)
+		} else {
+			if len(stops) > 0 {
+				stops[len(stops)-1].Waited = max(later.Start.Sub(t.End), 0)
+			}
+			stops = append(stops, Stop{Tries: []Try{t}})
+		}
+		later, folding = t, repeats
+	}
+	return stops
+}
