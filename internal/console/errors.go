@@ -47,7 +47,7 @@ func (r *request) explain(err error) *view {
 		// The page comes back by itself when the server does.
 		f.Heading, v.status, v.still = "This is out of reach", http.StatusServiceUnavailable, false
 		if r.May("operate") && !r.live {
-			f.Alerts = r.alerts()
+			f.Alerts = r.store().GetAlerts()
 		}
 	default:
 		f.Heading, v.status = "Something went wrong", http.StatusInternalServerError

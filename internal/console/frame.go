@@ -55,12 +55,11 @@ func (r *request) frame() *frame {
 	if f.User, f.SignedIn = cmp.Or(r.Who.Name, "Everybody"), r.session != nil; f.SignedIn {
 		f.User = cmp.Or(r.session.Label, f.User)
 	}
-	// The page may have used up its own time.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), frameTime)
+	ctx, cancel := r.briefly()
 	defer cancel()
-	var queues, cluster string
+	queues, cluster := r.queuesLevel, ""
 	var asking sync.WaitGroup
-	if r.May("read") {
+	if queues == "" && r.May("read") {
 		asking.Go(func() { queues = r.levelOfQueues(ctx) })
 	}
 	if r.May("operate") {
@@ -85,7 +84,7 @@ func (r *request) frame() *frame {
 		if level == "green" {
 			level = ""
 		}
-		current := r.route.tab == t.path && (t.path != "" || r.Path == "")
+		current := r.route.tab == t.path && (t.path != "" || r.Path == "" || r.Path == "start")
 		f.Tabs = append(f.Tabs, tab{Name: t.name, URL: r.URL(t.path), Key: t.key, Level: level, Current: current})
 	}
 	return f
@@ -132,10 +131,15 @@ func (f *frame) Answering() (n int) {
 	return n
 }
 
-// alerts returns what is wrong with the store, as far as that can be found out soon.
-func (r *request) alerts() []*v1.StoreAlert {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), frameTime)
+// briefly returns a context for a call that a page can do without. It does not matter whether the page has time left.
+func (r *request) briefly() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(r.ctx), frameTime)
+}
+
+// store describes the store, or returns nil if that cannot be done soon.
+func (r *request) store() *v1.DescribeStoreResponse {
+	ctx, cancel := r.briefly()
 	defer cancel()
 	store, _ := r.cluster.DescribeStore(ctx, &v1.DescribeStoreRequest{}, lately)
-	return store.GetAlerts()
+	return store
 }

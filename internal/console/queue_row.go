@@ -92,6 +92,9 @@ func (q queueRow) State() string {
 	return "On time"
 }
 
+// Cause returns why tasks wait, to begin a sentence with.
+func (q queueRow) Cause() string { return capital(q.Explanation.GetSummary()) }
+
 // Waits returns the age for a table, and AgeClass the class that marks it.
 func (q queueRow) Waits() string {
 	if q.Explanation.GetReady() == 0 {

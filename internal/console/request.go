@@ -62,6 +62,8 @@ type request struct {
 	keys       v1.AccessServiceClient
 	// live says that this refreshes an open page.
 	live bool
+	// queuesLevel is the level of the worst queue, if the page has found that out. It spares the frame a call.
+	queuesLevel string
 
 	console *Console
 	route   route

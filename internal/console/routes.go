@@ -23,12 +23,16 @@ func routes() map[string]route {
 		"logout":         {post: signOut},
 		"theme":          {post: setTheme},
 
-		"":             {get: queuesPage},
-		"queues":       {tab: "queues", get: queuesPage},
-		"queue/pause":  confirmed("queues", askPause, pauseQueue),
-		"queue/resume": confirmed("queues", askResume, resumeQueue),
-		"queue/purge":  confirmed("queues", askPurge, purgeQueue),
-		"queue/delete": confirmed("queues", askDelete, deleteQueue),
+		"":               {get: overviewPage},
+		"start":          {get: startPage},
+		"queues":         {tab: "queues", get: queuesPage},
+		"queue":          {tab: "queues", get: queuePage},
+		"queue/new":      {tab: "queues", get: newQueuePage, post: createQueue},
+		"queue/settings": {tab: "queues", get: settingsPage, post: updateQueue},
+		"queue/pause":    confirmed("queues", askPause, pauseQueue),
+		"queue/resume":   confirmed("queues", askResume, resumeQueue),
+		"queue/purge":    confirmed("queues", askPurge, purgeQueue),
+		"queue/delete":   confirmed("queues", askDelete, deleteQueue),
 	}
 }
 

@@ -80,10 +80,11 @@ func (c *Console) parseTemplates() (map[string]*template.Template, error) {
 	frame, err := template.New("").Funcs(template.FuncMap{
 		"text": show.Text, "lines": show.Lines, "plain": show.Plain, "icon": show.Icon, "signal": show.Signal,
 		"rate": show.Rate, "percent": show.Percent, "sentence": sentence,
-		"count":    func(n any) string { return show.Count(integer(n)) },
-		"plural":   func(n any, noun string) string { return show.Plural(integer(n), noun) },
-		"duration": func(d any) string { return show.Duration(duration(d)) },
-		"asset":    c.assetURL,
+		"count":        func(n any) string { return show.Count(integer(n)) },
+		"plural":       func(n any, noun string) string { return show.Plural(integer(n), noun) },
+		"duration":     func(d any) string { return show.Duration(duration(d)) },
+		"placeholders": show.Placeholders,
+		"asset":        c.assetURL,
 	}).ParseFS(templateFiles, "templates/frame/*.html")
 	if err != nil {
 		return nil, err
@@ -122,10 +123,14 @@ func duration(d any) time.Duration {
 
 // sentence makes a sentence of the message of an error.
 func sentence(s string) string {
+	return strings.TrimSuffix(capital(s), ".") + "."
+}
+
+func capital(s string) string {
 	if s != "" && s[0] >= 'a' && s[0] <= 'z' {
-		s = strings.ToUpper(s[:1]) + s[1:]
+		return strings.ToUpper(s[:1]) + s[1:]
 	}
-	return strings.TrimSuffix(s, ".") + "."
+	return s
 }
 
 // respond writes a view, or the page that explains an error.

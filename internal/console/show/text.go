@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -170,4 +171,11 @@ func Worse(a, b string) string {
 		}
 	}
 	return "green"
+}
+
+var placeholder = regexp.MustCompile(`&lt;(number|id|address|path|time|name)&gt;`)
+
+// Placeholders is like Text for the text of an error group, and marks the places at which its errors differ.
+func Placeholders(s string) template.HTML {
+	return template.HTML(placeholder.ReplaceAllString(string(Text(s)), "<var>$1</var>"))
 }

@@ -1,0 +1,186 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"html/template"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
+)
+
+const (
+	// boardQueues is the number of queues on the overview, namedQueues that in its verdict, and failingQueues that
+	// under "What fails".
+	boardQueues   = 20
+	namedQueues   = 3
+	failingQueues = 4
+	// sampledFailures is how many failed tasks are read to find a queue's most frequent error.
+	sampledFailures = 200
+)
+
+// seldom is for calls that read many rows, and whose answers change slowly.
+var seldom = maxAge{age: 15 * time.Second}
+
+// overview is the data of the first page.
+type overview struct {
+	Heading string
+	// Named are the queues that the verdict is about, and Rest what it says about the others.
+	Named []queueRow
+	Rest  string
+	// Unreached says that some queues are out of reach, so that sums are too low.
+	Unreached bool
+	Rows      []queueRow
+	More      bool
+	// Pauses has the event that has paused a queue, by its name, if the caller may see that.
+	Pauses       map[string]*v1.AuditEvent
+	Flow         *flow
+	Ready, Rates show.Plot
+	Fails        []failingQueue
+	Dead         int64
+	// Store is nil for those who may not see it.
+	Store *v1.DescribeStoreResponse
+}
+
+// failingQueue is a queue in which attempts have failed within the last hour.
+type failingQueue struct {
+	Name  string
+	Share float64
+	Strip template.HTML
+	// Error is the most frequent one among its newest failed tasks, if there are any.
+	Error string
+}
+
+func overviewPage(r *request) (*view, error) {
+	if !r.May("read") && r.May("operate") {
+		return redirect(r.URL("cluster")), nil
+	}
+	rows, more, err := r.queuesByNeed("", boardQueues)
+	if err != nil {
+		return nil, err
+	}
+	if len(rows) == 0 && r.May("add", firstQueue) {
+		return redirect(r.URL("start")), nil
+	}
+	o := &overview{Rows: rows, More: more, Flow: flowOf(rows...), Fails: r.failing(rows), Pauses: map[string]*v1.AuditEvent{}}
+	o.judge()
+	r.queuesLevel = "green"
+	for _, q := range rows {
+		r.queuesLevel = show.Worse(r.queuesLevel, q.Level())
+		o.Dead += q.Counts.GetDead()
+		if q.Paused() {
+			o.Pauses[q.Name] = r.lastChange(q.Name, "PauseQueue")
+		}
+	}
+	plot := show.Plot{Height: 130, Axis: true, Now: r.Now}
+	if len(rows) > 0 && rows[0].Behind() && !rows[0].Explanation.GetSinceOrEarlier() {
+		plot.Mark = rows[0].Explanation.GetSince().AsTime().In(r.Now.Location())
+		plot.MarkText = plot.Mark.Format("15:04")
+	}
+	o.Rates = o.Flow.ratesPlot(plot)
+	if !plot.Mark.IsZero() {
+		plot.MarkText += " " + rows[0].Name + " falls behind"
+	}
+	o.Ready = o.Flow.readyPlot(plot)
+	if r.May("operate") {
+		o.Store = r.store()
+	}
+	return page("overview", o.Heading, o), nil
+}
+
+// judge writes the verdict, which is about the worst that is the case.
+func (o *overview) judge() {
+	having := func(has func(queueRow) bool) []queueRow {
+		return slices.DeleteFunc(slices.Clone(o.Rows), func(q queueRow) bool { return !has(q) })
+	}
+	found, one, many := having(func(q queueRow) bool { return q.Explanation == nil }), "cannot be reached", "cannot be reached"
+	if o.Unreached = len(found) > 0; !o.Unreached {
+		found, one, many = having(queueRow.Behind), "is behind", "are behind"
+	}
+	if len(found) == 0 {
+		found, one, many = having(queueRow.Failing), "is failing", "are failing"
+	}
+	n, all := len(found), len(o.Rows)
+	if n == 1 {
+		many = one
+	}
+	switch {
+	case all == 0:
+		o.Heading, o.Rest = "Overview", "There is no queue in this namespace that you may see."
+		return
+	case n == 0:
+		o.Heading, o.Rest = "Overview", "No queue is behind."
+		return
+	case all == 1:
+		o.Heading = "The queue " + one
+	case o.More && n == all:
+		o.Heading = fmt.Sprintf("At least %d queues %s", n, many)
+	case o.More && n == 1:
+		o.Heading = "One queue " + one
+	case o.More:
+		o.Heading = word(n) + " queues " + many
+	default:
+		o.Heading = fmt.Sprintf("%s of %s queues %s", word(n), word(all), many)
+	}
+	o.Heading = capital(o.Heading)
+	o.Named = found[:min(n, namedQueues)]
+	others := having(func(q queueRow) bool { return q.Level() == "" && !q.Paused() })
+	switch {
+	case n > len(o.Named):
+		o.Rest = "More are below."
+	case o.More || len(others) == 0:
+	case len(others) == 1:
+		o.Rest = "One is on time."
+	default:
+		o.Rest = sentence(word(len(others)) + " are on time")
+	}
+}
+
+// word spells out a small number.
+func word(n int) string {
+	if words := strings.Fields("no one two three four five six seven eight nine ten"); n < len(words) {
+		return words[n]
+	}
+	return show.Count(int64(n))
+}
+
+// failing returns the queues with the largest shares of failed attempts.
+func (r *request) failing(rows []queueRow) (fails []failingQueue) {
+	for _, q := range rows {
+		var failed, completed, most int64
+		for _, m := range q.hour {
+			failed, completed, most = failed+m.GetFailed(), completed+m.GetCompleted(), max(most, m.GetFailed())
+		}
+		if failed == 0 {
+			continue
+		}
+		f := failingQueue{Name: q.Name, Share: float64(failed) / float64(failed+completed)}
+		class := byte('a')
+		if q.FailsOften() {
+			class = 'd'
+		}
+		var bars [show.Minutes]show.Bar
+		for i, m := range q.hour {
+			if m.GetFailed() > 0 {
+				bars[i] = show.Bar{Height: float64(m.GetFailed()) / float64(most), Class: class}
+			}
+		}
+		f.Strip = show.Strip("Failed attempts a minute over the last hour, at most "+show.Count(most), bars[:])
+		fails = append(fails, f)
+	}
+	slices.SortStableFunc(fails, func(a, b failingQueue) int { return cmp.Compare(b.Share, a.Share) })
+	fails = fails[:min(len(fails), failingQueues)]
+	each(fails, func(f *failingQueue) {
+		ctx, cancel := r.briefly()
+		defer cancel()
+		// The share is worth showing without the error.
+		list, _ := r.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{Namespace: r.Namespace, Queue: f.Name, MaxGroups: 1, MaxTasks: sampledFailures}, seldom)
+		for _, g := range list.GetGroups() {
+			f.Error = g.GetText()
+		}
+	})
+	return fails
+}

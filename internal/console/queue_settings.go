@@ -1,0 +1,196 @@
+package console
+
+import (
+	"cmp"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// setting is a field of the form for a queue.
+type setting struct {
+	// Path is that in QueueConfig, and the name of the field.
+	Path, Label, Hint string
+	// Was is the value when the form was made, and Value what is in the field. Both are empty for the default.
+	Was, Value string
+	// Default is what an empty field stands for.
+	Default string
+}
+
+// queueSettings are those that the form has. Lists and scaling are left to the command line.
+var queueSettings = []setting{
+	{Path: "lease_time", Label: "Lease time", Hint: "Without a sign of life for so long, a worker loses its task. Such as 30s or 5m."},
+	{Path: "max_attempts", Label: "Attempts", Hint: "-1 for any number. Waiting tasks that have had as many become dead."},
+	{Path: "retry.initial_backoff", Label: "First retry after", Hint: "Each further retry waits longer."},
+	{Path: "retry.max_backoff", Label: "Longest wait for a retry"},
+	{Path: "rate_limit", Label: "Rate limit", Hint: "Tasks handed out a second. 0 stops the queue.", Default: "none"},
+	{Path: "concurrency", Label: "Concurrency limit", Hint: "Tasks that workers hold at once. 0 stops the queue.", Default: "none"},
+	{Path: "time_to_live", Label: "Time to live", Hint: "Tasks expire after this time.", Default: "for ever"},
+	{Path: "partitions", Label: "Partitions", Hint: "More partitions take more tasks a second."},
+	{Path: "max_length", Label: "Most waiting tasks", Default: "no limit"},
+	{Path: "dead_max_age", Label: "Keep dead tasks for", Hint: "Older ones are removed.", Default: "ever"},
+}
+
+// settingsForm is the data of the form that creates or changes a queue.
+type settingsForm struct {
+	New      bool
+	Name     string
+	Settings []setting
+}
+
+// settingAt returns the message and the field that a path names. Only with create does it change the configuration.
+func settingAt(config *v1.QueueConfig, path string, create bool) (protoreflect.Message, protoreflect.FieldDescriptor) {
+	m := config.ProtoReflect()
+	if outer, inner, nested := strings.Cut(path, "."); nested {
+		field := m.Descriptor().Fields().ByName(protoreflect.Name(outer))
+		if path = inner; create {
+			m = m.Mutable(field).Message()
+		} else {
+			m = m.Get(field).Message()
+		}
+	}
+	return m, m.Descriptor().Fields().ByName(protoreflect.Name(path))
+}
+
+// readSetting returns a setting as a user would type it, or "" if it is not set.
+func readSetting(config *v1.QueueConfig, path string) string {
+	m, field := settingAt(config, path, false)
+	switch {
+	case !m.Has(field):
+		return ""
+	case field.Message() == nil:
+		return m.Get(field).String()
+	}
+	text := m.Get(field).Message().Interface().(*durationpb.Duration).AsDuration().String()
+	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
+}
+
+// write puts what the user has typed into a configuration. The server checks the ranges.
+func (s setting) write(config *v1.QueueConfig) error {
+	if s.Value == "" {
+		return nil
+	}
+	m, field := settingAt(config, s.Path, true)
+	switch field.Kind() {
+	case protoreflect.MessageKind:
+		d, err := time.ParseDuration(strings.NewReplacer(" ", "", "min", "m").Replace(s.Value))
+		if err != nil {
+			return invalid("%s: %.40q is not a duration, such as 30s, 5m or 24h", s.Label, s.Value)
+		}
+		m.Set(field, protoreflect.ValueOfMessage(durationpb.New(d).ProtoReflect()))
+	case protoreflect.DoubleKind:
+		x, err := strconv.ParseFloat(s.Value, 64)
+		if err != nil || math.IsNaN(x) {
+			return invalid("%s: %.40q is not a number", s.Label, s.Value)
+		}
+		m.Set(field, protoreflect.ValueOfFloat64(x))
+	default:
+		n, err := strconv.ParseInt(s.Value, 10, 64)
+		if err != nil || field.Kind() == protoreflect.Int32Kind && n != int64(int32(n)) {
+			return invalid("%s: %.40q is not a whole number within the range", s.Label, s.Value)
+		}
+		if field.Kind() == protoreflect.Int32Kind {
+			m.Set(field, protoreflect.ValueOfInt32(int32(n)))
+		} else {
+			m.Set(field, protoreflect.ValueOfInt64(n))
+		}
+	}
+	return nil
+}
+
+// settingsView returns the form for a queue, with what was posted if anything was. d is nil for a new queue.
+func (r *request) settingsView(d *v1.DescribeQueueResponse) *view {
+	form := &settingsForm{New: d == nil, Name: d.GetQueue().GetName()}
+	title := "Settings of " + form.Name
+	if form.New {
+		form.Name, title = strings.TrimSpace(r.Form.Get("name")), "New queue"
+	}
+	for _, s := range queueSettings {
+		s.Was = readSetting(d.GetQueue().GetConfig(), s.Path)
+		if s.Default == "" {
+			// What is in force is the default only as long as nothing is set.
+			if s.Default = "the default"; s.Was == "" && readSetting(d.GetSettings(), s.Path) != "" {
+				s.Default = readSetting(d.GetSettings(), s.Path)
+			}
+		}
+		if s.Value = s.Was; r.Form.Has(s.Path) {
+			s.Was, s.Value = r.Form.Get("was."+s.Path), strings.TrimSpace(r.Form.Get(s.Path))
+		}
+		form.Settings = append(form.Settings, s)
+	}
+	v := page("settings", title, form)
+	v.still = true
+	return v
+}
+
+// changes returns the settings that the user has changed, so that a form does not undo what others have changed meanwhile.
+func (f *settingsForm) changes() (config *v1.QueueConfig, paths []string, err error) {
+	config = &v1.QueueConfig{}
+	for _, s := range f.Settings {
+		if s.Value != s.Was {
+			if err := s.write(config); err != nil {
+				return nil, nil, err
+			}
+			paths = append(paths, s.Path)
+		}
+	}
+	return config, paths, nil
+}
+
+func newQueuePage(r *request) (*view, error) { return r.settingsView(nil), r.need("manage") }
+
+func createQueue(r *request) (*view, error) {
+	v := r.settingsView(nil)
+	form := v.Data.(*settingsForm)
+	config, _, err := form.changes()
+	if err == nil {
+		config.Ordered = r.Form.Has("ordered")
+		_, err = r.queues.CreateQueue(r.ctx, &v1.CreateQueueRequest{Namespace: r.Namespace, Queue: form.Name, Config: config})
+	}
+	if err != nil {
+		return rejected(v, err)
+	}
+	return r.done(r.URL("queue", "queue", form.Name), "Created %s.", form.Name), nil
+}
+
+func settingsPage(r *request) (*view, error) {
+	d, err := r.managedQueue()
+	if err != nil {
+		return nil, err
+	}
+	return r.settingsView(d), nil
+}
+
+func updateQueue(r *request) (*view, error) {
+	v, err := settingsPage(r)
+	if err != nil {
+		return nil, err
+	}
+	form := v.Data.(*settingsForm)
+	config, paths, err := form.changes()
+	if err != nil {
+		return rejected(v, err)
+	}
+	// An empty mask would replace the whole configuration.
+	if len(paths) == 0 {
+		return r.done(r.queueURL(), "Nothing was changed."), nil
+	}
+	req := &v1.UpdateQueueRequest{Namespace: r.Namespace, Queue: form.Name, Config: config, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths}}
+	if _, err := r.queues.UpdateQueue(r.ctx, req); err != nil {
+		return rejected(v, err)
+	}
+	var said []string
+	for _, s := range form.Settings {
+		if s.Value != s.Was {
+			said = append(said, s.Label+": "+cmp.Or(s.Was, s.Default)+" → "+cmp.Or(s.Value, s.Default)+".")
+		}
+	}
+	return r.done(r.queueURL(), "%s", strings.Join(said, " ")), nil
+}
