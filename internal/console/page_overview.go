@@ -96,7 +96,7 @@ func (o *overview) judge() {
 	having := func(has func(queueRow) bool) []queueRow {
 		return slices.DeleteFunc(slices.Clone(o.Rows), func(q queueRow) bool { return !has(q) })
 	}
-	found, one, many := having(func(q queueRow) bool { return q.Explanation == nil }), "cannot be reached", "cannot be reached"
+	found, one, many := having(queueRow.Unreached), "cannot be reached", "cannot be reached"
 	if o.Unreached = len(found) > 0; !o.Unreached {
 		found, one, many = having(queueRow.Behind), "is behind", "are behind"
 	}

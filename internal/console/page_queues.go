@@ -136,9 +136,17 @@ func (r *request) queuesByNeed(prefix string, limit int32) (rows []queueRow, mor
 		return nil, false, err
 	}
 	rows = r.rowsOf(list)
+	// If these are all queues, one call counts their tasks, and loads no partition for that.
+	counts := map[string]*v1.QueueCounts{}
+	if prefix == "" && !list.GetMore() && !slices.ContainsFunc(rows, queueRow.Unreached) {
+		all, _ := r.queues.ListQueues(r.ctx, &v1.ListQueuesRequest{Namespace: r.Namespace, PageSize: limit})
+		for _, e := range all.GetQueues() {
+			counts[e.GetQueue().GetName()] = e.GetCounts()
+		}
+	}
 	each(rows, func(q *queueRow) {
 		// A queue that is out of reach would only make the page wait once more.
-		if q.Explanation != nil {
+		if q.Counts = counts[q.Name]; q.Counts == nil && !q.Unreached() {
 			d, _ := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: q.Name})
 			q.Counts = d.GetCounts()
 		}

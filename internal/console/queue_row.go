@@ -51,6 +51,9 @@ func (q queueRow) Paused() bool     { return q.because(v1.QueueExplanation_CAUSE
 func (q queueRow) Failing() bool    { return q.because(v1.QueueExplanation_CAUSE_FAILURES) }
 func (q queueRow) Unattended() bool { return q.because(v1.QueueExplanation_CAUSE_NO_WORKERS) }
 
+// Unreached reports whether a partition of the queue has not answered.
+func (q queueRow) Unreached() bool { return q.Explanation == nil }
+
 // Limited reports whether a limit of the queue holds its tasks back.
 func (q queueRow) Limited() bool {
 	return q.because(v1.QueueExplanation_CAUSE_RATE_LIMIT) || q.because(v1.QueueExplanation_CAUSE_CONCURRENCY_LIMIT)
@@ -63,7 +66,7 @@ func (q queueRow) because(cause v1.QueueExplanation_Cause) bool {
 // Level returns the level of the queue, or "" if all is well.
 func (q queueRow) Level() string {
 	switch {
-	case q.Explanation == nil:
+	case q.Unreached():
 		return "red"
 	case q.Behind() && q.Age() > show.VeryLate:
 		return "orange"
@@ -76,7 +79,7 @@ func (q queueRow) Level() string {
 // State returns the state of the queue in a word or two.
 func (q queueRow) State() string {
 	switch {
-	case q.Explanation == nil:
+	case q.Unreached():
 		return "Out of reach"
 	case q.Paused():
 		return "Paused"

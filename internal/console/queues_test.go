@@ -1,10 +1,13 @@
 package console_test
 
 import (
+	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
@@ -42,4 +45,76 @@ func TestPurge_wantsTheNameTyped(t *testing.T) {
 	require.Contains(t, b.Submit("queue/purge?queue=mail", "confirm", "mail").Text(), "Purged 3 tasks from mail.")
 	require.Zero(t, describeQueue(t, n, "mail").GetCounts().GetReady())
 	require.NotContains(t, b.Get("queues").Text(), "Purged", "a notice is shown once")
+}
+
+// workOff takes one task and completes it, or makes it dead with an error.
+func workOff(t testing.TB, n *consoletest.Node, queue, failure string) {
+	t.Helper()
+	polled, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: queue, Identity: "worker", MaxTasks: 1, Wait: durationpb.New(10 * time.Second)})
+	require.NoError(t, err)
+	token := polled.GetTasks()[0].GetLeaseToken()
+	if failure == "" {
+		_, err = n.Tasks.CompleteTasks(t.Context(), &v1.CompleteTasksRequest{Queue: queue, LeaseTokens: [][]byte{token}})
+	} else {
+		_, err = n.Tasks.FailTasks(t.Context(), &v1.FailTasksRequest{Queue: queue, Failures: []*v1.FailTasksRequest_Failure{{LeaseToken: token, Error: failure, NotRetryable: true}}})
+	}
+	require.NoError(t, err)
+}
+
+func TestQueue_isCreatedChangedPausedAndDeleted(t *testing.T) {
+	n := consoletest.Start(t)
+	b := n.Browser()
+	wrong := b.Submit("queue/new", "name", "mail", "lease_time", "soon", "rate_limit", "7")
+	require.Contains(t, wrong.Text(), `Lease time: "soon" is not a duration`)
+	require.Equal(t, "7", wrong.Find(`name="rate_limit" value="([^"]*)"`), "what was typed stays")
+	require.Equal(t, http.StatusUnprocessableEntity, b.Submit("queue/new", "name", "no spaces").StatusCode)
+
+	made := b.Submit("queue/new", "name", "mail", "lease_time", "5 min", "rate_limit", "0", "retry.max_backoff", "10m", "max_attempts", "3").Text()
+	for _, want := range []string{"Created mail.", "Lease time 5 min", "Rate limit 0/s", "up to 10 min", "Attempts 3"} {
+		require.Contains(t, made, want)
+	}
+	require.Equal(t, "5m", b.Get("queue/settings?queue=mail").Find(`name="lease_time" value="([^"]*)"`))
+
+	// The form was opened when there were 25 attempts, and leaves them alone.
+	changed := b.Submit("queue/settings?queue=mail", "was.rate_limit", "0", "rate_limit", "", "was.max_attempts", "25", "max_attempts", "25", "concurrency", "4")
+	require.Contains(t, changed.Text(), "Rate limit: 0 → none. Concurrency limit: none → 4.")
+	require.Contains(t, b.Submit("queue/settings?queue=mail").Text(), "Nothing was changed.")
+	config := describeQueue(t, n, "mail").GetQueue().GetConfig()
+	require.Nil(t, config.RateLimit)
+	require.EqualValues(t, 4, config.GetConcurrency())
+	require.EqualValues(t, 3, config.GetMaxAttempts())
+	require.Equal(t, 5*time.Minute, config.GetLeaseTime().AsDuration())
+
+	b.Submit("queue/pause?queue=mail")
+	require.Contains(t, b.Get("queues?show=paused").Text(), "mail Paused")
+	b.Submit("queue/resume?queue=mail")
+	require.Contains(t, b.Get("queues?show=paused").Text(), "No queue matches.")
+
+	fill(t, n, "mail", 2)
+	require.Contains(t, b.Submit("queue/delete?queue=mail").Text(), "Delete the queue and 2 tasks")
+	require.Contains(t, b.Submit("queue/delete?queue=mail", "confirm", "mail").Text(), "Deleted mail.")
+	require.Equal(t, http.StatusNotFound, b.Get("queue?queue=mail").StatusCode)
+}
+
+func TestQueues_areFoundSortedAndPaged(t *testing.T) {
+	n := consoletest.Start(t)
+	for i := range 53 {
+		fill(t, n, fmt.Sprintf("q%02d", i), i+1)
+	}
+	b := n.Browser()
+	require.Contains(t, b.Get("queues").Text(), "the 50 that need attention most")
+	found := b.Get("queues?name=q5&sort=ready").Text()
+	require.Regexp(t, `q52 .* 53 .* q51 .* 52 .* q50 .* 51 .* Together 156 .* 3 queues`, found)
+	second := b.Get(b.Get("queues?all=1").Find(`href="/console/([^"]*)">Next`)).Text()
+	require.Regexp(t, `Workers q50 .* q51 .* q52 `, second)
+}
+
+func TestPages_stayInTheirNamespace(t *testing.T) {
+	n := consoletest.Start(t)
+	fill(t, n, "mail", 1)
+	b := n.Browser()
+	p := b.Submit("queue/new?ns=shop", "name", "orders")
+	require.Equal(t, "queue/pause?ns=shop&queue=orders", p.Find(`href="/console/(queue/pause[^"]*)"`))
+	require.NotContains(t, b.Get("?ns=shop").Text(), "mail")
+	require.NotContains(t, b.Get("").Text(), "orders")
 }

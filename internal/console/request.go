@@ -70,6 +70,8 @@ type request struct {
 	http    *http.Request
 	writer  http.ResponseWriter
 	session *session.Session // nil if the caller needs none
+	// salt makes the CSRF token differ between pages, so that their compressed sizes do not give it away.
+	salt string
 
 	mu   sync.Mutex
 	held []func() // called when the request ends
@@ -105,7 +107,8 @@ func (r *request) serve() (*view, error) {
 	if handle == nil {
 		return nil, reason.New(codes.Unimplemented, reason.UnknownMethod, nil, "the console has no such page")
 	}
-	if r.posted() && !r.route.public && !hmac.Equal([]byte(r.Form.Get("csrf")), []byte(r.token())) {
+	salt, _, _ := strings.Cut(r.Form.Get("csrf"), ".")
+	if r.posted() && !r.route.public && !hmac.Equal([]byte(r.Form.Get("csrf")), []byte(r.token(salt))) {
 		r.console.opts.Node.Audit(r.ctx, r.Who, "POST "+Root+r.Path, errStaleForm)
 		return nil, errStaleForm
 	}
@@ -235,13 +238,13 @@ func (c *Console) sign(purpose, text string) string {
 func owner(id *access.Identity) string { return string(id.Credential) + " " + id.KeyID + " " + id.Name }
 
 // token returns the CSRF token. Callers without a session have one too, since a browser shows a certificate by itself.
-func (r *request) token() string {
-	return r.console.sign("csrf", r.cookie(sessionCookie)+" "+owner(r.Who))
+func (r *request) token(salt string) string {
+	return salt + "." + r.console.sign("csrf", fmt.Sprintf("%q %q %q", salt, r.cookie(sessionCookie), owner(r.Who)))
 }
 
 // CSRF returns the hidden field that every form with the method post needs.
 func (r *request) CSRF() template.HTML {
-	return template.HTML(`<input type="hidden" name="csrf" value="` + r.token() + `">`)
+	return template.HTML(`<input type="hidden" name="csrf" value="` + r.token(r.salt) + `">`)
 }
 
 // InNamespace returns the hidden field that keeps a form with the method get in the namespace.

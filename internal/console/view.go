@@ -147,6 +147,7 @@ func (r *request) respond(v *view, err error) {
 	var body bytes.Buffer
 	if v.location == "" {
 		v.request, v.Nonce, v.Frame = r, rand.Text(), r.frame()
+		r.salt = rand.Text()
 		v.Frame.Notice = r.take(noticeCookie)
 		if err := r.console.templates[v.template].ExecuteTemplate(&body, "layout", v); err != nil {
 			r.console.opts.Logger.Error("cannot write a page of the console", "page", v.template, "err", err)
