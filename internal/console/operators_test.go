@@ -24,7 +24,7 @@ func TestSchedules_areCreatedRunPausedAndDeleted(t *testing.T) {
 
 	require.Contains(t, b.Submit(linkTo(t, p, "Pause")).Text(), "paused")
 	b.Submit(linkTo(t, p, "Run now"))
-	awaitText(t, b, "schedules", "Ready Run now Resume")
+	awaitText(t, b, "schedules", "Ready Run now")
 	require.NotContains(t, b.Submit(linkTo(t, b.Get("schedules"), "Resume")).Text(), "paused")
 	require.Contains(t, b.Submit(linkTo(t, p, "Delete"), "confirm", "nightly").Text(), "There is none.")
 
