@@ -38,7 +38,7 @@ func routes() map[string]route {
 		"tasks/change":   entered("tasks", askTaskChange, changeTasks),
 		"operation/stop": {tab: "tasks", post: stopOperation},
 		"task":           {tab: "tasks", get: taskPage},
-		"task/new":       entered("tasks", askNewTask, addTask),
+		"add":            entered("tasks", askNewTask, addTask),
 		"task/run":       confirmed("tasks", askRunTask, runTask),
 		"task/redrive":   confirmed("tasks", askRedriveTask, redriveTask),
 		"task/cancel":    confirmed("tasks", askCancelTask, cancelTask),

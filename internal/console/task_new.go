@@ -118,7 +118,7 @@ func addTask(r *request, e *entry) (*view, error) {
 	}
 	next := r.TaskURL(queue, t.Id)
 	if !r.May("read", queue) {
-		next = r.URL("task/new", "queue", queue)
+		next = r.URL("add", "queue", queue)
 	}
 	if result.GetAlreadyAdded() {
 		return r.done(next, "This form has added its task before, so nothing was added now."), nil

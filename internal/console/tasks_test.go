@@ -201,7 +201,7 @@ func TestTask_saysWhyItWaitsAndCanBeRunAndCancelled(t *testing.T) {
 func TestNewTask_isAddedOnceAndCanBeCloned(t *testing.T) {
 	n := consoletest.Start(t)
 	b := n.Browser()
-	form := b.Get("task/new")
+	form := b.Get("add")
 	fields := []string{"queue", "mail", "kind", "send", "format", "json", "headers", "a=1\r\nb=x=y", "priority", "2"}
 	wrong := answerEntry(b, form, append(fields, "payload", "{oops")...)
 	require.Equal(t, http.StatusUnprocessableEntity, wrong.StatusCode)
@@ -227,7 +227,7 @@ func TestTasks_showAndOfferOnlyWhatTheRightsAllow(t *testing.T) {
 		require.Equal(t, http.StatusOK, p.StatusCode, path)
 		require.NotRegexp(t, `4111|acme|secret|Redrive|Cancel|End polls|New schedule|Add a task`, p.Text(), path)
 	}
-	for _, path := range []string{"tasks?queue=secret", "tasks?header=tenant%3Dacme", "dead?queue=secret", "workers?queue=secret", "cluster", "access", "key/new", "task/new"} {
+	for _, path := range []string{"tasks?queue=secret", "tasks?header=tenant%3Dacme", "dead?queue=secret", "workers?queue=secret", "cluster", "access", "key/new", "add"} {
 		require.Equal(t, http.StatusForbidden, b.Get(path).StatusCode, path)
 	}
 	for _, path := range []string{"task/redrive" + task, "task/cancel" + task, "tasks/change?queue=hooks&select=all&action=redrive", "operation/stop" + task, "cluster/rebalancing"} {
