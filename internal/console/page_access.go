@@ -72,6 +72,9 @@ func (k keyRow) Expired() bool  { return k.GetExpireTime() != nil && k.Left() <=
 // Left returns for how long the key is still valid.
 func (k keyRow) Left() time.Duration { return k.GetExpireTime().AsTime().Sub(k.now) }
 
+// Days returns the same in whole days.
+func (k keyRow) Days() int64 { return int64(k.Left() / (24 * time.Hour)) }
+
 func rightNamed(name string) v1.Right {
 	return v1.Right(v1.Right_value["RIGHT_"+strings.ToUpper(name)])
 }
@@ -79,7 +82,7 @@ func rightNamed(name string) v1.Right {
 type auditRow struct{ *v1.AuditEvent }
 
 var auditVerbs = map[string]string{
-	"CreateQueue": "creates the queue", "UpdateQueue": "changes the settings of", "DeleteQueue": "deletes the queue", "PauseQueue": "pauses the queue",
+	"AddTasks": "adds a task to", "CreateQueue": "creates the queue", "UpdateQueue": "changes the settings of", "DeleteQueue": "deletes the queue", "PauseQueue": "pauses the queue",
 	"ResumeQueue": "resumes the queue", "PurgeQueue": "purges the queue", "RedriveDeadTasks": "redrives tasks of", "UpdateTasks": "changes tasks of",
 	"StopOperation": "stops an operation on", "CancelTask": "cancels a task of", "RescheduleTask": "reschedules a task of",
 	"UpdateErrorGroup": "marks an error of", "EndWorkerPolls": "ends a worker’s polls of", "PutSchedule": "sets the schedule",
@@ -94,6 +97,8 @@ func (e auditRow) What() string {
 	subject := cmp.Or(about.Name, about.Queue, about.ID)
 	if verb := auditVerbs[e.GetMethod()]; verb != "" && subject != "" {
 		return verb + " " + subject
+	} else if e.GetMethod() == "SignIn" {
+		return "signs in"
 	}
 	return strings.TrimSpace(e.GetMethod() + " " + subject)
 }
@@ -115,6 +120,7 @@ func (r *request) accessState() (*accessState, error) {
 	for _, right := range rightWords {
 		a.Rights = append(a.Rights, strings.TrimSuffix(sentence(right.Name), "."))
 	}
+	slices.SortStableFunc(all, func(a, b *v1.AccessKey) int { return strings.Compare(a.GetName(), b.GetName()) })
 	skip, _ := strconv.Atoi(r.Query.Get("skip"))
 	skip = min(max(skip, 0), len(all))
 	if all = all[skip:]; len(all) > listedKeys {

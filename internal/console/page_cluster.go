@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
@@ -21,7 +20,6 @@ type clusterState struct {
 	Sets        []setRow
 	// Scale is the number of buckets for which a square stands.
 	Scale int
-	now   time.Time
 }
 
 type setRow struct {
@@ -31,7 +29,7 @@ type setRow struct {
 }
 
 func clusterPage(r *request) (*view, error) {
-	c := &clusterState{now: r.Now}
+	c := &clusterState{}
 	var err error
 	if c.Cluster, err = r.cluster.DescribeCluster(r.ctx, &v1.DescribeClusterRequest{}); err != nil {
 		return nil, err
@@ -67,14 +65,6 @@ func (c *clusterState) Heading() string {
 		return show.Count(problems) + " things need a look"
 	}
 	return "Cluster"
-}
-
-// Up returns for how long a node has been running.
-func (c *clusterState) Up(n *v1.ClusterNode) string {
-	if n.GetStart() == nil || n.GetState() == "gone" {
-		return "–"
-	}
-	return show.Duration(c.now.Sub(n.GetStart().AsTime()).Truncate(time.Second))
 }
 
 // Owned returns the number of buckets that it serves.

@@ -16,7 +16,7 @@ const (
 	workedQueues = 20
 	seenLeases   = 500
 	// timedLeases limits the tasks for which a page asks since when they are held, which takes a call for each.
-	timedLeases   = 200
+	timedLeases   = 100
 	listedWorkers = 25
 	// shownLeases is the number of squares in a row, and of tasks below it.
 	shownLeases = 24
@@ -34,7 +34,8 @@ type workerList struct {
 	// Present counts the workers that are not gone, and Held their tasks.
 	Present int
 	Held    tally
-	Partial bool
+	// Partial says that there are more queues, and Untimed that there are too many tasks to ask since when each is held.
+	Partial, Untimed bool
 	// The rows are From to To of Total. Back and Next are the addresses of other pages.
 	From, To, Total int
 	Back, Next      string
@@ -56,6 +57,8 @@ type heldTask struct {
 	*v1.Task
 	// For is how long it has been held, or 0 if that is not known.
 	For time.Duration
+	// young says that it was added too recently to have been held for long.
+	young bool
 }
 
 // Class marks a task that is held for long.
@@ -75,6 +78,20 @@ func (w *workerRow) Longest() time.Duration {
 		return 0
 	}
 	return w.Leases[0].For
+}
+
+// Oldest says the same in words, as exactly as it is known.
+func (w *workerRow) Oldest() string {
+	untimed := func(young bool) bool {
+		return slices.ContainsFunc(w.Leases, func(t *heldTask) bool { return t.For == 0 && t.young == young })
+	}
+	switch {
+	case w.Longest() < heldLong && untimed(true) && !untimed(false):
+		return "under " + show.Duration(heldLong)
+	case w.Longest() == 0:
+		return "–"
+	}
+	return show.Duration(w.Longest())
 }
 
 // Slow reports whether it has held a task for more than a minute.
@@ -128,7 +145,7 @@ func workersPage(r *request) (*view, error) {
 	}
 	list.Present = len(present)
 	all = slices.DeleteFunc(all, func(w *workerRow) bool { return !strings.Contains(w.Name, strings.TrimSpace(r.Query.Get("name"))) })
-	r.timeLeases(all)
+	list.Untimed = !r.timeLeases(all)
 	r.arrangeWorkers(list, all)
 	return page("workers", "Workers", list), nil
 }
@@ -162,22 +179,28 @@ func (r *request) findWorkers(q *queueWorkers) {
 	}
 	for _, t := range leased.GetTasks() {
 		w := worker(t.GetWorkerIdentity())
-		w.Leases, w.Gone = append(w.Leases, &heldTask{Task: t}), false
+		w.Leases, w.Gone = append(w.Leases, &heldTask{Task: t, young: r.Now.Sub(t.GetAddedAt().AsTime()) < heldLong}), false
 	}
 }
 
-// timeLeases finds out for how long tasks have been held: all of them if they are few, and otherwise those of the open row.
-func (r *request) timeLeases(workers []*workerRow) {
-	var all, open []*heldTask
+// timeLeases finds out for how long tasks have been held: those of the open row, and the others that are not young. It reports
+// false if these are too many.
+func (r *request) timeLeases(workers []*workerRow) bool {
+	var all, others []*heldTask
 	for _, w := range workers {
 		key := w.Queue + " " + w.Name
 		w.Open, w.Toggle = r.Query.Get("open") == key && len(w.Leases) > 0, r.Here("open", key)
-		if all = append(all, w.Leases...); w.Open {
-			open, w.Toggle = w.Shown(), r.Here("open", "")
+		for i, t := range w.Leases {
+			if w.Open && i < shownLeases {
+				all, w.Toggle = append(all, t), r.Here("open", "")
+			} else if !t.young {
+				others = append(others, t)
+			}
 		}
 	}
-	if len(all) > timedLeases {
-		all = open
+	few := len(others) <= timedLeases
+	if few {
+		all = append(all, others...)
 	}
 	each(all, func(held **heldTask) {
 		t := *held
@@ -192,6 +215,7 @@ func (r *request) timeLeases(workers []*workerRow) {
 	for _, w := range workers {
 		slices.SortStableFunc(w.Leases, func(a, b *heldTask) int { return cmp.Compare(b.For, a.For) })
 	}
+	return few
 }
 
 // arrangeWorkers filters, sorts and pages the rows.

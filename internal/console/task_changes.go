@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+	"github.com/switchyard-dev/switchyard/internal/console/taskview"
 )
 
 // trialTasks is how many tasks are redriven to see whether a fix works.
@@ -136,6 +137,12 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			// The button counts only what a redrive would change.
 			if c.action == v1.TaskAction_TASK_ACTION_REDRIVE && (len(c.filter.States) == 0 || slices.Contains(c.filter.States, v1.TaskState_TASK_STATE_DEAD)) {
 				c.filter.States = []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}
+			}
+			// The ID of a group tells nobody which error it is.
+			if c.filter.GetErrorGroup() != "" {
+				if f, _ := r.search(s, c.filter, queue, "", 1); len(f.tasks) > 0 {
+					e.Facts = append(e.Facts, fact{"Errors such as", taskview.Headline(f.tasks[0].GetLastError())})
+				}
 			}
 			count, err = r.countTasks(s.queues[0], c.filter)
 			return count, []string{queue}, err

@@ -57,13 +57,13 @@
     };
   }
 
-  const rowNames = element => $$("tbody > tr", element).map(row => ($("th", row) ?? row).querySelector("a")?.getAttribute("href")).join("\n");
+  const rowNames = element => $$("tbody > tr, .grp", element).map(row => ($(".acts a", row) ?? $("th a", row) ?? $("a", row))?.getAttribute("href")).join("\n");
 
   function update(next) {
     const old = document.getElementById(next.id);
     if (!old) return;
     deferred.delete(next.id);
-    if ($("tbody > tr:hover, tbody > tr:focus-within", old) && rowNames(old) !== rowNames(next)) {
+    if ($(":is(tbody > tr, .grp):is(:hover, :focus-within)", old) && rowNames(old) !== rowNames(next)) {
       deferred.set(next.id, next);
       return;
     }

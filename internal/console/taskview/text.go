@@ -100,5 +100,8 @@ func Show(payload []byte, form string) Payload {
 	return p
 }
 
+// Headline returns an error without its stack trace.
+func Headline(text string) string { return errorgroup.Headline(text) }
+
 // Group returns the ID of the group of an error.
 func Group(text string) string { return errorgroup.Parse(text).ID() }
