@@ -159,8 +159,28 @@ schedules: ## 10,000 schedules on real processes, a kill every minute, each fire
 attacks: ## Hostile clients against a real process: its resident memory must stay within the budget
 	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks
 
+# The console in Chromium, which must be on PATH. npm only fetches axe-core, which checks accessibility.
+BROWSER_MODULE := internal/test/browser
+AXE_VERSION    := 4.14.1
+AXE_SHA256     := 29348999450cdf2849a8e70b7912fc2da85a849da39c0d0d5394f51d4a9ed95c
+AXE            := $(BIN)/axe-$(AXE_VERSION).min.js
+
+$(AXE):
+	mkdir -p $(BIN) && cd $(BIN) && npm pack --silent axe-core@$(AXE_VERSION)
+	tar -xzOf $(BIN)/axe-core-$(AXE_VERSION).tgz package/axe.min.js >$@.new
+	echo '$(AXE_SHA256)  $@.new' | shasum -a 256 -c -
+	mv $@.new $@
+
+.PHONY: browser
+browser: build $(AXE) ## The console in Chromium: pages, changes, rights, hostile texts, accessibility
+	cd $(BROWSER_MODULE) && $(GO) vet ./... && $(GO) test -count=1 -timeout 30m . -binary $(abspath $(BIN)/switchyard) -axe $(abspath $(AXE))
+
+.PHONY: screenshots
+screenshots: build ## The console's pictures in docs/img, after a company has worked for an hour: make screenshots WORK=15m
+	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
+
 .PHONY: verify
-verify: deep attacks chaos model mutants schedules ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep attacks browser chaos model mutants schedules ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME

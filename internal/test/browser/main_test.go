@@ -1,0 +1,119 @@
+package browser
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"testing"
+)
+
+var (
+	binary = flag.String("binary", "", "the built `program`")
+	axe    = flag.String("axe", "", "the `file` axe.min.js of axe-core")
+
+	chromium context.Context
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *binary == "" || *axe == "" {
+		log.Fatal(`run these tests with "make browser"`)
+	}
+	ctx, stop, err := Chromium(context.Background())
+	if err != nil {
+		log.Fatal(err)
+	}
+	chromium = ctx
+	code := m.Run()
+	stop()
+	os.Exit(code)
+}
+
+// scene is "switchyard dev" with a tab on its console.
+type scene struct {
+	*Node
+	*Tab
+	t *testing.T
+}
+
+func start(t *testing.T, args ...string) *scene {
+	if len(args) == 0 {
+		args = []string{"dev", "--memory", "--listen", "127.0.0.1:0"}
+	}
+	n, err := Start(*binary, t.TempDir(), args...)
+	s := &scene{Node: n, t: t}
+	s.must(err)
+	t.Cleanup(n.Stop)
+	s.must(n.Await(t.Context()))
+	s.Tab = NewTab(chromium, "http://"+n.Address+"/console", t.Fatal)
+	t.Cleanup(func() {
+		for _, problem := range s.Problems() {
+			t.Errorf("the browser has logged: %s", problem)
+		}
+		s.Close()
+	})
+	return s
+}
+
+func (s *scene) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *scene) run(args ...string) string {
+	s.t.Helper()
+	out, err := s.Command(s.t.Context(), args...)
+	s.must(err)
+	return out
+}
+
+func (s *scene) add(queue string, task Object, n int) {
+	s.t.Helper()
+	for ; n > 0; n -= 1000 {
+		tasks := make([]Object, min(n, 1000))
+		for i := range tasks {
+			tasks[i] = task
+		}
+		s.must(s.Call(s.t.Context(), "/queues/"+queue+"/tasks:add", Object{"tasks": tasks}, nil))
+	}
+}
+
+// kill adds tasks to a queue that has no ready ones, and lets them die of an error. It returns the ID of one.
+func (s *scene) kill(queue string, task Object, n int, text string) (id string) {
+	s.t.Helper()
+	task["maxAttempts"] = 1
+	s.add(queue, task, n)
+	for n > 0 {
+		leases, err := s.Poll(s.t.Context(), queue, "worker-1", min(n, 1000))
+		s.must(err)
+		s.must(s.Settle(s.t.Context(), queue, leases, func(l Lease) string { id = l.ID; return text }))
+		n -= len(leases)
+	}
+	return id
+}
+
+type counts struct {
+	Ready int `json:",string"`
+	Dead  int `json:",string"`
+}
+
+func (s *scene) counts(queue string) counts {
+	s.t.Helper()
+	var resp struct{ Counts counts }
+	s.must(s.Call(s.t.Context(), "/queues/"+queue, nil, &resp))
+	return resp.Counts
+}
+
+func (s *scene) expect(queue string, want counts) {
+	s.t.Helper()
+	s.must(Until(s.t.Context(), func() error {
+		if got := s.counts(queue); got != want {
+			return fmt.Errorf("%s has %+v, not %+v", queue, got, want)
+		}
+		return nil
+	}))
+}
