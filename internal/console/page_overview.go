@@ -159,7 +159,7 @@ func (r *request) failing(rows []queueRow) (fails []failingQueue) {
 		}
 		f := failingQueue{Name: q.Name, Share: float64(failed) / float64(failed+completed)}
 		class := byte('a')
-		if q.FailsOften() {
+		if f.Share >= failingShare {
 			class = 'd'
 		}
 		var bars [show.Minutes]show.Bar

@@ -50,8 +50,8 @@ func flowOf(rows ...queueRow) *flow {
 	return f
 }
 
-// PilesUp returns how many more tasks a second are added than completed.
-func (f *flow) PilesUp() float64 { return max(0, f.Added-f.Completed) }
+// Gap returns how many more tasks a second are added than completed. They pile up, or they die.
+func (f *flow) Gap() float64 { return max(0, f.Added-f.Completed) }
 
 // The plots are made from one that has the time, the mark and the axis.
 

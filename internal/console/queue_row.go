@@ -147,7 +147,9 @@ func (q queueRow) Strip() template.HTML {
 		}
 	}
 	// The history lags by some seconds, and the newest bar must agree with the number beside it.
-	if q.Explanation.GetReady() > 0 && !q.Paused() {
+	if e := q.Explanation; q.Paused() {
+		bars[len(bars)-1] = show.Bar{Height: 1, Class: 'p'}
+	} else if e.GetReady() > 0 || e.GetAddRate()+e.GetCompleteRate() > 0 {
 		bars[len(bars)-1] = show.AgeBar(q.Age())
 	}
 	return show.Strip("Oldest wait over the last hour, now "+show.Duration(q.Age()), bars[:])
