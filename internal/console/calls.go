@@ -47,6 +47,8 @@ func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ..
 		// What a read returns depends on the caller only through its rights, and the caller has just been identified.
 		data, _ := proto.MarshalOptions{Deterministic: true}.Marshal(req.(proto.Message))
 		key = sha256.Sum256(fmt.Appendf(nil, "%s %#v %s", method, c.r.Who.Grants, data))
+		// Of those who ask at the same moment, one makes the call, and the others find its response.
+		defer console.recent.turn(ctx, key)()
 		if data, ok := console.recent.get(key, age); ok {
 			if err := c.r.hold(responseCopies * len(data)); err != nil {
 				return err
@@ -81,18 +83,46 @@ type recent struct {
 	responses map[recentKey]recentResponse
 	bytes     int
 	changed   time.Time
+	asking    map[recentKey]chan struct{} // closed when the call has ended
 }
 
 type recentResponse struct {
-	data  []byte
-	asked time.Time
+	data            []byte
+	asked, answered time.Time
+}
+
+// turn waits for an equal call if one is in progress. Otherwise it makes others wait until done is called.
+func (c *recent) turn(ctx context.Context, key recentKey) (done func()) {
+	c.mu.Lock()
+	ended, found := c.asking[key]
+	if !found {
+		if c.asking == nil {
+			c.asking = map[recentKey]chan struct{}{}
+		}
+		ended = make(chan struct{})
+		c.asking[key] = ended
+	}
+	c.mu.Unlock()
+	if found {
+		select {
+		case <-ended:
+		case <-ctx.Done():
+		}
+		return func() {}
+	}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.asking, key)
+		close(ended)
+	}
 }
 
 func (c *recent) get(key recentKey, age time.Duration) ([]byte, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	found, ok := c.responses[key]
-	return found.data, ok && time.Since(found.asked) < age && found.asked.After(c.changed)
+	return found.data, ok && time.Since(found.answered) < age && found.asked.After(c.changed)
 }
 
 func (c *recent) put(key recentKey, resp proto.Message, asked time.Time) {
@@ -107,7 +137,7 @@ func (c *recent) put(key recentKey, resp proto.Message, asked time.Time) {
 		c.responses, c.bytes = map[recentKey]recentResponse{}, 0
 	}
 	c.bytes += len(data) - len(c.responses[key].data)
-	c.responses[key] = recentResponse{data, asked}
+	c.responses[key] = recentResponse{data, asked, time.Now()}
 }
 
 // forget makes sure that whoever has made a change does not see the state before it again.

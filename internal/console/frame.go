@@ -92,7 +92,9 @@ func (r *request) frame() *frame {
 
 // levelOfQueues returns the level of the worst queue. If nobody knows it, the lamp must not be green.
 func (r *request) levelOfQueues(ctx context.Context) string {
-	worst, err := r.queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Limit: lampQueues}, lately)
+	// Ranking thousands of queues is the dearest thing that a page asks for, so many open pages ask less often.
+	age := maxAge{age: 3 * r.console.streams.pause()}
+	worst, err := r.queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Limit: lampQueues}, age)
 	if err != nil {
 		return "yellow"
 	}

@@ -67,9 +67,7 @@ func overviewPage(r *request) (*view, error) {
 	}
 	o := &overview{Rows: rows, More: more, Flow: flowOf(rows...), Fails: r.failing(rows), Pauses: map[string]*v1.AuditEvent{}}
 	o.judge()
-	r.queuesLevel = "green"
 	for _, q := range rows {
-		r.queuesLevel = show.Worse(r.queuesLevel, q.Level())
 		o.Dead += q.Counts.GetDead()
 		if q.Paused() {
 			o.Pauses[q.Name] = r.lastChange(q.Name, "PauseQueue")

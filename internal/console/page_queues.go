@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
 const (
@@ -136,6 +137,12 @@ func (r *request) queuesByNeed(prefix string, limit int32) (rows []queueRow, mor
 		return nil, false, err
 	}
 	rows = r.rowsOf(list)
+	if prefix == "" {
+		r.queuesLevel = "green"
+		for _, q := range rows {
+			r.queuesLevel = show.Worse(r.queuesLevel, q.Level())
+		}
+	}
 	// If these are all queues, one call counts their tasks, and loads no partition for that.
 	counts := map[string]*v1.QueueCounts{}
 	if prefix == "" && !list.GetMore() && !slices.ContainsFunc(rows, queueRow.Unreached) {

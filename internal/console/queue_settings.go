@@ -35,7 +35,7 @@ var queueSettings = []setting{
 	{Path: "time_to_live", Label: "Time to live", Hint: "Tasks expire after this time.", Default: "for ever"},
 	{Path: "partitions", Label: "Partitions", Hint: "More partitions take more tasks a second."},
 	{Path: "max_length", Label: "Most waiting tasks", Default: "no limit"},
-	{Path: "dead_max_age", Label: "Keep dead tasks for", Hint: "Older ones are removed.", Default: "ever"},
+	{Path: "dead_max_age", Label: "Dead tasks stay", Hint: "Older ones are removed.", Default: "for ever"},
 }
 
 // settingsForm is the data of the form that creates or changes a queue.

@@ -82,7 +82,7 @@
       if (old.data !== next.data) old.data = next.data;
     } else {
       for (const name of new Set([...old.getAttributeNames(), ...next.getAttributeNames()])) {
-        if (name === "open" || !other(name)) continue;
+        if (name === "open" || name === "tabindex" || !other(name)) continue;
         if (next.hasAttribute(name)) old.setAttribute(name, next.getAttribute(name));
         else old.removeAttribute(name);
       }
