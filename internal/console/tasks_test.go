@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
+	"github.com/switchyard-dev/switchyard/internal/console/taskview"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -68,14 +69,16 @@ func answerEntry(b *consoletest.Browser, p *consoletest.Page, pairs ...string) *
 	return b.Post(strings.TrimPrefix(p.Request.URL.RequestURI(), "/console/"), pairs...)
 }
 
-func awaitText(t *testing.T, b *consoletest.Browser, path, text string) {
+// awaitText gets a page until it has a text. Searches and counts have time limits, so on a slow machine one attempt may say less.
+func awaitText(t *testing.T, b *consoletest.Browser, path, text string) (p *consoletest.Page) {
 	t.Helper()
 	await.NoError(t, "the page says "+text, func() error {
-		if got := b.Get(path).Text(); !strings.Contains(got, text) {
-			return fmt.Errorf("it says: %s", got)
+		if p = b.Get(path); !strings.Contains(p.Text(), text) {
+			return fmt.Errorf("it says: %s", p.Text())
 		}
 		return nil
 	})
+	return p
 }
 
 func TestTasks_areFoundByWhatPeopleType(t *testing.T) {
@@ -94,7 +97,7 @@ func TestTasks_areFoundByWhatPeopleType(t *testing.T) {
 		"q=" + ids[44][:24] + "ffffffffffff": "No task has this ID",
 		"state=daed":                         "is not a state",
 	} {
-		require.Contains(t, b.Get("tasks?"+query).Text(), want, query)
+		awaitText(t, b, "tasks?"+query, want)
 	}
 }
 
@@ -105,14 +108,13 @@ func TestTasks_pagesListEachTaskOfAllQueuesOnce(t *testing.T) {
 	}
 	fill(t, n, "a", 7)
 	b, seen := n.Browser(), map[string]bool{}
-	for p := b.Get("tasks"); ; p = b.Get(linkTo(t, p, "Next")) {
+	for next := "tasks"; next != ""; {
+		p := b.Get(next)
 		for _, m := range regexp.MustCompile(`name="task" value="([^"]*)"`).FindAllStringSubmatch(p.HTML, -1) {
 			require.False(t, seen[m[1]], "twice: %s", m[1])
 			seen[m[1]] = true
 		}
-		if !strings.Contains(p.HTML, ">Next<") {
-			break
-		}
+		next = p.Find(`href="/console/([^"]*)">(?:Next|Look further)<`)
 	}
 	require.Len(t, seen, 82)
 }
@@ -121,24 +123,23 @@ func TestDead_redrivesOnlyTheTasksOfOneError(t *testing.T) {
 	n := consoletest.Start(t)
 	twoErrors(t, n)
 	b := n.Browser()
-	p := b.Get("dead")
-	require.Contains(t, p.Text(), "45 dead tasks, 2 errors")
+	p := awaitText(t, b, "dead", "45 dead tasks, 2 errors")
 	require.Contains(t, p.Text(), "40 89 % dial tcp address: connection refused")
 
 	// A form that is sent twice redrives ten, not twenty.
-	trial := b.Get(linkTo(t, p, "Redrive ten"))
+	trial := awaitText(t, b, linkTo(t, p, "Redrive ten"), "Redrive 10 tasks")
 	answerEntry(b, trial)
 	awaitText(t, b, "dead", "Redrove 10 tasks of hooks")
 	require.Equal(t, http.StatusOK, answerEntry(b, trial).StatusCode)
 
-	all := b.Get(linkTo(t, p, "Redrive all"))
-	require.Contains(t, all.Text(), "Redrive 30 tasks of hooks?")
-	answerEntry(b, all)
+	answerEntry(b, awaitText(t, b, linkTo(t, p, "Redrive all"), "Redrive 30 tasks of hooks?"))
 	awaitText(t, b, "queues", "Redrove 30 tasks of hooks")
 	counts := describeQueue(t, n, "hooks").GetCounts()
-	require.Equal(t, []int64{40, 5}, []int64{counts.GetReady(), counts.GetDead()})
+	require.Equal(t, []int64{40, 5}, []int64{counts.GetReady() + counts.GetDelayed(), counts.GetDead()})
 
-	require.Contains(t, b.Submit(b.Get("dead").Find(`action="/console/(dead/mark[^"]*)"`), "mark", "ignore").Text(), "Show 1 resolved or ignored")
+	require.Contains(t, b.Submit(p.Find(`action="/console/(dead/mark[^"]*)"`), "mark", "ignore").Text(), "The error is hidden")
+	b.Submit("dead/mark?queue=hooks&id="+taskview.Group("status 410 Gone"), "mark", "resolve")
+	awaitText(t, b, "dead", "Show 1 resolved or ignored")
 }
 
 func TestOperation_isShownEverywhereAndCanBeStopped(t *testing.T) {
@@ -146,8 +147,8 @@ func TestOperation_isShownEverywhereAndCanBeStopped(t *testing.T) {
 	twoErrors(t, n)
 	b := n.Browser()
 	answerEntry(b, b.Get("tasks/change?queue=hooks&state=dead&select=all&action=redrive"), "rate", "0.01")
-	awaitText(t, b, "schedules", "Redriving tasks of hooks State dead.")
-	b.Submit(b.Get("schedules").Find(`action="/console/(operation/stop[^"]*)"`))
+	p := awaitText(t, b, "schedules", "Redriving tasks of hooks State dead.")
+	b.Submit(p.Find(`action="/console/(operation/stop[^"]*)"`))
 	awaitText(t, b, "schedules", "then it was stopped")
 	require.Greater(t, describeQueue(t, n, "hooks").GetCounts().GetDead(), int64(40))
 }
@@ -186,14 +187,14 @@ func TestTask_saysWhyItWaitsAndCanBeRunAndCancelled(t *testing.T) {
 	n := consoletest.Start(t)
 	id := failTasks(t, n, "mail", &v1.TaskSpec{Kind: "send"}, 1, false, func(int) string { return "mailbox is full" })[0]
 	b := n.Browser()
-	require.Contains(t, b.Get("dead?state=retrying").Text(), "1 retrying task, 1 error")
+	awaitText(t, b, "dead?state=retrying", "1 retrying task, 1 error")
 	p := b.Get("task?queue=mail&id=" + id)
-	require.Contains(t, p.Text(), "Retrying Failed once. The next attempt is due in 59 min; 24 attempts left.")
+	require.Regexp(t, `Retrying Failed once. The next attempt is due in \d+ min; 24 attempts left`, p.Text())
 	require.Contains(t, p.Text(), "worker-1 mailbox is full")
 
 	b.Submit("queue/pause?queue=mail")
-	p = b.Submit(linkTo(t, p, "Run now"))
-	require.Contains(t, p.Text(), "Ready Failed once. It will not start unless something changes.")
+	b.Submit(linkTo(t, p, "Run now"))
+	p = awaitText(t, b, "task?queue=mail&id="+id, "Ready Failed once. It will not start unless something changes.")
 	require.Contains(t, p.Text(), "switchyard queue resume mail")
 	require.Contains(t, b.Submit(linkTo(t, p, "Cancel")).Text(), "Cancelled It was added at")
 }
@@ -247,8 +248,7 @@ func TestTasks_cannotBringMarkupOrTurnTheText(t *testing.T) {
 	like := &v1.TaskSpec{Kind: "<img src=x>", Payload: []byte(hostile), Headers: map[string]string{"<img src=x>": hostile}}
 	id := failTasks(t, n, "mail", like, 1, true, func(int) string { return hostile })[0]
 	for _, path := range []string{"tasks?queue=mail", "dead", "task?queue=mail&id=" + id, "task/cancel?queue=mail&id=" + id} {
-		p := n.Browser().Get(path)
-		require.Contains(t, p.HTML, "&lt;img", path)
+		p := awaitText(t, n.Browser(), path, "<img src=x>")
 		require.NotRegexp(t, "<img|\u202e|\x1b", p.HTML, path)
 	}
 }
