@@ -116,6 +116,10 @@ func (o *overview) judge() {
 		o.Heading = "The queue " + one
 	case o.More && n == all:
 		o.Heading = fmt.Sprintf("At least %d queues %s", n, many)
+	case n == all && n == 2:
+		o.Heading = "Both queues " + many
+	case n == all:
+		o.Heading = "All " + word(n) + " queues " + many
 	case o.More && n == 1:
 		o.Heading = "One queue " + one
 	case o.More:

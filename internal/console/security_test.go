@@ -251,3 +251,11 @@ func TestAddresses_serveTheConsoleOnlyWhereItIsConfigured(t *testing.T) {
 	require.Empty(t, off.URL)
 	require.Equal(t, http.StatusNotFound, status(off, "http://"+off.AdminAddr()+"/console/"))
 }
+
+func TestAudit_recordsATaskThatIsAddedByHand(t *testing.T) {
+	n := consoletest.Start(t, consoletest.Protected(t))
+	b := n.SignIn(n.Key("ann", access.Read|access.Add).GetSecret())
+	b.Submit("add?queue=mail", "queue", "mail", "kind", "send", "payload", "a secret")
+	require.EqualValues(t, 1, describeQueue(t, n, "mail").GetCounts().GetReady())
+	require.Contains(t, auditLines(t, n), "ann AddTasks")
+}

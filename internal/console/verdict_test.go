@@ -15,6 +15,7 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 	behind := queueRow{Explanation: &v1.QueueExplanation{Behind: true, Cause: v1.QueueExplanation_CAUSE_NO_WORKERS}}
 	for want, o := range map[string]overview{
 		"Overview: No queue is behind.":                  {Rows: []queueRow{fine, paused}},
+		"Both queues are behind: ":                       {Rows: []queueRow{behind, behind}},
 		"The queue is behind: ":                          {Rows: []queueRow{behind}},
 		"Two of six queues are behind: Two are on time.": {Rows: []queueRow{behind, behind, failing, fine, fine, paused}},
 		"One of two queues is failing: One is on time.":  {Rows: []queueRow{failing, fine}},
