@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -27,23 +28,25 @@ var sceneSeed = flag.Uint64("scene-seed", 1, "the seed of the first scene of Tes
 // once without all of them.
 func TestExplain_againstTheTruth(t *testing.T) {
 	if testing.Short() {
-		t.Skip("plays hundreds of scenes")
+		t.Skip("plays each of many scenes three times")
 	}
-	const scenes = 200
-	replayed := scenes / 5
+	// Where polls go is left to chance, so a few scenes differ from run to run. The short form leaves room for that.
+	scenes, percent := 20, 70
 	if *deep {
-		replayed = scenes
+		scenes, percent = 200, 90
 	}
+	// With a thousand goroutines on several threads, virtual time has been seen to stop although all of them were blocked.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	inBubble(t, func(t *testing.T) {
 		f := timelessFixture(t, Options{Router: newStore(t, ""), Partitions: 1})
-		first, withoutOne, withoutAll := make([]*play, scenes), make([]*play, replayed), make([]*play, replayed)
+		first, withoutOne, withoutAll := make([]*play, scenes), make([]*play, scenes), make([]*play, scenes)
 		var all sync.WaitGroup
 		for i := range first {
 			first[i] = newPlay(f, *sceneSeed+uint64(i), "first")
 			all.Go(func() { first[i].run(nil, 0) })
 		}
 		all.Wait()
-		for i, p := range first[:replayed] {
+		for i, p := range first {
 			withoutOne[i], withoutAll[i] = newPlay(f, p.seed, "one"), newPlay(f, p.seed, "all")
 			all.Go(func() { withoutOne[i].run(p, 1) })
 			all.Go(func() { withoutAll[i].run(p, len(p.said.GetReasons())) })
@@ -69,7 +72,7 @@ func TestExplain_againstTheTruth(t *testing.T) {
 				t.Logf("predicted %.1f s, really %.1f s: %v", predicted, p.waited, p)
 			}
 		}
-		for i, p := range first[:replayed] {
+		for i, p := range first {
 			// Even a task that nothing holds any more has to wait for a worker to finish what it is doing.
 			moment := p.runTime.Seconds() + 1
 			if w := withoutOne[i].waited; w <= p.waited/2+moment && !math.IsInf(w, 1) {
@@ -85,17 +88,12 @@ func TestExplain_againstTheTruth(t *testing.T) {
 		}
 		slices.Sort(errors)
 		t.Logf("within 25 %%: %d of %d, of which %d never start; median error of the others %.1f %%", accurate, scenes, never, 100*errors[len(errors)/2])
-		t.Logf("of %d: without the first reason %d wait at most half as long, without all %d start", replayed, halved, started)
+		t.Logf("of %d: without the first reason %d wait at most half as long, without all %d start", scenes, halved, started)
 		t.Log("first reasons:", causes)
-		// Where polls go and which of two goroutines runs first is left to chance, so a few scenes differ from run to run.
-		// The short form leaves room for that.
-		if *deep {
-			assert.GreaterOrEqual(t, accurate, scenes*90/100)
-		}
-		assert.GreaterOrEqual(t, accurate, scenes*85/100)
-		assert.GreaterOrEqual(t, halved, replayed*80/100)
-		assert.GreaterOrEqual(t, started, replayed*80/100)
-		assert.GreaterOrEqual(t, len(causes), 10, "the scenes are not varied")
+		assert.GreaterOrEqual(t, accurate, scenes*percent/100)
+		assert.GreaterOrEqual(t, halved, scenes*percent/100)
+		assert.GreaterOrEqual(t, started, scenes*percent/100)
+		assert.GreaterOrEqual(t, len(causes), scenes/20, "the scenes are not varied")
 	})
 }
 

@@ -95,7 +95,8 @@ const (
 type Meter struct {
 	runs, mean, square float64
 
-	current int64 // the newest period: its time divided by period
+	current int64  // the newest period: its time divided by period
+	blocked counts // those of all tasks that had to wait for their keys
 	plain   [rows.MaxPriority + 1]counts
 	keyed   *[rows.MaxPriority + 1]keyedCounts
 }
@@ -122,9 +123,13 @@ func (m *Meter) Ran(d int64) {
 	m.square += (s*s - m.square) * share
 }
 
-// Added records a new task. now is a monotonic clock in nanoseconds. key may alias a body.
-func (m *Meter) Added(now int64, priority uint8, key []byte, weight float32) {
+// Added records a new task. now is a monotonic clock in nanoseconds. key is the fairness key, and may alias a body.
+// blocked says that the task has to wait for a slot of its key.
+func (m *Meter) Added(now int64, priority uint8, key []byte, weight float32, blocked bool) {
 	m.turn(now)
+	if blocked {
+		m.blocked[0]++
+	}
 	if len(key) == 0 {
 		m.plain[priority][0]++
 		return
@@ -156,6 +161,7 @@ func (m *Meter) turn(now int64) {
 		return
 	}
 	m.current = now / period
+	m.blocked.shift(by)
 	for priority := range m.plain {
 		m.plain[priority].shift(by)
 		if m.keyed != nil {
@@ -181,22 +187,18 @@ func (c counts) usual() int64 {
 	return int64(over[(len(over)-1)/2])
 }
 
-// steady returns the tasks per second that can be expected to keep coming. flowing says that tasks of any sort have
-// come in most periods.
-func (c counts) steady(flowing bool) float64 {
+// steady returns the tasks per second that can be expected to keep coming. total has the tasks of all sorts.
+func (c counts) steady(total counts) float64 {
 	// A producer that has just added a million tasks is not going to do so every minute. So periods far above the usual
 	// do not count, and a few stray tasks only as part of a larger flow.
-	usual := c.usual()
-	if usual == 0 && !flowing {
-		return 0
-	}
+	usual, usualTotal := c.usual(), total.usual()
 	var sum, n int64
-	for _, count := range c[1:] {
-		if int64(count) <= 3*usual+3 {
-			sum, n = sum+int64(count), n+1
+	for i := 1; i < periods && usualTotal > 0; i++ {
+		if int64(c[i]) <= 3*usual+3 && int64(total[i]) <= 3*usualTotal+3 {
+			sum, n = sum+int64(c[i]), n+1
 		}
 	}
-	return float64(sum) / time.Duration(n*period).Seconds()
+	return float64(sum) / time.Duration(max(n, 1)*period).Seconds()
 }
 
 // Report fills in the run time and the arrivals.
@@ -209,8 +211,11 @@ func (m *Meter) Report(now int64, a *Activity) {
 			total[i] += n
 		}
 	})
+	// A task that waits for its key adds to the work only as fast as earlier ones end, and those are simulated. How many do
+	// so changes quickly when keys fall behind, so only the latest periods count.
+	free := 1 - (float64(m.blocked[0])+float64(m.blocked[1]))/max(float64(total[0])+float64(total[1]), 1)
 	m.each(func(arrival Arrival, c counts) {
-		if arrival.Rate = c.steady(total.usual() > 0); arrival.Rate > 0 {
+		if arrival.Rate = free * c.steady(total); arrival.Rate > 0 {
 			a.Arrivals = append(a.Arrivals, arrival)
 		}
 	})

@@ -191,9 +191,9 @@ func (c *Partition) addOne(it *AddItem) {
 	if couldStart && !blocked {
 		loc = rows.Location{Priority: priority, Pass: c.assignPass(b, priority, key, weight)}
 	}
-	// A task that waits for others adds to the work only as fast as those end, and one for tomorrow does not add to today's.
-	if !blocked && it.Hold == 0 && it.RunAt < c.wall+arrivesWithin {
-		c.meter.Added(c.now, priority, key, weight)
+	// Nobody knows when a dependent will add to the work, and a task for tomorrow does not add to today's.
+	if it.Hold == 0 && it.RunAt < c.wall+arrivesWithin {
+		c.meter.Added(c.now, priority, key, weight, blocked)
 	}
 	c.stamp(it)
 	c.m.Bytes += int64(len(it.Body))
