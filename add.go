@@ -43,7 +43,7 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 	if err != nil {
 		return AddResult{}, err
 	}
-	call := newAddCall(1)
+	call := c.newAddCall(1)
 	call.dependencies = len(task.After)
 	if call.encoded, err = appendTask(call.encoded, task, id); err != nil {
 		call.recycle()
@@ -105,12 +105,16 @@ type addCall struct {
 	// err is why the request failed, when done says that it is over.
 	err  error
 	done chan struct{}
+	pool *sync.Pool
 }
 
-var addCalls = sync.Pool{New: func() any { return &addCall{done: make(chan struct{}, 1)} }}
-
-func newAddCall(tasks int) *addCall {
-	call := addCalls.Get().(*addCall)
+// newAddCall takes a call from the client's pool. A pool for all clients would carry channels into and out of the
+// bubbles of package testing/synctest, which is fatal.
+func (c *Client) newAddCall(tasks int) *addCall {
+	call, ok := c.addCalls.Get().(*addCall)
+	if !ok {
+		call = &addCall{done: make(chan struct{}, 1), pool: &c.addCalls}
+	}
 	call.reset(tasks)
 	return call
 }
@@ -130,7 +134,7 @@ func (call *addCall) recycle() {
 		return
 	}
 	clear(call.outcomes)
-	addCalls.Put(call)
+	call.pool.Put(call)
 }
 
 // errAbandoned says that the caller's context ended while its call was on its

@@ -165,7 +165,7 @@ func (m *manyAdds) stopKeys(items []int) {
 // encoded get their result at once.
 func (m *manyAdds) cut(next int) (call *addCall, items []int, after int) {
 	limits := m.adder.share.limits
-	call = newAddCall(0)
+	call = m.adder.client.newAddCall(0)
 	for ; next < len(m.tasks) && len(items) < limits.tasks && len(call.encoded) < limits.bytes; next++ {
 		if len(items) > 0 && call.dependencies+len(m.tasks[next].After) > api.MaxRequestDependencies {
 			break

@@ -46,6 +46,7 @@ type Client struct {
 	// outageLogged is when an outage was last logged, in unix nanoseconds.
 	outageLogged atomic.Int64
 	retriers     sync.Map // operation → *retry.Retrier
+	addCalls     sync.Pool
 
 	mu     sync.RWMutex
 	closed bool

@@ -291,3 +291,5 @@ func TestDurations_survive(t *testing.T) {
 		}
 	}
 }
+
+func newAddCall(tasks int) *addCall { return new(Client).newAddCall(tasks) }
