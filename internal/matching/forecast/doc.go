@@ -5,7 +5,7 @@
 //
 //	Meter, Activity    the owner of a partition measures run times and arrivals, and knows its workers    meter.go
 //	Read, Survey       a bounded number of rows become a summary of a few kilobytes                       read*.go
-//	Scene              the summaries of a queue are simulated, as they are and with changes               simulation.go
+//	Scene              the summaries of a queue are simulated, as they are and with changes               simulation*.go
 //
 // The summary has a Stream for each priority and fairness key, with runs of tasks that are alike. The simulation hands
 // them out by the rules of package partition. If that takes too many steps, it starts again and hands out batches, so a

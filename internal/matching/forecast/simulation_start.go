@@ -1,0 +1,156 @@
+package forecast
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// newSimulation returns a simulation at the moment of the surveys. The task, if there is one, is due at some time.
+func newSimulation(w *world, due, batch float64) *simulation {
+	s := &simulation{w: w, batch: batch, free: w.places, due: math.Inf(1), slots: math.Inf(1), limit: bucket{rate: w.rate, tokens: 1}}
+	if w.tokens != nil {
+		s.limit.tokens = *w.tokens
+	}
+	var running []lease
+	for n, survey := range w.surveys {
+		p := &part{turns: w.standsFor(n)}
+		s.parts = append(s.parts, p)
+		limits := map[string]*bucket{} // The priorities of a fairness key share its limit.
+		for i := range survey.Streams {
+			st := &survey.Streams[i]
+			f := &flow{part: p, priority: st.Priority, weight: st.Weight, held: st.Held, arrivals: st.Arrivals * p.turns, limit: limits[st.Key]}
+			if f.limit == nil || st.Mixed {
+				f.limit = &bucket{rate: w.streamRate(st) * p.turns, tokens: st.Tokens * p.turns}
+			}
+			if !st.Mixed {
+				limits[st.Key] = f.limit
+			}
+			p.flows = append(p.flows, f)
+		}
+		if n == 0 && w.task != nil {
+			s.placeTask(p, due)
+		}
+		for i := range survey.Streams {
+			running = append(running, s.fill(p.flows[i], &survey.Streams[i])...)
+		}
+		// Of equal passes the earlier task goes first, which is rarely the one in question.
+		slices.Reverse(p.flows)
+		slices.SortStableFunc(p.flows, func(a, b *flow) int { return cmp.Compare(a.priority, b.priority) })
+	}
+	s.occupy(running)
+	return s
+}
+
+// placeTask decides in which flow the task waits, and for what.
+func (s *simulation) placeTask(p *part, due float64) {
+	w, t := s.w, s.w.task
+	s.mine = p.flows[t.Stream]
+	if priority := w.priority(); priority != s.mine.priority {
+		// The task joins its fairness key in the other priority. Flows of one key are known by their common limit.
+		i := slices.IndexFunc(p.flows, func(f *flow) bool { return f.priority == priority && f.limit == s.mine.limit })
+		if i < 0 {
+			i, p.flows = len(p.flows), append(p.flows, &flow{part: p, priority: priority, weight: s.mine.weight, limit: s.mine.limit})
+		}
+		s.mine = p.flows[i]
+	}
+	if !t.Ready || s.mine != p.flows[t.Stream] {
+		s.due = due
+	}
+	if l := t.Line; l != nil && !w.without.has(Group) {
+		s.slots, s.line = float64(l.Slots), float64(l.Before)
+		for place := 0; place < keptLine && !w.without.has(Backlog); place++ {
+			if i := slices.IndexFunc(w.surveys[0].Streams, func(st Stream) bool { return slices.Contains(st.InLine, place) }); i >= 0 {
+				s.pattern = append(s.pattern, p.flows[i])
+			}
+		}
+		if w.without.has(KeyConcurrency) {
+			s.slots = float64(l.Admitted + l.Before + 1)
+			if w.Limits.Ordered {
+				s.slots = 1
+			}
+		}
+	}
+}
+
+// lease is a group of running tasks with their flow.
+type lease struct {
+	Running
+	flow *flow
+}
+
+// fill puts the tasks of a stream into its flow, and returns those that are running.
+func (s *simulation) fill(f *flow, st *Stream) (running []lease) {
+	w, scale := s.w, f.part.turns
+	// Without the limits of keys, a queue has all of their tasks ready.
+	freed := w.task == nil && w.without.has(KeyConcurrency)
+	for _, run := range st.Ready {
+		switch {
+		case run.Task && f != s.mine, run.Own && w.without.has(Group):
+		case run.Own && w.without.has(Backlog):
+			s.used += run.Count
+			s.push(s.mine, item{run, 1})
+		case run.Own:
+			s.used += run.Count
+			s.push(f, item{run, 1})
+		case freed:
+			s.push(f, item{Run: Run{Count: run.Count * scale * (1 + run.Followers)}})
+		default:
+			run.Count *= scale
+			s.push(f, item{run, 1})
+		}
+	}
+	if len(st.Ready) > 0 {
+		f.pass = st.Lead
+	}
+	for _, t := range st.Timed {
+		if t.Own {
+			if w.without.has(Group) {
+				continue
+			}
+			if s.used += t.Count; w.headReady {
+				t.In = 0
+			}
+		}
+		t.Count *= scale
+		s.schedule(&event{at: t.In, flow: f, then: t.Run})
+	}
+	for _, r := range st.Running {
+		if freed {
+			s.push(f, item{Run: Run{Count: r.Count * scale * r.Followers}})
+			r.Followers = 0
+		}
+		running = append(running, lease{r, f})
+	}
+	return running
+}
+
+// occupy takes the places of the tasks that are running, until their likely ends.
+func (s *simulation) occupy(running []lease) {
+	w := s.w
+	var surveyed float64
+	for _, l := range running {
+		surveyed += l.Count
+	}
+	// Of the other leases only the number is known.
+	if rest := w.leased - surveyed; rest >= 1 {
+		n := min(math.Floor(rest), detail)
+		for i := 0.5; i < n; i++ {
+			running = append(running, lease{Running: Running{Run{Count: rest / n}, w.runTime * i / n}})
+		}
+	}
+	slices.SortStableFunc(running, func(a, b lease) int { return cmp.Compare(b.Age, a.Age) })
+	var older float64
+	for _, l := range running {
+		older += l.Count
+		e := &event{at: w.remaining(l.Age, older/max(w.leased, surveyed)), places: l.Count, flow: l.flow, guessed: w.guessed}
+		if l.Own && !w.without.has(Group) {
+			e.slots, e.guessed = l.Count, w.guessed || l.Age > overdue*w.runTime
+			s.used += l.Count
+		} else if l.flow != nil {
+			e.then = following(l.Count*l.flow.part.turns, l.Followers)
+		}
+		s.free -= l.Count
+		s.schedule(e)
+	}
+}
