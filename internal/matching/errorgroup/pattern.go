@@ -169,7 +169,7 @@ func separates(between string) bool {
 
 func (p *parser) readWord(word, rest string) {
 	switch {
-	case isStatus(word, p.word, rest):
+	case isStatus(word, p.word, rest, endsWithHTTPVersion(p.text[:p.at])):
 	case isDateName(word, rest):
 		p.take(len(word), Time)
 		return

@@ -22,8 +22,15 @@ var (
 	terms = set(`utf8 utf-8 utf8mb4 utf16 latin1 base64 md5 sha1 sha256 sha512 crc32 x509 oauth2 http2 ipv4 ipv6 tcp4 tcp6 s3 ec2 k8s
 		int8 int16 int32 int64 uint8 uint16 uint32 uint64 float32 float64 psycopg2 urllib3 boto3 sqlite3 okhttp3 log4j`)
 	messageFields = set("code desc description detail err error message msg reason status title type")
-	statusWords   = set("code http response returned status status_code statuscode")
-	dateNames     = set("Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec")
+	statusWords   = set(`answered code http httperror http_code http_status httpstatus replied responded response response_code responsecode
+		returned status status_code statuscode`)
+	// vagueStatusWords come before a status, but also before an amount.
+	vagueStatusWords = set("a an err error failed gave got received returns unexpected was with")
+	// afterStatus are words that follow a status, and are not what a number counts.
+	afterStatus  = set("after and at but code during error for from in instead on response status when while")
+	httpStatuses = set(`301 302 303 304 307 308 400 401 402 403 404 405 406 407 408 409 410 411 412 413 414 415 416 417 421 422 423 424
+		425 426 428 429 431 451 499 500 501 502 503 504 505 507 511 520 521 522 523 524 525 526 529`)
+	dateNames = set("Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec")
 	// topDomains leaves out those that also end the names of files or fields, such as py, sh and id.
 	topDomains = set(`com org net edu gov io ai app dev cloud co biz example test invalid local localdomain internal lan svc consul
 		at au be br ca ch cn de dk es eu fi fr it jp kr nl no nz ru se uk us`)
@@ -117,8 +124,9 @@ func classOfJoined(text string, otherwise Class) Class {
 }
 
 // isStatus reports whether a word is a status code. A 404 and a 503 are different problems, and often the number is all
-// that says so. previous is the word before it, and rest is the text after it.
-func isStatus(word, previous, rest string) bool {
+// that says so. previous is the word before it, and rest is the text after it. afterVersion says that it follows
+// something like HTTP/1.1.
+func isStatus(word, previous, rest string, afterVersion bool) bool {
 	if len(word) > 5 || !strings.ContainsAny(word, digits) || strings.HasPrefix(rest, ".") && len(rest) > 1 && isDigit(rest[1]) {
 		return false
 	}
@@ -136,12 +144,26 @@ func isStatus(word, previous, rest string) bool {
 	if len(word) < 3 || word[0] < '3' || word[0] > '5' {
 		return false
 	}
+	// The version between "HTTP" and the status is a value, which leaves no previous word.
+	if afterVersion {
+		return true
+	}
 	for _, phrase := range reasonPhrases {
 		if strings.HasPrefix(strings.TrimLeft(rest, ": ("), phrase) {
 			return true
 		}
 	}
+	// In "got 500 rows" and "with 300 items", the number counts something. These words say less than "status" does, so they
+	// need a code that HTTP defines, and no noun after it.
+	if vagueStatusWords[previous] {
+		next := strings.TrimPrefix(rest, " ")
+		return httpStatuses[word] && (next == "" || !isLetter(next[0]) || afterStatus[strings.ToLower(next[:wordLength(next)])])
+	}
 	return statusWords[previous]
+}
+
+func endsWithHTTPVersion(text string) bool {
+	return strings.HasSuffix(text, "HTTP/1.1 ") || strings.HasSuffix(text, "HTTP/1.0 ") || strings.HasSuffix(text, "HTTP/2 ") || strings.HasSuffix(text, "HTTP/2.0 ")
 }
 
 // isDateName reports whether a word is the name of a day or a month within a date.
