@@ -92,6 +92,9 @@ type QueueDescription struct {
 	Partitions []Partition
 	// Scaling is the state of managed scaling.
 	Scaling ScalingStatus
+	// Outgoing counts the tasks that have left the queue and not yet arrived, by the name of their destination. They wait
+	// there while it is full, and are in the Counts of neither queue.
+	Outgoing map[string]int64
 }
 
 // Create creates a queue. It fails with ErrQueueAlreadyExists if the queue
@@ -179,7 +182,7 @@ func (q Queues) List(ctx context.Context) iter.Seq2[QueueSummary, error] {
 func (q Queues) Describe(ctx context.Context, name string) (*QueueDescription, error) {
 	var out *QueueDescription
 	err := q.c.do(ctx, "describe queue", quote(name), func(ctx context.Context, _ bool) error {
-		response, err := q.c.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: q.c.opts.namespace, Queue: name})
+		response, err := q.c.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: q.c.opts.namespace, Queue: name, IncludeOutgoing: true})
 		if err == nil {
 			out = descriptionOf(response)
 		}
@@ -195,6 +198,7 @@ func descriptionOf(r *v1.DescribeQueueResponse) *QueueDescription {
 		Stats:      statsOf(r.GetStats()),
 		Priorities: prioritiesOf(r.GetPriorities()),
 		Pollers:    pollersOf(r.GetPollers()),
+		Outgoing:   r.GetOutgoing(),
 		Scaling: ScalingStatus{
 			Target: int(r.GetScaling().GetTarget()), Largest: int(r.GetScaling().GetLargest()),
 			ShadowTarget: int(r.GetScaling().GetShadowTarget()), AddRate: r.GetScaling().GetAddRate(),

@@ -129,7 +129,7 @@ again. From then on, every call needs a key. Run this on a node's machine.`,
 					return err
 				}
 				if len(list.GetKeys()) > 0 {
-					return &exitError{code: exitRefused, err: errors.New("there are API keys already; create more with: switchyard access key add")}
+					return &exitError{code: exitRefused, err: errors.New("there are API keys already; create more with: " + a.serverCommand("access key add"))}
 				}
 				return a.createKey(ctx, service, &v1.CreateKeyRequest{Name: "admin", Grants: []*v1.Grant{{Rights: access.Admin.Proto()}}})
 			})
@@ -153,7 +153,7 @@ func newKeyListCommand(a *app) *cobra.Command {
 					return a.printJSON(keyViews(resp.GetKeys()))
 				}
 				if len(resp.GetKeys()) == 0 {
-					_, err := fmt.Fprintln(a.stdout, "There are no API keys. Create the first one with: switchyard access bootstrap")
+					_, err := fmt.Fprintln(a.stdout, "There are no API keys. Create the first one with:", a.serverCommand("access bootstrap"))
 					return err
 				}
 				t := a.newTable("ID", "NAME", "RIGHTS", "CREATED", "EXPIRES", "LAST USED")

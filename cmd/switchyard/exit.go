@@ -89,7 +89,7 @@ func (a *app) explain(err error) (code int, text string) {
 		}
 		return exitUnavailable, text
 	case e.Reason() == reason.DeadlineExceeded:
-		return exitUnavailable, fmt.Sprintf("the server at %s did not answer within %v; allow more time with --timeout, or look for the cause with: switchyard shard info", a.address, a.timeout)
+		return exitUnavailable, fmt.Sprintf("the server at %s did not answer within %v; allow more time with --timeout, or look for the cause with: %s", a.address, a.timeout, a.serverCommand("shard info"))
 	case e.Reason() == reason.RequestCancelled:
 		return exitInterrupted, "interrupted"
 	case e.Reason() == reason.StorageFailed:
@@ -142,15 +142,15 @@ func (a *app) hint(e *reason.Error) string {
 	case reason.Unauthenticated:
 		return "set the environment variable SWITCHYARD_API_KEY, or use a --profile that has a key"
 	case reason.QueueNotFound:
-		return "create it with: switchyard queue create " + queue
+		return "create it with: " + a.command("queue create", queue)
 	case reason.QueueAlreadyExists:
-		return "change it with: switchyard queue update " + queue
+		return "change it with: " + a.command("queue update", queue)
 	case reason.QueueNotEmpty:
-		return "delete its tasks too with: switchyard queue delete --force " + queue
+		return "delete its tasks too with: " + a.command("queue delete --force", queue)
 	case reason.QuotaExceeded:
-		return "see: switchyard namespace describe " + a.namespace
+		return "see: " + a.serverCommand("namespace describe", a.namespace)
 	case reason.NoMajority:
-		return "see: switchyard shard info"
+		return "see: " + a.serverCommand("shard info")
 	}
 	return ""
 }

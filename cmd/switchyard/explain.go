@@ -127,6 +127,11 @@ func (a *app) explainTask(ctx context.Context, req *v1.ExplainTaskRequest) error
 		if err != nil {
 			return err
 		}
+		for _, r := range e.GetReasons() {
+			for _, m := range r.GetRemedies() {
+				m.Command = a.adoptCommand(m.GetCommand())
+			}
+		}
 		if a.json() {
 			return a.printJSON(viewTaskExplanation(req.GetId(), e))
 		}

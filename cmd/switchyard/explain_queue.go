@@ -143,7 +143,7 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		wanted += "; more workers would not help"
 	}
 	t.field("Wanted", wanted)
-	t.field("Next", nextStep(queue, e))
+	t.field("Next", a.nextStep(queue, e))
 	if err := t.flush(); err != nil || len(minutes) == 0 {
 		return err
 	}
@@ -151,16 +151,16 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 }
 
 // nextStep returns a command that leads on from a cause.
-func nextStep(queue string, e *v1.QueueExplanation) string {
+func (a *app) nextStep(queue string, e *v1.QueueExplanation) string {
 	switch e.GetCause() {
 	case v1.QueueExplanation_CAUSE_PAUSED:
-		return "switchyard queue resume " + queue
+		return a.command("queue resume", queue)
 	case v1.QueueExplanation_CAUSE_NO_WORKERS:
-		return "switchyard work " + queue + " -- PROGRAM"
+		return a.command("work", queue) + " -- PROGRAM"
 	case v1.QueueExplanation_CAUSE_RATE_LIMIT, v1.QueueExplanation_CAUSE_CONCURRENCY_LIMIT, v1.QueueExplanation_CAUSE_WORKERS_GONE:
-		return "switchyard queue describe " + queue
+		return a.command("queue describe", queue)
 	case v1.QueueExplanation_CAUSE_FAILURES:
-		return "switchyard queue errors " + queue
+		return a.command("queue errors", queue)
 	}
 	return ""
 }

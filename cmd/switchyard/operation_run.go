@@ -30,7 +30,7 @@ func (a *app) startOperation(ctx context.Context, conn *conn, req *v1.UpdateTask
 	req.Namespace, req.OperationId = a.namespace, cmp.Or(req.GetOperationId(), switchyard.NewID())
 	resp, err := conn.queues.UpdateTasks(ctx, req)
 	if r := reason.From(err); err != nil && (r.Reason() == reason.OutcomeUnknown || r.Reason() == reason.DeadlineExceeded) {
-		fmt.Fprintf(a.stderr, "The operation may have started all the same; see: switchyard operation get %s %s\n", req.GetQueue(), req.GetOperationId())
+		fmt.Fprintf(a.stderr, "The operation may have started all the same; see: %s\n", a.command("operation get", req.GetQueue(), req.GetOperationId()))
 	}
 	return resp.GetOperation(), err
 }
@@ -96,7 +96,7 @@ func (a *app) followOperation(ctx context.Context, conn *conn, op *v1.Operation,
 		}
 	}
 	if p.end(); err != nil && reason.From(err).Code() != codes.NotFound {
-		fmt.Fprintf(a.stderr, "The operation goes on; see: switchyard operation get %s %s --wait\n", op.GetQueue(), op.GetId())
+		fmt.Fprintf(a.stderr, "The operation goes on; see: %s\n", a.command("operation get", op.GetQueue(), op.GetId(), "--wait"))
 	}
 	return op, err
 }

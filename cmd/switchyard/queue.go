@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +18,9 @@ import (
 
 // pageSize is how much of a list is fetched at once.
 const pageSize = 1000
+
+// delayedColumn heads QueueCounts.delayed, which counts two of the states that "task list" tells apart.
+const delayedColumn = "DELAYED/RETRYING"
 
 func newQueueCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
@@ -73,7 +78,7 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 				continue
 			}
 			if rows == 0 {
-				t.row("NAME", "READY", "DELAYED", "LEASED", "DEAD", "HELD", "STATE")
+				t.row("NAME", "READY", delayedColumn, "LEASED", "DEAD", "HELD", "STATE")
 			}
 			rows++
 			hint.add(e.GetQueue().GetName(), e.GetCounts())
@@ -87,7 +92,7 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 		return array.close()
 	}
 	if rows == 0 {
-		fmt.Fprintf(a.stderr, "No queues in namespace %q. To create one, add a task: switchyard add QUEUE PAYLOAD\n", a.namespace)
+		fmt.Fprintf(a.stderr, "No queues in namespace %q. To create one, add a task: %s\n", a.namespace, a.command("add QUEUE PAYLOAD"))
 	}
 	defer hint.print(ctx, a, conn)
 	return t.flush()
@@ -109,7 +114,7 @@ func newQueueDescribeCommand(a *app) *cobra.Command {
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: args[0]})
+				resp, err := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: args[0], IncludeOutgoing: true})
 				if err != nil {
 					return err
 				}
@@ -141,10 +146,13 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	scalingField(t, q, d.GetScaling())
 	scalingSettingsFields(t, d.GetSettings().GetScaling())
 	t.field("Ready", count(n.GetReady()))
-	t.field("Delayed", count(n.GetDelayed()))
+	t.field("Delayed or retrying", count(n.GetDelayed()))
 	t.field("Held", count(n.GetHeld()))
 	t.field("Leased", count(n.GetLeased()))
 	t.field("Dead", count(n.GetDead()))
+	for _, to := range slices.Sorted(maps.Keys(d.GetOutgoing())) {
+		t.field("On their way", fmt.Sprintf("%s to queue %s", count(d.GetOutgoing()[to]), to))
+	}
 	if age := s.GetBacklogAge().AsDuration(); age > 0 {
 		t.field("Oldest ready", roughly(age))
 	}
@@ -211,7 +219,7 @@ func ageText(d *durationpb.Duration) string {
 // printPartitions prints the tree of a queue's partitions, each below its parent.
 func (a *app) printPartitions(all []*v1.PartitionDescription) error {
 	fmt.Fprintln(a.stdout)
-	t := a.newTable("PARTITION", "READY", "DELAYED", "LEASED", "DEAD", "HELD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS")
+	t := a.newTable("PARTITION", "READY", delayedColumn, "LEASED", "DEAD", "HELD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS")
 	children := map[int32][]*v1.PartitionDescription{}
 	for _, p := range all {
 		parent := int32(-1)

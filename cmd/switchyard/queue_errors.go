@@ -111,6 +111,19 @@ func (f *errorsFlags) request(namespace string, args []string) (*v1.ListErrorGro
 
 func (a *app) markErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest, done string) error {
 	return a.call(ctx, func(ctx context.Context, conn *conn) error {
+		// The server marks any ID, so a mistyped one would seem to have worked. A mark can outlive the tasks of its group,
+		// so reopening needs none.
+		if req.GetAction() != v1.UpdateErrorGroupRequest_ACTION_REOPEN && req.GetId() != "" {
+			resp, err := conn.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{
+				Namespace: req.GetNamespace(), Queue: req.GetQueue(), Filter: &v1.TaskFilter{ErrorGroup: req.GetId()}, IncludeHidden: true, MaxTasks: 1,
+			})
+			if err != nil {
+				return err
+			}
+			if len(resp.GetGroups()) == 0 && !resp.GetStoppedEarly() {
+				return noErrorGroup(req.GetQueue(), req.GetId())
+			}
+		}
 		if _, err := conn.queues.UpdateErrorGroup(ctx, req); err != nil {
 			return err
 		}
@@ -120,6 +133,10 @@ func (a *app) markErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupReques
 		_, err := fmt.Fprintf(a.stdout, "%s error group %s of queue %s\n", done, req.GetId(), req.GetQueue())
 		return err
 	})
+}
+
+func noErrorGroup(queue, id string) error {
+	return &exitError{code: exitNotFound, err: fmt.Errorf("no task of queue %q is in error group %s", queue, id)}
 }
 
 func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest, one bool) error {
@@ -141,7 +158,7 @@ func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReques
 	}
 	switch {
 	case one && len(view.Groups) == 0 && !view.StoppedEarly:
-		return &exitError{code: exitNotFound, err: fmt.Errorf("no task of queue %q is in error group %s", req.GetQueue(), req.GetFilter().GetErrorGroup())}
+		return noErrorGroup(req.GetQueue(), req.GetFilter().GetErrorGroup())
 	case a.json():
 		return a.printJSON(view)
 	case one && len(view.Groups) > 0:
@@ -160,7 +177,7 @@ func (a *app) printErrorGroups(queue string, v *errorGroupsView) error {
 		if err := t.flush(); err != nil {
 			return err
 		}
-		fmt.Fprintf(a.stderr, "For details: switchyard queue errors %s %s\n", queue, v.Groups[0].ID)
+		fmt.Fprintf(a.stderr, "For details: %s\n", a.command("queue errors", queue, v.Groups[0].ID))
 	}
 	if v.Tasks == 0 && !v.StoppedEarly {
 		fmt.Fprintf(a.stderr, "No failed tasks were found in queue %s.\n", queue)
@@ -199,7 +216,7 @@ func (a *app) printErrorGroup(queue string, g *errorGroupView) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.stderr, "Its tasks: switchyard task list %s --error-group %s\n", queue, g.ID)
+	fmt.Fprintf(a.stderr, "Its tasks: %s\n", a.command("task list", queue, "--error-group", g.ID))
 	return nil
 }
 

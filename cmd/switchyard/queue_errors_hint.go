@@ -11,10 +11,11 @@ import (
 
 // A hint is a courtesy, so the search for it is kept short.
 const (
-	hintProbes    = 20
-	hintScanLimit = 10_000
-	hintTime      = time.Second
-	hintQueues    = 3
+	hintProbes       = 20
+	hintScanLimit    = 10_000
+	hintTime         = time.Second
+	hintQueues       = 3
+	hintGroupedTasks = 1000
 )
 
 // failureHint leads from the counts of queues to their errors. The counts alone do not show a failing handler: between
@@ -48,7 +49,13 @@ func (h *failureHint) print(ctx context.Context, a *app, conn *conn) {
 		}
 	}
 	// Dead tasks show in the counts, so the queues where nothing else tells come first.
-	failed := append(retrying, h.failed...)
+	var failed []string
+	for _, queue := range append(retrying, h.failed...) {
+		// One more than is named shows that there are others.
+		if len(failed) <= hintQueues && !allErrorsHidden(ctx, a, conn, queue) {
+			failed = append(failed, queue)
+		}
+	}
 	if len(failed) == 0 {
 		return
 	}
@@ -56,5 +63,11 @@ func (h *failureHint) print(ctx context.Context, a *app, conn *conn) {
 	if len(failed) > hintQueues {
 		names += " and other queues"
 	}
-	fmt.Fprintf(a.stderr, "Tasks have failed in %s; see why: switchyard queue errors %s\n", names, failed[0])
+	fmt.Fprintf(a.stderr, "Tasks have failed in %s; see why: %s\n", names, a.command("queue errors", failed[0]))
+}
+
+// allErrorsHidden reports whether all error groups of a queue are known to be resolved or ignored.
+func allErrorsHidden(ctx context.Context, a *app, conn *conn, queue string) bool {
+	resp, err := conn.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{Namespace: a.namespace, Queue: queue, MaxGroups: 1, MaxTasks: hintGroupedTasks})
+	return err == nil && !resp.GetStoppedEarly() && resp.GetHiddenTasks() == resp.GetTasks()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -178,10 +179,21 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 	switch {
 	case shown == 0:
 		fmt.Fprintf(a.stderr, "Queue %s has no dead tasks.\n", queue)
+		a.hintDeadLetters(ctx, conn, queue)
 	case token != "":
 		fmt.Fprintf(a.stderr, "There are more; --limit 0 lists all.\n")
 	}
 	return nil
+}
+
+// hintDeadLetters says where the dead tasks of a queue go, if they go anywhere. An error only costs the hint.
+func (a *app) hintDeadLetters(ctx context.Context, conn *conn, queue string) {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
+	if to := d.GetQueue().GetConfig().GetDeadLetterQueue(); to != "" {
+		fmt.Fprintf(a.stderr, "Dead tasks of %s move to its dead-letter queue %s; see: %s\n", queue, to, a.command("task list", to, "--header", api.HeaderOriginQueue+"="+queue))
+	}
 }
 
 func newQueueRedriveCommand(a *app) *cobra.Command {
@@ -222,6 +234,7 @@ filter the tasks and limit the rate.`,
 			}
 			if all && to == "" && redriven == 0 {
 				fmt.Fprintln(a.stderr, "If this is a dead-letter queue, send its tasks back with --to QUEUE.")
+				fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not dead; to run them now:", a.command("task update", args[0], "--state", "retrying", "--run-now"))
 			}
 			if a.json() {
 				return a.printJSON(map[string]int64{"redriven": redriven})
@@ -254,7 +267,7 @@ func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (red
 	})
 	// The call works in chunks, and has ended before the server could say how far it got.
 	if err != nil && slices.Contains([]string{reason.DeadlineExceeded, reason.RequestCancelled}, reason.From(err).Reason()) {
-		fmt.Fprintln(a.stderr, "Some tasks may have been redriven already; switchyard queue describe shows what is left.")
+		fmt.Fprintln(a.stderr, "Some tasks may have been redriven already; see what is left:", a.command("queue describe", req.GetQueue()))
 	}
 	return redriven, err
 }

@@ -32,6 +32,8 @@ type app struct {
 	apiKey        string
 	profile       string
 	profileTLS    bool // Only the TLS settings of the current profile apply.
+
+	globals *pflag.FlagSet // tells which of the global flags were given
 }
 
 const defaultTimeout = 15 * time.Second
@@ -59,6 +61,7 @@ interrupted.`,
 
 	a.apiKey = a.getenv("SWITCHYARD_API_KEY") // It has no flag, which other users could see.
 	f := root.PersistentFlags()
+	a.globals = f
 	f.StringVar(&a.address, "address", envOr(a.getenv, "SWITCHYARD_ADDRESS", defaultAddress()), "`HOST:PORT` of the server, or https://HOST:PORT for TLS (env SWITCHYARD_ADDRESS)")
 	f.StringVar(&a.adminAddress, "admin-address", a.getenv("SWITCHYARD_ADMIN_ADDRESS"), "`HOST:PORT` for operators' commands; by default derived from --address (env SWITCHYARD_ADMIN_ADDRESS)")
 	f.StringVar(&a.profile, "profile", a.getenv("SWITCHYARD_PROFILE"), "`NAME` of saved connection settings (env SWITCHYARD_PROFILE)")

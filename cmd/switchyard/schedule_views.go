@@ -152,7 +152,7 @@ func (a *app) printSchedules(all iter.Seq2[*switchyard.ScheduleInfo, error]) err
 	case a.json():
 		return array.close()
 	case t == nil:
-		fmt.Fprintln(a.stderr, "No schedules. Create one with: switchyard schedule put")
+		fmt.Fprintln(a.stderr, "No schedules. Create one with:", a.command("schedule put"))
 		return nil
 	}
 	return t.flush()

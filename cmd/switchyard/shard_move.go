@@ -338,7 +338,7 @@ func (a *app) watchRebalancing(parent context.Context) error {
 		return err
 	}
 	if !last.GetOn() {
-		return &exitError{code: exitRefused, err: errors.New("rebalancing is off; turn it on with: switchyard shard rebalance on")}
+		return &exitError{code: exitRefused, err: errors.New("rebalancing is off; turn it on with: " + a.serverCommand("shard rebalance on"))}
 	}
 	return nil
 }

@@ -241,7 +241,7 @@ func (a *app) watchSplit(parent context.Context) error {
 		return err
 	}
 	if last.GetPhase() == "steady" {
-		return &exitError{code: exitRefused, err: errors.New("no split is in progress; start one with: switchyard shard split start")}
+		return &exitError{code: exitRefused, err: errors.New("no split is in progress; start one with: " + a.serverCommand("shard split start"))}
 	}
 	return nil
 }

@@ -49,6 +49,9 @@ removed.`,
 				if (payload || a.json()) && a.mayBeHidden(resp.GetTask()) {
 					fmt.Fprintln(a.stderr, "the payload is", hiddenPayload)
 				}
+				if resp.GetTask().GetState() == v1.TaskState_TASK_STATE_MOVED && !a.json() {
+					defer a.hintMoved(ctx, conn, args[0], args[1])
+				}
 				switch {
 				case payload:
 					return a.printPayload(resp.GetTask().GetPayload())
@@ -62,6 +65,18 @@ removed.`,
 	c.Flags().BoolVar(&payload, "payload", false, "print only the payload; control characters are escaped on a terminal")
 	keyFlag(c, &key)
 	return c
+}
+
+// hintMoved says how to find a task that has moved. Its old queue does not remember where to.
+func (a *app) hintMoved(ctx context.Context, conn *conn, queue, id string) {
+	fmt.Fprintln(a.stderr, "The task has moved to another queue, where it keeps its ID unless that was taken.")
+	// An error only costs a part of the hint.
+	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
+	if to := d.GetQueue().GetConfig().GetDeadLetterQueue(); to != "" {
+		fmt.Fprintln(a.stderr, "If it has died:", a.command("task get", to, id))
+	}
+	fmt.Fprintln(a.stderr, "If an operation has moved it, this shows where to:", a.command("operation list", queue))
+	fmt.Fprintln(a.stderr, "If it is still on its way, it is counted by:", a.command("queue describe", queue))
 }
 
 func keyFlag(c *cobra.Command, key *string) {

@@ -37,7 +37,7 @@ var (
 func (f *filterFlags) add(c *cobra.Command) {
 	fs := pflag.NewFlagSet("filter", pflag.ContinueOnError)
 	fs.StringSliceVar(&f.states, "state", nil, "only tasks in one of these `STATES`: "+strings.Join(stateWords, ", ")+" (default: all that have not ended)")
-	fs.StringArrayVar(&f.kinds, "kind", nil, "only tasks of this `KIND`; repeat it for several kinds")
+	fs.StringSliceVar(&f.kinds, "kind", nil, "only tasks of one of these `KINDS`, separated by commas")
 	fs.StringArrayVar(&f.headers, "header", nil, "only tasks with this header, as `NAME[=VALUE]`; repeat it to require several")
 	fs.StringVar(&f.key, "key", "", "only tasks with this `KEY`, which is their group in an ordered queue")
 	fs.StringVar(&f.fairnessKey, "fairness-key", "", "only tasks with this fairness `KEY`")

@@ -120,9 +120,19 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 		fmt.Fprintf(a.stderr, "%s.\n", l.summary())
 	}
 	if failed && !l.quiet && req.GetFilter().GetErrorGroup() == "" {
-		fmt.Fprintf(a.stderr, "To group the errors: switchyard queue errors %s\n", req.GetQueue())
+		fmt.Fprintf(a.stderr, "To group the errors: %s\n", a.command("queue errors", req.GetQueue()))
+	}
+	if err == nil && l.matched.Load() == 0 {
+		a.hintRetrying(req.GetFilter())
 	}
 	return err
+}
+
+// hintRetrying explains why a filter for delayed tasks can select nothing although the queue counts some.
+func (a *app) hintRetrying(f *v1.TaskFilter) {
+	if states := f.GetStates(); slices.Contains(states, v1.TaskState_TASK_STATE_DELAYED) && !slices.Contains(states, v1.TaskState_TASK_STATE_RETRYING) {
+		fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not delayed but retrying; --state delayed,retrying selects both.")
+	}
 }
 
 // eachPage follows the tokens until the limit is reached, and leaves the last one in req.

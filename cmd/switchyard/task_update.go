@@ -158,10 +158,24 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 	if err := a.printOutcome(op); err != nil {
 		return err
 	}
+	if err == nil && op.GetChanged() == 0 {
+		a.hintUnchanged(req)
+	}
 	if missing := int64(op.GetIdCount()) - op.GetExamined(); err == nil && missing > 0 {
 		return &exitError{code: exitPartly, err: fmt.Errorf("found no task for %s; it may have ended", plural(missing, "ID"))}
 	}
 	return err
+}
+
+// hintUnchanged names the usual mistakes after which an operation changes nothing.
+func (a *app) hintUnchanged(req *v1.UpdateTasksRequest) {
+	switch req.GetAction() {
+	case v1.TaskAction_TASK_ACTION_REDRIVE:
+		fmt.Fprintln(a.stderr, "--redrive applies only to dead tasks. For those that wait for a retry, use --run-now.")
+	case v1.TaskAction_TASK_ACTION_RUN_NOW:
+		fmt.Fprintln(a.stderr, "--run-now applies only to delayed and retrying tasks. For dead ones, use --redrive.")
+	}
+	a.hintRetrying(req.GetFilter())
 }
 
 // outcomes say what an action has done to a number of tasks of a queue, and what it would do.

@@ -100,6 +100,8 @@ type descriptionView struct {
 	Scaling    *scalingStatusView `json:"scaling,omitempty"`
 	// Settings are those in force; config has those that the queue sets itself.
 	Settings configView `json:"settings"`
+	// Outgoing counts the tasks that are on their way, by destination.
+	Outgoing map[string]int64 `json:"outgoing,omitempty"`
 }
 
 type taskView struct {
@@ -226,6 +228,7 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 		Pollers:    viewPollers(d.GetPollers()),
 		Partitions: []partitionView{},
 		Settings:   viewQueue(&v1.Queue{Config: d.GetSettings()}).Config,
+		Outgoing:   d.GetOutgoing(),
 	}
 	v.Counts = &counts
 	for _, p := range d.GetPartitions() {

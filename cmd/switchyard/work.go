@@ -71,7 +71,7 @@ attempts failed whose tasks still wait for a retry.`, taskcmd.DefaultDeadExitCod
 			case len(args) == 0 || at == 0:
 				return usageOf(c, errors.New("missing argument QUEUE"))
 			case at < 0 && len(args) > 1:
-				return usageOf(c, fmt.Errorf("put -- between the queue and the command: switchyard work %s -- %s", args[0], args[1]))
+				return usageOf(c, fmt.Errorf("put -- between the queue and the command: %s -- %s", a.command("work", args[0]), args[1]))
 			case at > 1:
 				return usageOf(c, fmt.Errorf("unexpected argument %q", args[1]))
 			case len(args) == 1:
@@ -180,7 +180,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 		worker.StopNow()
 	})()
 	p.start()
-	watch := &queueWatch{client: client, queue: queue, timeout: a.timeout, retries: f.waitForRetries, handler: h, out: p.beside(a.stderr)}
+	watch := &queueWatch{client: client, queue: queue, resume: a.command("queue resume", queue), timeout: a.timeout, retries: f.waitForRetries, handler: h, out: p.beside(a.stderr)}
 	var left *v1.QueueCounts
 	watched := make(chan error, 1)
 	go func() {
@@ -206,7 +206,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 	case now.Err() != nil && parent.Err() == nil:
 		return &exitError{code: exitInterrupted}
 	case h.dead.Load() > 0:
-		return &exitError{code: exitPartly, err: fmt.Errorf("%s dead; see: switchyard queue dead %s", became(h.dead.Load()), queue)}
+		return &exitError{code: exitPartly, err: fmt.Errorf("%s dead; see: %s", became(h.dead.Load()), a.command("queue dead", queue))}
 	case f.exitWhenEmpty && left.GetDelayed() > 0 && h.retrying() > 0:
 		return &exitError{code: exitAttempts, err: fmt.Errorf("%s failed and will be retried; to wait for that, use --wait-for-retries", plural(h.retrying(), "task"))}
 	}

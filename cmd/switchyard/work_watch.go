@@ -29,6 +29,7 @@ const (
 type queueWatch struct {
 	client  *switchyard.Client
 	queue   string
+	resume  string // the command that resumes the queue
 	timeout time.Duration
 	retries bool // delayed tasks count as work
 	handler *commandHandler
@@ -42,7 +43,7 @@ func (w *queueWatch) explain(d *v1.DescribeQueueResponse) {
 	switch {
 	case d.GetCounts().GetReady() == 0 || w.handler.running.Load() > 0:
 	case d.GetQueue().GetPaused():
-		why = fmt.Sprintf("queue %s is paused; to resume it: switchyard queue resume %s", w.queue, w.queue)
+		why = fmt.Sprintf("queue %s is paused; to resume it: %s", w.queue, w.resume)
 	case d.GetStats().GetRateLimited():
 		why = fmt.Sprintf("the tasks of queue %s are held back by its rate limit", w.queue)
 	case d.GetStats().GetConcurrencyLimited():

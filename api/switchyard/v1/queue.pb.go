@@ -1639,11 +1639,13 @@ func (x *QueueStats) GetConcurrencyLimited() bool {
 }
 
 type DescribeQueueRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Also count the tasks that are on their way to other queues. That reads each partition from the store.
+	IncludeOutgoing bool `protobuf:"varint,3,opt,name=include_outgoing,json=includeOutgoing,proto3" json:"include_outgoing,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DescribeQueueRequest) Reset() {
@@ -1690,6 +1692,13 @@ func (x *DescribeQueueRequest) GetQueue() string {
 	return ""
 }
 
+func (x *DescribeQueueRequest) GetIncludeOutgoing() bool {
+	if x != nil {
+		return x.IncludeOutgoing
+	}
+	return false
+}
+
 type DescribeQueueResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Queue  *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -1701,7 +1710,10 @@ type DescribeQueueResponse struct {
 	Priorities []*PriorityStats        `protobuf:"bytes,6,rep,name=priorities,proto3" json:"priorities,omitempty"`
 	Scaling    *QueueScalingStatus     `protobuf:"bytes,10,opt,name=scaling,proto3" json:"scaling,omitempty"`
 	// The settings in force: those of the queue, and the defaults for the others.
-	Settings      *QueueConfig `protobuf:"bytes,11,opt,name=settings,proto3" json:"settings,omitempty"`
+	Settings *QueueConfig `protobuf:"bytes,11,opt,name=settings,proto3" json:"settings,omitempty"`
+	// With include_outgoing, the number of tasks that have left this queue and not yet arrived, by the name of their
+	// destination. Such tasks, for example dead letters for a full queue, are in the counts of neither queue.
+	Outgoing      map[string]int64 `protobuf:"bytes,12,rep,name=outgoing,proto3" json:"outgoing,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1788,6 +1800,13 @@ func (x *DescribeQueueResponse) GetScaling() *QueueScalingStatus {
 func (x *DescribeQueueResponse) GetSettings() *QueueConfig {
 	if x != nil {
 		return x.Settings
+	}
+	return nil
+}
+
+func (x *DescribeQueueResponse) GetOutgoing() map[string]int64 {
+	if x != nil {
+		return x.Outgoing
 	}
 	return nil
 }
@@ -2719,10 +2738,11 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tfail_rate\x18\x05 \x01(\x01R\bfailRate\x12(\n" +
 	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\x12!\n" +
 	"\frate_limited\x18\a \x01(\bR\vrateLimited\x12/\n" +
-	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\"J\n" +
+	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\"u\n" +
 	"\x14DescribeQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
-	"\x05queue\x18\x02 \x01(\tR\x05queue\"\xd1\x03\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12)\n" +
+	"\x10include_outgoing\x18\x03 \x01(\bR\x0fincludeOutgoing\"\xde\x04\n" +
 	"\x15DescribeQueueResponse\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12/\n" +
@@ -2736,7 +2756,11 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"priorities\x12;\n" +
 	"\ascaling\x18\n" +
 	" \x01(\v2!.switchyard.v1.QueueScalingStatusR\ascaling\x126\n" +
-	"\bsettings\x18\v \x01(\v2\x1a.switchyard.v1.QueueConfigR\bsettings\"G\n" +
+	"\bsettings\x18\v \x01(\v2\x1a.switchyard.v1.QueueConfigR\bsettings\x12N\n" +
+	"\boutgoing\x18\f \x03(\v22.switchyard.v1.DescribeQueueResponse.OutgoingEntryR\boutgoing\x1a;\n" +
+	"\rOutgoingEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"G\n" +
 	"\x11PauseQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"@\n" +
@@ -2815,7 +2839,7 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_switchyard_v1_queue_proto_goTypes = []any{
 	(QueueScaling_Mode)(0),             // 0: switchyard.v1.QueueScaling.Mode
 	(*QueueConfig)(nil),                // 1: switchyard.v1.QueueConfig
@@ -2853,57 +2877,58 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*EndWorkerPollsResponse)(nil),     // 33: switchyard.v1.EndWorkerPollsResponse
 	(*QueueScaling_Rule)(nil),          // 34: switchyard.v1.QueueScaling.Rule
 	(*ListQueuesResponse_Entry)(nil),   // 35: switchyard.v1.ListQueuesResponse.Entry
-	(*durationpb.Duration)(nil),        // 36: google.protobuf.Duration
-	(*RetryPolicy)(nil),                // 37: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),      // 38: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),      // 39: google.protobuf.FieldMask
-	(*Task)(nil),                       // 40: switchyard.v1.Task
-	(*ExplainQueueRequest)(nil),        // 41: switchyard.v1.ExplainQueueRequest
-	(*GetQueueHistoryRequest)(nil),     // 42: switchyard.v1.GetQueueHistoryRequest
-	(*ListQueueHistoriesRequest)(nil),  // 43: switchyard.v1.ListQueueHistoriesRequest
-	(*UpdateTasksRequest)(nil),         // 44: switchyard.v1.UpdateTasksRequest
-	(*GetOperationRequest)(nil),        // 45: switchyard.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),      // 46: switchyard.v1.ListOperationsRequest
-	(*StopOperationRequest)(nil),       // 47: switchyard.v1.StopOperationRequest
-	(*ListErrorGroupsRequest)(nil),     // 48: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 49: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 50: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 51: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 52: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 53: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 54: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 55: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 56: switchyard.v1.StopOperationResponse
-	(*ListErrorGroupsResponse)(nil),    // 57: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 58: switchyard.v1.UpdateErrorGroupResponse
+	nil,                                // 36: switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	(*durationpb.Duration)(nil),        // 37: google.protobuf.Duration
+	(*RetryPolicy)(nil),                // 38: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),      // 39: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),      // 40: google.protobuf.FieldMask
+	(*Task)(nil),                       // 41: switchyard.v1.Task
+	(*ExplainQueueRequest)(nil),        // 42: switchyard.v1.ExplainQueueRequest
+	(*GetQueueHistoryRequest)(nil),     // 43: switchyard.v1.GetQueueHistoryRequest
+	(*ListQueueHistoriesRequest)(nil),  // 44: switchyard.v1.ListQueueHistoriesRequest
+	(*UpdateTasksRequest)(nil),         // 45: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),        // 46: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),      // 47: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),       // 48: switchyard.v1.StopOperationRequest
+	(*ListErrorGroupsRequest)(nil),     // 49: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 50: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 51: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 52: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 53: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 54: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 55: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 56: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 57: switchyard.v1.StopOperationResponse
+	(*ListErrorGroupsResponse)(nil),    // 58: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 59: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	36, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	37, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	36, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	37, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	38, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	37, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
 	3,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
 	4,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
 	2,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
-	36, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	37, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
 	34, // 8: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
 	34, // 9: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
 	1,  // 10: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	38, // 11: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	38, // 12: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	39, // 11: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	39, // 12: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
 	1,  // 13: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
 	6,  // 14: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
 	1,  // 15: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	39, // 16: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	40, // 16: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
 	6,  // 17: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
 	35, // 18: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	38, // 19: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	39, // 19: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
 	15, // 20: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
 	19, // 21: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
 	18, // 22: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
 	16, // 23: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	36, // 24: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	36, // 25: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	37, // 24: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	37, // 25: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
 	6,  // 26: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
 	15, // 27: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
 	19, // 28: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
@@ -2912,57 +2937,58 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	18, // 31: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
 	5,  // 32: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
 	1,  // 33: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	6,  // 34: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	6,  // 35: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	40, // 36: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	36, // 37: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	6,  // 38: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	15, // 39: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	7,  // 40: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	9,  // 41: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	11, // 42: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	13, // 43: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	20, // 44: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	41, // 45: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	42, // 46: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	43, // 47: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	22, // 48: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	24, // 49: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	26, // 50: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	28, // 51: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	30, // 52: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	44, // 53: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	45, // 54: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	46, // 55: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	47, // 56: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	48, // 57: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	49, // 58: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	32, // 59: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	8,  // 60: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	10, // 61: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	12, // 62: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	14, // 63: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	21, // 64: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	50, // 65: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	51, // 66: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	52, // 67: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	23, // 68: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	25, // 69: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	27, // 70: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	29, // 71: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	31, // 72: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	53, // 73: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	54, // 74: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	55, // 75: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	56, // 76: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	57, // 77: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	58, // 78: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	33, // 79: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	60, // [60:80] is the sub-list for method output_type
-	40, // [40:60] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	36, // 34: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	6,  // 35: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	6,  // 36: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	41, // 37: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	37, // 38: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	6,  // 39: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	15, // 40: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	7,  // 41: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	9,  // 42: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	11, // 43: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	13, // 44: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	20, // 45: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	42, // 46: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	43, // 47: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	44, // 48: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	22, // 49: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	24, // 50: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	26, // 51: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	28, // 52: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	30, // 53: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	45, // 54: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	46, // 55: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	47, // 56: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	48, // 57: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	49, // 58: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	50, // 59: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	32, // 60: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	8,  // 61: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	10, // 62: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	12, // 63: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	14, // 64: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	21, // 65: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	51, // 66: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	52, // 67: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	53, // 68: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	23, // 69: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	25, // 70: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	27, // 71: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	29, // 72: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	31, // 73: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	54, // 74: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	55, // 75: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	56, // 76: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	57, // 77: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	58, // 78: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	59, // 79: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	33, // 80: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	61, // [61:81] is the sub-list for method output_type
+	41, // [41:61] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -2984,7 +3010,7 @@ func file_switchyard_v1_queue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_queue_proto_rawDesc), len(file_switchyard_v1_queue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -263,6 +263,8 @@ func local_request_QueueService_ListQueues_0(ctx context.Context, marshaler runt
 	return msg, metadata, err
 }
 
+var filter_QueueService_DescribeQueue_0 = &utilities.DoubleArray{Encoding: map[string]int{"namespace": 0, "queue": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
+
 func request_QueueService_DescribeQueue_0(ctx context.Context, marshaler runtime.Marshaler, client QueueServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq DescribeQueueRequest
@@ -284,6 +286,12 @@ func request_QueueService_DescribeQueue_0(ctx context.Context, marshaler runtime
 	protoReq.Queue, err = runtime.String(val)
 	if err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "queue", err)
+	}
+	if err := req.ParseForm(); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_QueueService_DescribeQueue_0); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	if req.Body != nil {
 		_, _ = io.Copy(io.Discard, req.Body)
@@ -313,6 +321,12 @@ func local_request_QueueService_DescribeQueue_0(ctx context.Context, marshaler r
 	protoReq.Queue, err = runtime.String(val)
 	if err != nil {
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "queue", err)
+	}
+	if err := req.ParseForm(); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if err := runtime.PopulateQueryParameters(&protoReq, req.Form, filter_QueueService_DescribeQueue_0); err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
 	}
 	msg, err := server.DescribeQueue(ctx, &protoReq)
 	return msg, metadata, err

@@ -157,14 +157,14 @@ func (sc *Scene) command(name string, args []string, flags ...string) string {
 	}
 	line := "switchyard " + name
 	for _, word := range words {
-		line += " " + shellWord(word)
+		line += " " + ShellWord(word)
 	}
 	return line
 }
 
-// shellWord quotes a word for a POSIX shell, if it has to be. Producers choose keys, and an operator may paste the
+// ShellWord quotes a word for a POSIX shell, if it has to be. Producers choose keys, and an operator may paste the
 // command without reading it.
-func shellWord(word string) string {
+func ShellWord(word string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=", r)
 	}

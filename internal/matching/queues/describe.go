@@ -79,6 +79,11 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 	resp.Scaling = all[0].GetScaling()
 	resp.Settings = inForce(resp.GetQueue().GetConfig())
 	resp.Settings.Partitions = resp.GetQueue().GetWritePartitions()
+	if req.GetIncludeOutgoing() {
+		if resp.Outgoing, err = q.outgoing(ctx, row); err != nil {
+			return nil, err
+		}
+	}
 	return resp, nil
 }
 

@@ -175,6 +175,25 @@ func TasksInOutbox(v View, uid uint64) (tasks, size int64, err error) {
 	return tasks, size, err
 }
 
+// MovingTasks counts the tasks that have left their queue and not yet arrived, by their destination. Unlike TasksInOutbox,
+// it leaves out what schedules send, which has never been a task.
+func MovingTasks(v View, uid uint64) (map[string]int64, error) {
+	tasks := map[string]int64{}
+	lanes, err := Lanes(v, uid)
+	for _, l := range lanes {
+		if l.Tasks && err == nil {
+			err = v.Scan(SpaceOutbox, l.messageKey(uid, 0), l.messageKey(uid, seqLimit), false, func(_, value []byte) bool {
+				// A damaged message is for a repair to report. It must not keep the queue from being described.
+				if m, err := DecodeMessage(0, value); err == nil && (m.Kind == MessageMove || m.Kind == MessageReturn) {
+					tasks[l.Queue]++
+				}
+				return true
+			})
+		}
+	}
+	return tasks, err
+}
+
 // HasMessages reports whether a lane has a message with a number in [from, to).
 func HasMessages(v View, uid uint64, l OutboxLane, from, to uint64) (bool, error) {
 	return anyRow(v, SpaceOutbox, l.messageKey(uid, from), l.messageKey(uid, to))
