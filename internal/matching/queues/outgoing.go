@@ -2,6 +2,7 @@ package queues
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -26,6 +27,10 @@ func (q *Queues) outgoing(ctx context.Context, row *v1.StoredQueue) (map[string]
 			}
 			return rows.MovingTasks(v, m.UID)
 		})
+		// A damaged partition is when the rest of the description is needed most, and that reports its failure.
+		if errors.Is(err, rows.ErrCorrupt) {
+			return nil
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		for queue, tasks := range found {
