@@ -9,6 +9,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -197,6 +199,19 @@ func TestAfter_deadTasksStayOutOfTheDeadLetterQueueWhileTheyAreLinked(t *testing
 	parent, child = fail()
 	r.cancel("p", parent)
 	r.run("dlq", child)
+
+	// An add that is cut short after its first step leaves a watch without a dependent.
+	parent = spec("")
+	r.expect("", "p", parent)
+	id, err := queues.ParseUUID(parent.GetId())
+	require.NoError(t, err)
+	replies, err := r.ApplyNotes(r.ctx, "default", []depend.Note{
+		{Verb: depend.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}, Token: 1},
+	})
+	require.NoError(t, err)
+	require.Equal(t, depend.Accepted, replies[0].Verdict)
+	r.killNext("p")
+	r.run("dlq", parent)
 }
 
 func TestAfter_aParentThatExpiresNeedsNoPollToTell(t *testing.T) {

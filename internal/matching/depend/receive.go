@@ -23,9 +23,11 @@ func Receive(s Site, notes []Note) (Plan, []Answer, error) {
 		switch f := p.find(n.To.ID); {
 		case f == nil:
 			answers[i] = Answer{Reply{Verdict: Unknown}, p.effect(0)}
+			disown(p.effect(0), n)
 		case f.Gone:
 			// Its outcome takes care of any rows that it still has.
 			answers[i] = Answer{Ended(n.Verb, s.address(f.ID), f.Ended), p.effect(0)}
+			disown(p.effect(0), n)
 		default:
 			e := p.effect(f.Seq)
 			e.Task = f.StoredTask
@@ -57,6 +59,8 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 		}
 	case n.Verb == Report && mine:
 		p.report(e, &w, n)
+	case n.Verb == Report:
+		disown(e, n)
 	case !w.Batch:
 		r.Verdict = NoBatch
 	case n.Verb == Join:
@@ -75,6 +79,14 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 		e.Release = e.Release || w.Left() == 0 && e.held()
 	}
 	return r
+}
+
+// disown answers the report of a death that nobody waits for. Its watch is left from an add that was cut short, and
+// would keep the dead task out of its dead-letter queue.
+func disown(e *Effect, n *Note) {
+	if n.Verb == Report && n.Fate == rows.FateDead {
+		e.Notes = append(e.Notes, Note{Verb: Unwatch, To: n.From, Token: n.Token})
+	}
 }
 
 func (p *planner) watch(e *Effect, n *Note) Verdict {

@@ -80,6 +80,9 @@ func ties(r *run) {
 	// Dead letters and fires are in no queue while they travel, so only the histories tell when all have arrived.
 	err := r.eventually(waitLimit, t.empty)
 	if err == nil {
+		err = r.eventually(waitLimit, t.cancelDeadDependents)
+	}
+	if err == nil {
 		err = r.eventually(waitLimit, t.arrived)
 	}
 	if err != nil {
@@ -286,6 +289,22 @@ func (t *tied) empty() error {
 		n, err := t.asker(q).Counts(t.ctx)
 		if err != nil || n.GetReady()+n.GetDelayed()+n.GetLeased()+n.GetHeld() > 0 {
 			return fmt.Errorf("queue %s counts %v, error %v", q.name, n, err)
+		}
+	}
+	return nil
+}
+
+// cancelDeadDependents lets their dead parents go to the dead-letter queue, which they stay out of while a task waits for them.
+func (t *tied) cancelDeadDependents() error {
+	asker := t.asker(t.joined)
+	if _, err := asker.RecordDead(t.ctx); err != nil {
+		return err
+	}
+	for _, r := range t.joined.recorder.Records() {
+		if r.Op == history.Left && r.Dead {
+			if err := asker.Cancel(t.ctx, r.Task); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
