@@ -11,5 +11,6 @@ const (
 	// HeaderLastError is the error of the last one.
 	HeaderLastError = "switchyard-last-error"
 	// HeaderDeadLetter is "true" while the task is in a dead-letter queue. A redrive out of that queue removes it.
+	// Only the server can set it: it is left out of tasks that are added.
 	HeaderDeadLetter = "switchyard-dead-letter"
 )

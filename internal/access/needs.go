@@ -71,7 +71,7 @@ var Needs = map[string]Need{
 	v1.ScheduleService_RunSchedule_FullMethodName:    {Manage, ToQueue},
 	v1.ScheduleService_DeleteSchedule_FullMethodName: {Manage, ToQueue},
 
-	// A list of operations that names a queue needs Read on that.
+	// A list of operations that names a queue needs Read on that. To get one, Manage will also do.
 	v1.QueueService_UpdateTasks_FullMethodName:    {Manage, ToQueue},
 	v1.QueueService_GetOperation_FullMethodName:   {Read, ToQueue},
 	v1.QueueService_ListOperations_FullMethodName: {Read, ToNamespace},

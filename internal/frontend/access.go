@@ -61,6 +61,9 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 	switch {
 	case (m == mListSchedules || m == mListOperations) && queue != "":
 		need.Scope = access.ToQueue
+	case m == mGetOperation && id.May(access.Manage, namespace, queue):
+		// Whoever may start an operation must be able to follow it.
+		need.Right = access.Manage
 	case m == mPutSchedule && req.(*v1.PutScheduleRequest).GetSpec() != nil && id.May(need.Right, namespace, queue):
 		// Whoever writes a schedule chooses what workers run, as a producer does.
 		need.Right = access.Add

@@ -73,6 +73,14 @@ func TestAdd_keysUniqueValuesAndDependenciesAreChecked(t *testing.T) {
 	assert.Len(t, twice.GetAfter(), 1, "a parent that is named twice counts once")
 }
 
+func TestAdd_aProducerCannotMarkATaskAsADeadLetter(t *testing.T) {
+	f, id := restricted()
+	c := call{f: f, identity: id}
+	task := &v1.TaskSpec{Kind: "k", Headers: map[string]string{api.HeaderDeadLetter: "true", "own": "header"}}
+	assert.NoError(t, c.checkAdd(&v1.AddTasksRequest{Queue: "q"}, task))
+	assert.Equal(t, map[string]string{"own": "header"}, task.GetHeaders())
+}
+
 func TestCheckConfig_concurrencyAndRetention(t *testing.T) {
 	l := limits{api.DefaultLimits()}
 	for want, configs := range map[string][]string{

@@ -53,3 +53,11 @@ func TestOperations_showValuesOfHeadersOnlyWithTheRightToPayloads(t *testing.T) 
 		assert.Equal(t, want, filter.Headers["customer"])
 	}
 }
+
+func TestGetOperation_isForThoseWhoMayReadOrStartOne(t *testing.T) {
+	f, _ := restricted()
+	for queue, want := range map[string]string{"manage": "", "read": "", "add": reason.AccessDenied} {
+		_, err := f.authorize(t.Context(), mGetOperation, &v1.GetOperationRequest{Queue: queue})
+		assert.Equal(t, want, reason.Of(err), queue)
+	}
+}

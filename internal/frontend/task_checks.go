@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"encoding/json"
+	"maps"
 	"time"
 	"unicode/utf8"
 
@@ -47,6 +48,12 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 		return err
 	}
 	if len(t.Headers) > 0 {
+		// The server shows the error in the headers of a dead letter as its own word. Refusing the task would break workers
+		// that pass on the headers that they got.
+		if _, ok := t.Headers[api.HeaderDeadLetter]; ok {
+			t.Headers = maps.Clone(t.Headers) // In one process, the map is the caller's.
+			delete(t.Headers, api.HeaderDeadLetter)
+		}
 		if err := l.checkHeaders(t.Headers); err != nil {
 			return err
 		}

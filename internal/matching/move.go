@@ -162,9 +162,29 @@ func movedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	return s
 }
 
+// turnedBack returns the body of a message whose task comes back dead, because the queue that it was sent to is gone.
+func turnedBack(m *rows.Message, queue string) ([]byte, error) {
+	s, err := specOfMessage(m)
+	if err != nil || s.GetHeaders() == nil { // movedSpec always sets some.
+		return m.Body, err
+	}
+	// Nobody has asked for the move of a dead letter, so the error of its death remains the reason why it is dead.
+	if h := s.GetHeaders(); h[api.HeaderDeadLetter] == "" {
+		why := fmt.Sprintf("queue %q was deleted while the task was being moved there", queue)
+		if last := h[api.HeaderLastError]; last != "" {
+			why += "\nits error before that: " + last
+		}
+		h[api.HeaderLastError] = why
+	}
+	delete(s.Headers, api.HeaderDeadLetter)
+	s.Id = "" // The message has it.
+	return proto.Marshal(s)
+}
+
 // arrivalOf says how the task of a message is added.
 func arrivalOf(m incoming, spec *v1.TaskSpec, now int64) *partition.Arrival {
 	a := &partition.Arrival{Receipt: m.Receipt, Moved: m.Kind != rows.MessageAdd}
+	a.DeadLetter = spec.GetHeaders()[api.HeaderDeadLetter] == "true"
 	if m.Kind == rows.MessageReturn {
 		h := spec.GetHeaders()
 		attempts, _ := strconv.ParseInt(h[api.HeaderAttempts], 10, 32) // written by movedSpec

@@ -124,6 +124,15 @@ func (e *Engine) DropPartition(ctx context.Context, req *v1.DropPartitionRequest
 			o.stop() // it may have been carried out all the same
 			return nil, err
 		case d.Tasks > 0:
+			if !req.GetLeaveIds() {
+				// The partition does not know how many tasks its outbox has. The number is only for the user, who is
+				// refused in any case.
+				left, _ := viewOwned(ctx, e, o, func(v *storage.View) (int64, error) {
+					n, _, err := rows.TasksInOutbox(v, o.uid)
+					return n, err
+				})
+				d.Tasks = max(d.Tasks, left)
+			}
 			return &v1.DropPartitionResponse{Tasks: d.Tasks}, nil
 		}
 		e.setDeleting(o.id, true)

@@ -250,7 +250,11 @@ func (c *outboxRelay) turnBack(_ context.Context, page []rows.Message) error {
 		case c.lane.Tasks && c.lane.Partition != rows.Unsorted:
 			to = rows.TaskLane(c.lane.Queue) // Perhaps only the partition is gone.
 		case m.Kind == rows.MessageMove:
-			m.Kind, to = rows.MessageReturn, rows.TaskLane(c.id.Queue)
+			body, err := turnedBack(&m, c.lane.Queue)
+			if err != nil {
+				return err
+			}
+			m.Kind, m.Body, to = rows.MessageReturn, body, rows.TaskLane(c.id.Queue)
 			c.engine.metrics.messages.WithLabelValues("returned").Inc()
 		default:
 			c.discard(u, m, "the queue does not exist")

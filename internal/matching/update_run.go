@@ -28,12 +28,14 @@ const (
 	stepsPerSecond = 10
 )
 
-// operationRun is the background job of one operation in its root. What it keeps in memory only sets the pace.
+// operationRun is the background job of one operation in its root. It can do without what it keeps in memory.
 type operationRun struct {
 	*runner
 	operation string
 	turn      int   // the part that is asked next
 	notBefore int64 // when the rate limit allows the next step, on the monotonic clock
+	// destination is when the queue of a move was created. It tells that queue from a later one with its name.
+	destination time.Time
 }
 
 func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err error) {
@@ -51,6 +53,12 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	failure, problem := r.checkDestination(ctx, step)
 	if failure == "" && problem == nil {
 		problem = r.advance(ctx, step, seen.GetParts())
+		// The outboxes are also empty if their tasks have been turned back, so only now can it be known that they have arrived.
+		if allDone(seen.GetParts()) {
+			if failure, err = r.checkDestination(ctx, step); err != nil {
+				return false, err
+			}
+		}
 	}
 	if ctx.Err() != nil {
 		return false, ctx.Err()
@@ -82,7 +90,11 @@ func (r *operationRun) checkDestination(ctx context.Context, step *v1.StepOperat
 		return "", nil
 	}
 	q, err := r.engine.GetRow(ctx, r.id.Namespace, to)
-	if reason.Of(err) == reason.QueueNotFound {
+	created := q.GetCreatedAt().AsTime()
+	if err == nil && r.destination.IsZero() {
+		r.destination = created
+	}
+	if reason.Of(err) == reason.QueueNotFound || err == nil && !created.Equal(r.destination) {
 		return fmt.Sprintf("queue %q was deleted; tasks that were on their way there come back as dead", to), nil
 	}
 	step.TimeToLive = q.GetConfig().GetTimeToLive()
@@ -150,6 +162,10 @@ func (r *operationRun) askStep(ctx context.Context, step *v1.StepOperationReques
 	return nil
 }
 
+func allDone(parts []*v1.OperationPart) bool {
+	return !slices.ContainsFunc(parts, func(p *v1.OperationPart) bool { return !p.GetDone() })
+}
+
 func changedIn(parts []*v1.OperationPart) (n int64) {
 	for _, p := range parts {
 		n += p.GetChanged()
@@ -166,7 +182,7 @@ func sumUp(s *v1.StoredOperation, now int64) {
 		op.Skipped += p.GetSkipped()
 	}
 	op.Total = max(op.GetTotal(), op.GetExamined())
-	if slices.ContainsFunc(s.GetParts(), func(p *v1.OperationPart) bool { return !p.GetDone() }) {
+	if !allDone(s.GetParts()) {
 		return
 	}
 	switch {

@@ -92,6 +92,11 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		} else if l.others, err = rows.OperationParts(v, o.uid); err != nil {
 			return l, err
 		}
+		if m, err := queues.ViewMeta(v, o.id); err != nil {
+			return l, err
+		} else if m != nil {
+			plan.Adapt(m)
+		}
 		l.Part.Done = l.Part.Done || stopping
 		plan.Now = e.now()
 		plan.Drift = partition.Drift(plan.Now, e.monotonic()+o.ahead)
@@ -165,8 +170,8 @@ func planOf(op *v1.Operation) (*bulk.Plan, error) {
 		return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
 			"a node that owns the queue does not understand this operation; check that all nodes have the same version")
 	}
-	if p.Action == bulk.Delay {
-		p.At = startOf(req.GetRunAt(), req.GetDelay(), op.GetStartedAt().AsTime().UnixNano())
+	if p.StartedAt = op.GetStartedAt().AsTime().UnixNano(); p.Action == bulk.Delay {
+		p.At = startOf(req.GetRunAt(), req.GetDelay(), p.StartedAt)
 	}
 	var err error
 	p.Filter = queues.FilterOf(req.GetFilter())

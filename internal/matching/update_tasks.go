@@ -99,6 +99,8 @@ func (e *Engine) newOperation(ctx context.Context, root routing.Partition, req *
 	for i := range metas {
 		if m := &metas[i]; m.Counts.Tasks() > 0 {
 			stored.Parts = append(stored.Parts, &v1.OperationPart{Partition: ids[i].Number, StickyWorker: ids[i].Sticky, Uid: m.UID, Before: m.NextSeq})
+			plan.Before = m.NextSeq
+			plan.Adapt(m)
 			op.Total += plan.Estimate(m.Counts)
 		}
 	}

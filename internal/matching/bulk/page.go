@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -33,6 +34,7 @@ type Page struct {
 // Read returns the page that follows a part, with up to limit tasks. uid is that of the partition.
 func (p *Plan) Read(v rows.View, uid uint64, part rows.OperationPart, limit int) (Page, error) {
 	r := reader{Plan: p, Page: Page{Part: part}, v: v, uid: uid, limit: min(max(limit, 1), PageTasks)}
+	r.links = depend.Links{View: v, UID: uid}
 	var err error
 	for err == nil && !r.Part.Done && !r.full() {
 		var more bool
@@ -58,6 +60,7 @@ type reader struct {
 	Page
 	v                 rows.View
 	uid               uint64
+	links             depend.Links
 	limit             int
 	rows, read, bytes int // so far
 }
@@ -176,11 +179,19 @@ func (r *reader) each(n int, find func(rows.View, int) (rows.Found, bool, error)
 
 func (r *reader) judge(f *rows.Found) error {
 	r.read += f.Size + f.ErrorSize
-	matches, err := r.Filter.Matches(f, r.Clock)
+	matches, err := r.selects(f)
 	if err != nil {
 		return err
 	}
 	changes := matches && r.applies(f)
+	// A move cuts the links between tasks, so that a dependent could run before its parent. Dead tasks have them too.
+	if changes && r.Action == Move {
+		linked, err := r.links.Has(&f.StoredTask)
+		if err != nil {
+			return err
+		}
+		changes = !linked
+	}
 	switch {
 	case changes && !r.DryRun:
 		r.Tasks, r.bytes = append(r.Tasks, *f), r.bytes+f.Size+f.ErrorSize

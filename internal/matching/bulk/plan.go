@@ -33,9 +33,11 @@ type Plan struct {
 	IDs    []routing.TaskID
 	Filter search.Filter
 	// Before is the sequence number that was next when the operation started.
-	Before  uint64
-	Ordered bool // the queue has groups
-	Sticky  bool // the partition is a sticky queue
+	Before uint64
+	// StartedAt is when it started, by the clock of the root.
+	StartedAt int64
+	Ordered   bool // the queue has groups
+	Sticky    bool // the partition is a sticky queue
 	search.Clock
 }
 
@@ -52,6 +54,44 @@ func (p *Plan) Start(f *rows.Found) int64 {
 		return 0
 	}
 	return at
+}
+
+// Adapt tells the plan whether the tasks that it can select may include dead letters. That decides which index it reads, and
+// does not change while the operation runs.
+func (p *Plan) Adapt(m *rows.Meta) {
+	p.Filter.DeadLetters = m.FirstLetter != 0 && m.FirstLetter < p.Before
+}
+
+// selects reports whether the operation is meant for a task.
+func (p *Plan) selects(f *rows.Found) (bool, error) {
+	if ok, err := p.Filter.Matches(f, p.Clock); !ok || !p.released(f) {
+		return ok, err
+	}
+	// The operation itself may have released the task, by removing the one before it. Cancelling what is ready would then
+	// eat its way through a whole group. So the task must also match as the held one that it was.
+	held := *f
+	if held.State = rows.StoredHeld; f.State == rows.StoredDead {
+		held.LastError = ""
+	}
+	return p.Filter.Matches(&held, p.Clock)
+}
+
+// released reports whether a task may have been held when the operation started, and is no longer.
+func (p *Plan) released(f *rows.Found) bool {
+	switch {
+	case f.State == rows.StoredHeld || f.Ties.GetKey() == "" && f.Ties.GetUnique() == "" && !f.Ties.Has(rows.TieWaits):
+		return false
+	case f.AdmittedAt >= p.StartedAt:
+		return true
+	case f.State == rows.StoredScheduled:
+		// A released task is due from that moment on. The rows do not tell it from one whose delay has ended.
+		return p.Start(f) == 0 && rows.WallTime(f.At, p.Drift) >= p.StartedAt
+	case f.State == rows.StoredLeased:
+		// Nor do they tell what it was before its lease. If ready tasks are meant too, it most likely was one of them.
+		return f.StartedAt+p.Drift >= p.StartedAt && !p.Filter.States.Has(search.Ready)
+	}
+	// Only a parent can kill a task that has had no attempt.
+	return f.State == rows.StoredDead && f.Attempt == 0 && f.DeadAt >= p.StartedAt
 }
 
 // applies reports whether the action can be carried out on a task, and would change it.

@@ -207,6 +207,9 @@ func (c *Partition) addOne(it *AddItem) {
 	}
 	c.onAdded(b, taskRef{seq, it.ID, it.Ties}, it)
 	c.received(b, it.receipt())
+	if it.Arrival != nil && it.Arrival.DeadLetter && c.m.FirstLetter == 0 {
+		c.m.FirstLetter = seq
+	}
 	if it.arrivesDead() {
 		c.countBytes(len(it.Arrival.Dead.LastError))
 		c.putDead(b, taskRef{seq, it.ID, it.Ties}, it.Arrival.Dead)

@@ -211,7 +211,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	loc := rows.Location{Priority: priority, Pass: c.assignPass(b, priority, fairKey, weight)}
 	c.rewriteBody(b, t.Seq, t.Body, t.Loc, loc)
 	// A body in the backlog can be found only by its position, which the id row has to follow.
-	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Ties.Sequence})
+	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Ties.Sequence, AdmittedAt: c.wall})
 	c.m.Count(priority, 1)
 	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: t.Body, batch: b.number}, fairKey, weight)
 	return true

@@ -51,6 +51,8 @@ type Arrival struct {
 	Moved bool
 	// Dead, if set, makes the task dead at once.
 	Dead *rows.DeadRow
+	// DeadLetter says that the task comes because it has died in another queue.
+	DeadLetter bool
 	// seen is when the id was last added, as far as memory knew when it asked for a lookup.
 	seen int64
 }

@@ -88,8 +88,10 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 	behind := map[string]bool{}
 	for i := range u.Tasks {
 		t := &u.Tasks[i]
+		// The lookup has found no dependent of a task to move, but one may have been added since.
+		linked := u.Plan.Action == bulk.Move && c.watches.bySeq[t.Seq] > 0
 		// Ending the page at a task that has changed would be simpler, but behind busy workers it would never get on.
-		if key := t.Ties.GetKey(); c.changedSince(u.Look, t.Seq) || behind[key] {
+		if key := t.Ties.GetKey(); c.changedSince(u.Look, t.Seq) || linked || behind[key] {
 			// The later tasks of its key must not arrive in another queue before it.
 			behind[key] = key != "" && u.Plan.Action == bulk.Move
 			again = append(again, t.ID[:]...)

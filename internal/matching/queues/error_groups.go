@@ -42,9 +42,14 @@ func (q *Queues) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReq
 	if err != nil {
 		return nil, err
 	}
+	letters, err := q.letterScans(ctx, ids, req.GetFilter())
+	if err != nil {
+		return nil, err
+	}
+	scans := append(failureScans(ids, req.GetFilter()), letters...)
 	var tally errorgroup.Tally[failedTask]
 	resp := &v1.ListErrorGroupsResponse{}
-	resp.Tasks, resp.StoppedEarly, err = q.countFailures(ctx, &tally, failureScans(ids, req.GetFilter()), cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
+	resp.Tasks, resp.StoppedEarly, err = q.countFailures(ctx, &tally, scans, cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
 	if err != nil {
 		return nil, err
 	}
@@ -79,6 +84,7 @@ func (q *Queues) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReq
 type failureScan struct {
 	partition routing.Partition
 	Scan
+	letters bool // It counts only dead letters that have not failed here, which the other searches do not count.
 }
 
 // failureScans returns the searches that find the failed tasks among those that match a filter. Dead tasks have their own,
@@ -100,11 +106,31 @@ func failureScans(ids []routing.Partition, filter *v1.TaskFilter) (scans []failu
 	for _, id := range ids {
 		for _, f := range []*v1.TaskFilter{alive, dead} {
 			if len(f.States) > 0 {
-				scans = append(scans, failureScan{id, Scan{Filter: f, Reverse: true, Bytes: api.PageBytes}})
+				scans = append(scans, failureScan{partition: id, Scan: Scan{Filter: f, Reverse: true, Bytes: api.PageBytes}})
 			}
 		}
 	}
 	return scans
+}
+
+// letterScans returns the searches for dead letters. They read the backlog, so only partitions that have had one get theirs.
+func (q *Queues) letterScans(ctx context.Context, ids []routing.Partition, filter *v1.TaskFilter) (scans []failureScan, err error) {
+	if mark := filter.GetHeaders()[api.HeaderDeadLetter]; mark != "" && mark != "true" {
+		return nil, nil
+	}
+	f := &v1.TaskFilter{}
+	proto.Merge(f, filter)
+	proto.Merge(f, &v1.TaskFilter{Headers: map[string]string{api.HeaderDeadLetter: "true"}})
+	for _, id := range ids {
+		m, _, err := q.StoredMeta(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if m.FirstLetter != 0 {
+			scans = append(scans, failureScan{partition: id, Scan: Scan{Filter: f, Reverse: true, Bytes: api.PageBytes}, letters: true})
+		}
+	}
+	return scans, nil
 }
 
 // countFailures lets the searches take turns until all are done, or about limit tasks are counted, or time is short.
@@ -126,8 +152,10 @@ func (q *Queues) countFailures(ctx context.Context, tally *errorgroup.Tally[fail
 		if err != nil {
 			return 0, false, err
 		}
-		failures, err := q.failuresOf(ctx, s.partition, page.Tasks)
-		if err != nil {
+		var failures []errorgroup.Failure[failedTask]
+		if s.letters {
+			failures = deathsOf(s.partition, page.Tasks)
+		} else if failures, err = q.failuresOf(ctx, s.partition, page.Tasks); err != nil {
 			return 0, false, err
 		}
 		for _, f := range failures {
@@ -142,6 +170,18 @@ func (q *Queues) countFailures(ctx context.Context, tally *errorgroup.Tally[fail
 		}
 	}
 	return counted, false, nil
+}
+
+// deathsOf returns the failures that have brought dead letters here. The time of their arrival stands for that of their death.
+func deathsOf(id routing.Partition, tasks []rows.Found) (failures []errorgroup.Failure[failedTask]) {
+	for i := range tasks {
+		f := &tasks[i]
+		if text, ok := search.LetterError(f); ok {
+			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask}, Kind: f.Body.Kind,
+				Error: text, Dead: true, AddedAt: f.AddedAt, At: f.AddedAt})
+		}
+	}
+	return failures
 }
 
 // failuresOf returns the last failure of each task that has had one. Its time is in the history of the task.

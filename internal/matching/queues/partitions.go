@@ -298,8 +298,10 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	if left > 0 { // tasks came at the last moment
-		return nil, cmp.Or(mark(false), queueNotEmpty(req.GetQueue(), left))
+	if left > 0 { // The counts above had neither of these.
+		return nil, cmp.Or(mark(false), error(reason.New(codes.FailedPrecondition, reason.QueueNotEmpty, map[string]string{"queue": req.GetQueue()},
+			"queue %q still has %d tasks, which are on their way to another queue or have just been added; "+
+				"make room for them there or purge it, or delete it with force and lose them", req.GetQueue(), left)))
 	}
 	if err := q.callQueue(ctx, FnQueueDelete, row); err != nil {
 		return nil, err

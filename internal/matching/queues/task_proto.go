@@ -22,6 +22,9 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	t.Key, t.Unique, t.Sequence = f.Ties.GetKey(), f.Ties.GetUnique(), f.Ties.GetSequence()
 	t.PayloadFormat = FormatProto(f.Body.Format)
 	t.Attempt, t.MaxAttempts, t.LastError = f.Attempt, f.Body.MaxAttempts, f.LastError
+	if text, ok := search.LetterError(f); ok {
+		t.LastError = text
+	}
 	if t.MaxAttempts == 0 {
 		t.MaxAttempts = maxAttempts
 	}

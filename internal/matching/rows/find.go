@@ -63,6 +63,8 @@ type Found struct {
 	StartedAt int64 // of the lease, on the same clock
 	Identity  string
 	DeadAt    int64 // unix nanoseconds
+	// AdmittedAt is as in IDRow. It is set only if the task was found through its id.
+	AdmittedAt int64
 }
 
 // GetID reads the row of a task's id. ok is false if there is none.
@@ -100,6 +102,7 @@ func ResolveID(v View, uid uint64, id routing.TaskID) (_ routing.TaskID, row IDR
 // findByRow reads the task that the row of an id leads to.
 func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bool, err error) {
 	f.StoredTask = StoredTask{Seq: row.Seq, ID: id, AddedAt: row.AddedAt, Loc: row.Loc}
+	f.AdmittedAt = row.AdmittedAt
 	// Cancelling or expiring a task rewrites this row, so there is no body to look for.
 	if row.Ending != EndingNone {
 		f.Gone, f.Ended = true, row.Ending

@@ -42,6 +42,8 @@ type IDRow struct {
 	// A repeated add gets these as its answer, even if the task has ended. Plain tasks store neither.
 	Sequence uint64         // see Ties
 	Into     routing.TaskID // for EndingMerged
+	// AdmittedAt is when the task last stopped waiting for its key and entered the backlog, in unix nanoseconds, or 0.
+	AdmittedAt int64
 }
 
 // Append appends the stored form of i.
@@ -61,8 +63,11 @@ func (i *IDRow) Append(b []byte) []byte {
 	if i.Ending == EndingMerged {
 		b = append(b, i.Into[:]...)
 	}
-	if i.Sequence != 0 {
+	if i.Sequence != 0 || i.AdmittedAt != 0 {
 		b = binary.BigEndian.AppendUint64(b, i.Sequence)
+	}
+	if i.AdmittedAt != 0 {
+		b = binary.BigEndian.AppendUint64(b, uint64(i.AdmittedAt))
 	}
 	return b
 }
@@ -84,6 +89,9 @@ func (i *IDRow) Decode(b []byte) error {
 	// The field is optional, so that the rows of plain tasks keep their size and older ones still load.
 	if len(r.Rest) > 0 {
 		i.Sequence = r.U64()
+	}
+	if len(r.Rest) > 0 {
+		i.AdmittedAt = int64(r.U64())
 	}
 	return r.end("task id")
 }

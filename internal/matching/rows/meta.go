@@ -29,6 +29,9 @@ type Meta struct {
 	// Used has bit p set if Priorities[p] has ever been counted. The other priorities are not written, which keeps
 	// a row short that is part of every batch.
 	Used byte
+	// FirstLetter is the sequence number of the first dead letter that has arrived, or 0. Only from there on can a task
+	// have an error without having failed here, so other partitions spare searches for errors their backlog.
+	FirstLetter uint64
 }
 
 // priorityMeta is the part of the meta row that belongs to one priority.
@@ -106,6 +109,9 @@ func (m *Meta) Append(b []byte) []byte {
 		b = binary.AppendUvarint(b, l.Last)
 		b = binary.AppendUvarint(b, l.Low)
 	}
+	if m.FirstLetter != 0 {
+		b = binary.AppendUvarint(b, m.FirstLetter)
+	}
 	return b
 }
 
@@ -146,6 +152,11 @@ func (m *Meta) Decode(b []byte) error {
 		l := &m.Priorities[bits.TrailingZeros8(used)]
 		l.Fresh, l.Base, l.Last, l.Low = r.varint(), r.uvarint(), r.uvarint(), r.uvarint()
 		m.Counts.Fresh += l.Fresh
+	}
+	if len(r.Rest) > 0 {
+		if m.FirstLetter = r.uvarint(); m.FirstLetter == 0 {
+			return Corrupt("partition meta")
+		}
 	}
 	return r.end("partition meta")
 }

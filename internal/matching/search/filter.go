@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -27,16 +28,20 @@ type Filter struct {
 	ErrorGroup string
 	// BeforeSeq leaves out tasks from this sequence number on, that is, those added after a search began. 0 is no bound.
 	BeforeSeq uint64
+	// DeadLetters is no condition. It says that the partition may have dead letters, whose errors are in their headers.
+	DeadLetters bool
 }
 
 func (f *Filter) states() States { return cmp.Or(f.States, Present) }
 
-// needsPast reports whether only a task that has had an attempt or an error can match.
-func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.Error != "" || f.ErrorGroup != "" }
+func (f *Filter) needsError() bool { return f.Error != "" || f.ErrorGroup != "" }
+
+// needsPast reports whether only a task that has had an attempt or an error in this queue can match.
+func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.needsError() && !f.DeadLetters }
 
 // needsTask reports whether the filter asks for something that is forgotten when a task ends.
 func (f *Filter) needsTask() bool {
-	return f.needsPast() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != ""
+	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != ""
 }
 
 // sources returns where matches can be. This is what lets a search for failing tasks ignore a backlog of millions.
@@ -93,10 +98,35 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 		return false, err
 	}
 	attempts := int64(e.Attempt)
-	return f.states().Has(StateOf(&e.Found, c)) &&
-		attempts >= f.AttemptsFrom && (f.AttemptsBelow == 0 || attempts < f.AttemptsBelow) &&
-		(f.Error == "" || strings.Contains(strings.ToLower(e.LastError), f.Error)) &&
-		(f.ErrorGroup == "" || e.Failed() && errorgroup.Parse(e.LastError).ID() == f.ErrorGroup), nil
+	if !f.states().Has(StateOf(&e.Found, c)) || attempts < f.AttemptsFrom || f.AttemptsBelow != 0 && attempts >= f.AttemptsBelow {
+		return false, nil
+	}
+	text, failed := e.LastError, e.Failed()
+	if !failed && f.DeadLetters && f.needsError() {
+		if err := e.ReadHead(); err != nil {
+			return false, err
+		}
+		if mark, _ := e.Head.Header(api.HeaderDeadLetter); string(mark) == "true" {
+			last, _ := e.Head.Header(api.HeaderLastError)
+			text, failed = string(last), true
+		}
+	}
+	return (f.Error == "" || strings.Contains(strings.ToLower(text), f.Error)) &&
+		(f.ErrorGroup == "" || failed && errorgroup.Parse(text).ID() == f.ErrorGroup), nil
+}
+
+// LetterError returns the error of which a dead letter has died in another queue. ok is false for other tasks, and once
+// it has an error of its own. Frontends keep producers from marking a task as a dead letter.
+func LetterError(f *rows.Found) (text string, ok bool) {
+	if f.Failed() || !slices.Contains(f.Body.Headers, rows.Header{Key: api.HeaderDeadLetter, Value: "true"}) {
+		return "", false
+	}
+	for _, h := range f.Body.Headers {
+		if h.Key == api.HeaderLastError {
+			text = h.Value
+		}
+	}
+	return text, true
 }
 
 func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {

@@ -20,5 +20,5 @@ func (f *Filter) OnlyDead() bool { return f.sources() == rows.Sources{Dead: true
 func (f *Filter) OnlyDeferred() bool {
 	// A body stays there during the first attempt, and until that has ended the task has no error.
 	s := f.sources()
-	return !s.Fresh && (!s.Leased || f.Error != "" || f.ErrorGroup != "" || f.AttemptsFrom > 1)
+	return !s.Fresh && (!s.Leased || f.needsError() && !f.DeadLetters || f.AttemptsFrom > 1)
 }

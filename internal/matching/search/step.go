@@ -27,12 +27,14 @@ type Step struct {
 // before that task, and the next step begins with it. The entry is valid during found. m is the partition's meta row in
 // the same view.
 func (s *Step) Run(v rows.View, m *rows.Meta, found func(*rows.Entry) (bool, error)) (rows.Progress, error) {
-	w := rows.Walk{Sources: s.Filter.sources(), From: s.From, Reverse: s.Reverse, MaxTasks: cmp.Or(max(s.MaxTasks, 0), math.MaxInt), MaxEffort: StepEffort}
+	filter := s.Filter
+	filter.DeadLetters = m.FirstLetter != 0
+	w := rows.Walk{Sources: filter.sources(), From: s.From, Reverse: s.Reverse, MaxTasks: cmp.Or(max(s.MaxTasks, 0), math.MaxInt), MaxEffort: StepEffort}
 	if s.MaxEffort > 0 {
 		w.MaxEffort = min(s.MaxEffort, StepEffort)
 	}
 	return w.Run(v, m, func(e *rows.Entry) (bool, error) {
-		if ok, err := s.Filter.match(e, s.Clock); !ok || err != nil {
+		if ok, err := filter.match(e, s.Clock); !ok || err != nil {
 			return true, err
 		}
 		return found(e)

@@ -183,7 +183,7 @@ var Switchyard = Rules{
 		"internal/matching/unique":    {"internal/matching/rows"},
 		"internal/matching/trend":     {"internal/matching/lag", "internal/matching/routing"},
 		"internal/matching/depend":    {"internal/matching/routing", "internal/matching/rows"},
-		"internal/matching/bulk":      {"internal/matching/routing", "internal/matching/rows", "internal/matching/search"},
+		"internal/matching/bulk":      {"internal/matching/depend", "internal/matching/routing", "internal/matching/rows", "internal/matching/search"},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/alarm":     {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/schedules": {"internal/matching/routing", "internal/matching/rows"},

@@ -1,0 +1,129 @@
+package matching
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// addChains adds n chains of three tasks, each of which waits for the one before it.
+func (f *fixture) addChains(n int) {
+	var last []*v1.TaskSpec
+	for range 3 {
+		last = f.addSpecs(n, func(i int, s *v1.TaskSpec) {
+			if s.Id = uuid.NewString(); last != nil {
+				s.After = []*v1.TaskRef{{Id: last[i].GetId()}}
+			}
+		})
+	}
+}
+
+func TestUpdateTasks_movesNoTaskAwayFromItsParentsOrDependents(t *testing.T) {
+	for _, dead := range []bool{false, true} {
+		withUpdates(t, &v1.QueueConfig{Partitions: 2}, func(f *fixture) {
+			f.addChains(5)
+			f.addSpecs(4, nil)
+			if dead {
+				f.killReady(map[string]int{})
+			}
+			time.Sleep(time.Second)
+			for _, dry := range []bool{true, false} {
+				op := f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "other", RateLimit: 5, DryRun: dry}))
+				require.Equal(f, []int64{4, 15}, []int64{op.GetChanged(), op.GetSkipped()})
+			}
+			require.EqualValues(f, 4, f.describe("other").GetCounts().GetReady())
+		})
+	}
+}
+
+func TestUpdateTasks_selectsNoTaskThatItHasReleasedItself(t *testing.T) {
+	const ready, held, dead = v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_HELD, v1.TaskState_TASK_STATE_DEAD
+	keyed := func(f *fixture) {
+		f.addSpecs(30, func(i int, s *v1.TaskSpec) { s.Id, s.Key = uuid.NewString(), fmt.Sprint(i%3) })
+	}
+	two := int32(2)
+	for name, c := range map[string]struct {
+		config *v1.QueueConfig
+		add    func(*fixture)
+		filter *v1.TaskFilter
+		want   int64
+	}{
+		"heads of groups": {&v1.QueueConfig{Partitions: 1, Ordered: true}, keyed, inStates(ready), 3},
+		"whole groups":    {&v1.QueueConfig{Partitions: 1, Ordered: true}, keyed, inStates(ready, held), 30},
+		"slots of keys":   {&v1.QueueConfig{Partitions: 1, KeyConcurrency: &two}, keyed, inStates(ready), 6},
+		"parents":         {&v1.QueueConfig{Partitions: 1}, func(f *fixture) { f.addChains(10) }, inStates(ready, dead), 10},
+	} {
+		withUpdates(t, c.config, func(f *fixture) {
+			c.add(f)
+			time.Sleep(time.Second)
+			for _, dry := range []bool{true, false} {
+				op := f.endOf(f.startUpdate(&taskUpdate{Action: doCancel, Filter: c.filter, RateLimit: 5, DryRun: dry}))
+				require.Equal(f, c.want, op.GetChanged(), "%s, dry run: %v", name, dry)
+			}
+			f.requireSound("q")
+		})
+	}
+}
+
+func TestUpdateTasks_aMoveFailsIfItsLastPageComesBack(t *testing.T) {
+	withUpdates(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.createWith("small", &v1.QueueConfig{Partitions: 1, MaxLength: 3})
+		f.addSpecs(20, nil)
+		id := f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small"})
+		time.Sleep(100 * time.Millisecond)
+		_, err := f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "small", Force: true})
+		require.NoError(f, err)
+		require.Equal(f, v1.Operation_STATE_FAILED, f.endOf(id).GetState())
+		time.Sleep(10 * time.Second)
+		back, _, _ := f.listAll(&v1.ListTasksRequest{PageSize: 100, Filter: &v1.TaskFilter{ErrorContains: `queue "small" was deleted`}})
+		require.Len(f, back, 17)
+	})
+}
+
+func TestDeleteQueue_countsTheTasksThatAreOnTheirWay(t *testing.T) {
+	withUpdates(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.createWith("small", &v1.QueueConfig{Partitions: 1, MaxLength: 3})
+		f.addSpecs(20, nil)
+		f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small"})
+		time.Sleep(time.Second)
+		_, err := f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q"})
+		require.Equal(f, reason.QueueNotEmpty, reason.Of(err))
+		require.ErrorContains(f, err, "still has 17 tasks")
+	})
+}
+
+func TestDeadLetters_haveTheErrorOfTheirDeathUntilTheyFailAgain(t *testing.T) {
+	withUpdates(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.createWith("origin", &v1.QueueConfig{Partitions: 1, DeadLetterQueue: "q"})
+		for range 5 {
+			f.add("origin", spec("p"))
+			f.fail("origin", &v1.FailTasksRequest_Failure{LeaseToken: f.poll("origin", 1, time.Second, 0)[0].GetLeaseToken(), Error: "db timeout", NotRetryable: true})
+		}
+		time.Sleep(time.Second)
+		f.addSpecs(2, nil)
+		leased := f.poll("q", 2, time.Second, time.Hour)
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: leased[0].GetLeaseToken(), Error: "broken", NotRetryable: true})
+		require.Equal(f, "broken", f.get("q", leased[0].GetId()).GetLastError())
+		require.Equal(f, "db timeout", f.get("q", leased[1].GetId()).GetLastError())
+
+		counts, ids := map[string]int64{}, map[string]string{}
+		for _, g := range f.errorGroups(&v1.ListErrorGroupsRequest{}).GetGroups() {
+			counts[g.GetText()], ids[g.GetText()] = g.GetDead(), g.GetId()
+		}
+		require.Equal(f, map[string]int64{"db timeout": 4, "broken": 1}, counts)
+		for _, filter := range []*v1.TaskFilter{{ErrorContains: "TIMEOUT"}, {ErrorGroup: ids["db timeout"]}} {
+			found, _, _ := f.listAll(&v1.ListTasksRequest{PageSize: 100, Filter: filter})
+			require.Len(f, found, 4)
+			require.Equal(f, "db timeout", found[0].GetLastError())
+		}
+		op := f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "origin", Filter: &v1.TaskFilter{ErrorContains: "timeout"}}))
+		require.Equal(f, []int64{3, 1}, []int64{op.GetChanged(), op.GetSkipped()})
+		f.requireSound("q")
+	})
+}
