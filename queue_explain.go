@@ -12,7 +12,7 @@ import (
 // that have no constant here.
 type QueueCause string
 
-// If several causes apply, the first one is named. docs/explain.md has the rules.
+// docs/explain.md has the rules, and says which cause is named if several apply.
 const (
 	QueueKeepsUp            QueueCause = "none"
 	QueuePaused             QueueCause = "paused"
@@ -25,6 +25,9 @@ const (
 	QueueGetsMoreTasks      QueueCause = "more_added"
 	QueueHasTooFewWorkers   QueueCause = "too_few_workers"
 	QueueHasBacklog         QueueCause = "backlog"
+	QueueIsStalled          QueueCause = "stalled"
+	QueueHasHeldTasks       QueueCause = "held"
+	QueueIsBlocked          QueueCause = "blocked"
 )
 
 // QueueExplanation says whether a queue is behind, why, and how many workers it needs.
@@ -43,6 +46,11 @@ type QueueExplanation struct {
 	// BacklogAge is how long the oldest ready task has waited.
 	BacklogAge    time.Duration
 	Ready, Leased int64
+	// Held tasks wait for their keys or for other tasks, and Delayed ones for
+	// their time or a retry.
+	Held, Delayed, Dead int64
+	// NextStep is a command line that removes the cause or shows more about it, or "".
+	NextStep string
 	// The rates are per second. FailRate includes leases that expired.
 	AddRate, CompleteRate, FailRate float64
 	// DoneIn is when no task will be ready any more at these rates. It is 0 if
@@ -103,6 +111,7 @@ func queueExplanationOf(e *v1.QueueExplanation) *QueueExplanation {
 	return &QueueExplanation{
 		Behind: e.GetBehind(), Cause: cause(e.GetCause()), Summary: e.GetSummary(), Since: timeOf(e.GetSince()), SinceOrEarlier: e.GetSinceOrEarlier(),
 		BacklogAge: e.GetBacklogAge().AsDuration(), Ready: e.GetReady(), Leased: e.GetLeased(),
+		Held: e.GetHeld(), Delayed: e.GetDelayed(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
 		AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: e.GetDoneIn().AsDuration(),
 		Workers: WorkerDemand{
 			Present: int(w.GetPresent()), Wanted: int(w.GetWanted()), RatePerWorker: w.GetRatePerWorker(),

@@ -41,11 +41,15 @@ type queueExplanationView struct {
 	BacklogAge     float64    `json:"backlog_age_seconds"`
 	Ready          int64      `json:"ready"`
 	Leased         int64      `json:"leased"`
+	Held           int64      `json:"held"`
+	Delayed        int64      `json:"delayed"`
+	Dead           int64      `json:"dead"`
 	AddRate        float64    `json:"add_rate"`
 	CompleteRate   float64    `json:"complete_rate"`
 	FailRate       float64    `json:"fail_rate"`
 	DoneIn         *float64   `json:"done_in_seconds,omitempty"`
 	Workers        demandView `json:"workers"`
+	NextStep       string     `json:"next_step,omitempty"`
 }
 
 // queueTrendView is a queue as "explain" and "top" show it. It has either an explanation or an error.
@@ -69,6 +73,7 @@ func viewQueueTrend(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMin
 		v.queueExplanationView = &queueExplanationView{
 			Behind: e.GetBehind(), Cause: queueCauseName(e.GetCause()), Summary: e.GetSummary(), Since: viewTime(e.GetSince()), SinceOrEarlier: e.GetSinceOrEarlier(),
 			BacklogAge: e.GetBacklogAge().AsDuration().Seconds(), Ready: e.GetReady(), Leased: e.GetLeased(),
+			Held: e.GetHeld(), Delayed: e.GetDelayed(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
 			AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: viewSeconds(e.GetDoneIn()),
 			Workers: demandView{w.GetPresent(), w.GetWanted(), w.GetRatePerWorker(), w.ToKeepUp, w.ToFinishInHour, queueCauseName(w.GetCappedBy())},
 		}
@@ -115,6 +120,10 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	verdict := queue + " is not behind"
 	if e.GetBehind() {
 		verdict = queue + " has been behind since " + sinceText(e, now)
+	} else if word := trouble(e); word != "" {
+		verdict = queue + " is " + word
+	} else if e.GetCause() == v1.QueueExplanation_CAUSE_HELD {
+		verdict = queue + " has tasks that wait"
 	}
 	fmt.Fprintf(a.stdout, "%s: %s.\n\n", printable(verdict, unlimited), printable(e.GetSummary(), unlimited))
 
@@ -125,6 +134,15 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	}
 	t.field("Ready", ready)
 	t.field("Leased", count(e.GetLeased()))
+	if e.GetHeld() > 0 {
+		t.field("Held", count(e.GetHeld())+", by their keys or by other tasks")
+	}
+	if e.GetDelayed() > 0 {
+		t.field("Delayed", count(e.GetDelayed())+", including retries")
+	}
+	if e.GetDead() > 0 {
+		t.field("Dead", count(e.GetDead()))
+	}
 	t.field("Rates", fmt.Sprintf("%s added, %s completed, %s failed", perSecond(e.GetAddRate()), perSecond(e.GetCompleteRate()), perSecond(e.GetFailRate())))
 	if e.GetDoneIn() != nil {
 		t.field("Done", "in "+spanText(e.GetDoneIn())+" at these rates")
@@ -136,31 +154,31 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		t.field("Needed", fmt.Sprintf("%s to keep up, %s to be done in an hour", count(w.GetToKeepUp()), count(w.GetToFinishInHour())))
 	} else {
 		t.field("Workers", count(w.GetPresent()))
-		t.field("Needed", "not known until workers have completed tasks")
+		t.field("Needed", "not known until workers complete tasks")
 	}
 	wanted := count(w.GetWanted()) + " for an autoscaler"
-	if w.GetCappedBy() != v1.QueueExplanation_CAUSE_NONE {
+	if w.GetCappedBy() == v1.QueueExplanation_CAUSE_STALLED {
+		wanted += "; no more until a task is completed"
+	} else if w.GetCappedBy() != v1.QueueExplanation_CAUSE_NONE {
 		wanted += "; more workers would not help"
 	}
 	t.field("Wanted", wanted)
-	t.field("Next", a.nextStep(queue, e))
+	t.field("Next", printable(a.adoptCommand(e.GetNextStep()), unlimited))
 	if err := t.flush(); err != nil || len(minutes) == 0 {
 		return err
 	}
 	return a.printLastHour(minutes, now)
 }
 
-// nextStep returns a command that leads on from a cause.
-func (a *app) nextStep(queue string, e *v1.QueueExplanation) string {
+// trouble returns the word for a queue that needs attention even if it is not behind, or "".
+func trouble(e *v1.QueueExplanation) string {
 	switch e.GetCause() {
-	case v1.QueueExplanation_CAUSE_PAUSED:
-		return a.command("queue resume", queue)
-	case v1.QueueExplanation_CAUSE_NO_WORKERS:
-		return a.command("work", queue) + " -- PROGRAM"
-	case v1.QueueExplanation_CAUSE_RATE_LIMIT, v1.QueueExplanation_CAUSE_CONCURRENCY_LIMIT, v1.QueueExplanation_CAUSE_WORKERS_GONE:
-		return a.command("queue describe", queue)
 	case v1.QueueExplanation_CAUSE_FAILURES:
-		return a.command("queue errors", queue)
+		return "failing"
+	case v1.QueueExplanation_CAUSE_STALLED:
+		return "stalled"
+	case v1.QueueExplanation_CAUSE_BLOCKED:
+		return "blocked"
 	}
 	return ""
 }

@@ -112,15 +112,15 @@ func (b board) lines(list *v1.ListQueueHistoriesResponse) []string {
 
 // headline is the verdict on all queues of a list.
 func headline(list *v1.ListQueueHistoriesResponse) string {
-	behind, failing, silent := 0, 0, 0
+	behind, silent, troubled := 0, 0, map[string]int{}
 	for _, q := range list.GetQueues() {
 		switch e := q.GetExplanation(); {
 		case e == nil:
 			silent++
 		case e.GetBehind():
 			behind++
-		case e.GetCause() == v1.QueueExplanation_CAUSE_FAILURES:
-			failing++
+		default:
+			troubled[trouble(e)]++
 		}
 	}
 	text := plural(behind, "queue") + " are behind"
@@ -135,8 +135,10 @@ func headline(list *v1.ListQueueHistoriesResponse) string {
 	if behind+silent == len(list.GetQueues()) && behind > 0 && list.GetMore() {
 		text = "At least " + text
 	}
-	if failing > 0 {
-		text += fmt.Sprintf(", %d failing", failing)
+	for _, word := range []string{"failing", "stalled", "blocked"} {
+		if n := troubled[word]; n > 0 {
+			text += fmt.Sprintf(", %d %s", n, word)
+		}
 	}
 	if silent > 0 {
 		text += fmt.Sprintf(", %d out of reach", silent)
@@ -150,11 +152,11 @@ func (b board) numbers(queues []*v1.ListQueueHistoriesResponse_Entry) []string {
 	if b.width > 0 {
 		nameWidth = max(b.width/5, 12)
 	}
-	cells := [][]string{{"  QUEUE", "OLDEST", "READY", "ADDED/S", "DONE/S", "WORKERS"}}
+	cells := [][]string{{"  QUEUE", "OLDEST", "READY", "HELD", "DELAYED", "DEAD", "ADDED/S", "DONE/S", "WORKERS"}}
 	for _, q := range queues {
 		e, name := q.GetExplanation(), printable(q.GetQueue(), nameWidth)
 		if e == nil {
-			cells = append(cells, []string{"? " + name, "?", "?", "?", "?", "?"})
+			cells = append(cells, []string{"? " + name, "?", "?", "?", "?", "?", "?", "?", "?"})
 			continue
 		}
 		mark, age, workers := "  ", "-", count(e.GetWorkers().GetPresent())
@@ -167,10 +169,18 @@ func (b board) numbers(queues []*v1.ListQueueHistoriesResponse_Entry) []string {
 		if w := e.GetWorkers(); w.GetWanted() != w.GetPresent() {
 			workers += ">" + count(w.GetWanted())
 		}
-		cells = append(cells, []string{mark + name, age, count(e.GetReady()), shortRate(e.GetAddRate()), shortRate(e.GetCompleteRate()), workers})
+		cells = append(cells, []string{
+			mark + name, age, count(e.GetReady()), count(e.GetHeld()), count(e.GetDelayed()), count(e.GetDead()),
+			shortRate(e.GetAddRate()), shortRate(e.GetCompleteRate()), workers,
+		})
 	}
 	rows := make([]string, len(cells))
 	for column := range cells[0] {
+		// Room is scarce, so the rarer states have a column only while some queue has such tasks.
+		rare := slices.Contains([]string{"HELD", "DELAYED", "DEAD"}, cells[0][column])
+		if rare && !slices.ContainsFunc(cells[1:], func(row []string) bool { return row[column] != "0" && row[column] != "?" }) {
+			continue
+		}
 		width := 0
 		for _, row := range cells {
 			width = max(width, utf8.RuneCountInString(row[column]))
@@ -212,7 +222,7 @@ func (b board) reason(q *v1.ListQueueHistoriesResponse_Entry) (why, style string
 		return e.GetSummary() + ", since " + sinceText(e, b.now), red
 	case e.GetBehind():
 		return e.GetSummary() + ", since " + sinceText(e, b.now), yellow
-	case e.GetCause() == v1.QueueExplanation_CAUSE_FAILURES:
+	case trouble(e) != "":
 		return e.GetSummary(), yellow
 	}
 	return e.GetSummary(), ""

@@ -85,6 +85,10 @@ func (o *runner) report(c *partition.Partition, leaving bool) {
 
 func workersProto(w partition.Workers) *v1.QueueActivity {
 	a := &v1.QueueActivity{Leased: w.Leased, Free: w.Free, RateLimited: w.RateLimited, ConcurrencyLimited: w.OutOfSlots}
+	a.LongestRunSeconds = w.LongestRun.Seconds()
+	if w.Completed {
+		a.QuietSeconds = new(w.Quiet.Seconds())
+	}
 	for identity := range w.Identities {
 		a.Workers = append(a.Workers, trend.WorkerID(identity))
 	}
@@ -96,6 +100,7 @@ func (e *Engine) tasksCounted(began time.Time, all iter.Seq[depth.Count]) {
 	e.trends.Counted(began, func(yield func(trend.Name, trend.Count) bool) {
 		for c := range all {
 			count := trend.Count{Ready: c.Ready, Leased: c.Leased, Age: c.Age, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: c.Concurrency}
+			count.Held, count.Delayed, count.Dead = c.Held > 0, c.Delayed > 0, c.Dead > 0
 			if !yield(trend.Name{Namespace: c.Namespace, Queue: c.Queue}, count) {
 				return
 			}

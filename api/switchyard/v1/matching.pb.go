@@ -3970,8 +3970,12 @@ type QueueActivity struct {
 	Free               int64 `protobuf:"varint,9,opt,name=free,proto3" json:"free,omitempty"`
 	RateLimited        bool  `protobuf:"varint,10,opt,name=rate_limited,json=rateLimited,proto3" json:"rate_limited,omitempty"`
 	ConcurrencyLimited bool  `protobuf:"varint,11,opt,name=concurrency_limited,json=concurrencyLimited,proto3" json:"concurrency_limited,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// For how long the oldest lease has been held.
+	LongestRunSeconds float64 `protobuf:"fixed64,12,opt,name=longest_run_seconds,json=longestRunSeconds,proto3" json:"longest_run_seconds,omitempty"`
+	// For how long no task has been completed, at least. Unset if none was within the last 30 s.
+	QuietSeconds  *float64 `protobuf:"fixed64,13,opt,name=quiet_seconds,json=quietSeconds,proto3,oneof" json:"quiet_seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueueActivity) Reset() {
@@ -4079,6 +4083,20 @@ func (x *QueueActivity) GetConcurrencyLimited() bool {
 		return x.ConcurrencyLimited
 	}
 	return false
+}
+
+func (x *QueueActivity) GetLongestRunSeconds() float64 {
+	if x != nil {
+		return x.LongestRunSeconds
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetQuietSeconds() float64 {
+	if x != nil && x.QuietSeconds != nil {
+		return *x.QuietSeconds
+	}
+	return 0
 }
 
 type ReportActivityRequest struct {
@@ -6718,7 +6736,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\ascaling\x18\x06 \x01(\v2!.switchyard.v1.QueueScalingStatusR\ascaling\x128\n" +
 	"\bactivity\x18\n" +
 	" \x01(\v2\x1c.switchyard.v1.QueueActivityR\bactivity\x12*\n" +
-	"\x11lease_expiry_rate\x18\v \x01(\x01R\x0fleaseExpiryRate\"\xce\x02\n" +
+	"\x11lease_expiry_rate\x18\v \x01(\x01R\x0fleaseExpiryRate\"\xba\x03\n" +
 	"\rQueueActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
@@ -6731,7 +6749,10 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x04free\x18\t \x01(\x03R\x04free\x12!\n" +
 	"\frate_limited\x18\n" +
 	" \x01(\bR\vrateLimited\x12/\n" +
-	"\x13concurrency_limited\x18\v \x01(\bR\x12concurrencyLimited\"M\n" +
+	"\x13concurrency_limited\x18\v \x01(\bR\x12concurrencyLimited\x12.\n" +
+	"\x13longest_run_seconds\x18\f \x01(\x01R\x11longestRunSeconds\x12(\n" +
+	"\rquiet_seconds\x18\r \x01(\x01H\x00R\fquietSeconds\x88\x01\x01B\x10\n" +
+	"\x0e_quiet_seconds\"M\n" +
 	"\x15ReportActivityRequest\x124\n" +
 	"\x06queues\x18\x01 \x03(\v2\x1c.switchyard.v1.QueueActivityR\x06queues\"\x18\n" +
 	"\x16ReportActivityResponse\"\x97\x01\n" +
@@ -7293,6 +7314,7 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Run)(nil),
 		(*ChangeScheduleRequest_Delete)(nil),
 	}
+	file_switchyard_v1_matching_proto_msgTypes[61].OneofWrappers = []any{}
 	file_switchyard_v1_matching_proto_msgTypes[92].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),

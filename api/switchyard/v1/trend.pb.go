@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Cause is why tasks wait. If several apply, it is the first of them.
+// Cause is why tasks wait. docs/explain.md says which is named if several apply.
 type QueueExplanation_Cause int32
 
 const (
@@ -47,6 +47,12 @@ const (
 	QueueExplanation_CAUSE_TOO_FEW_WORKERS QueueExplanation_Cause = 10
 	// At least as much is finished as added, but older tasks are left.
 	QueueExplanation_CAUSE_BACKLOG QueueExplanation_Cause = 11
+	// Workers hold tasks, and none has been completed for much longer than a task usually takes.
+	QueueExplanation_CAUSE_STALLED QueueExplanation_Cause = 12
+	// Tasks wait for their keys or for other tasks, and not for workers.
+	QueueExplanation_CAUSE_HELD QueueExplanation_Cause = 13
+	// Tasks are held and none runs, while a task is dead or the concurrency of keys is 0.
+	QueueExplanation_CAUSE_BLOCKED QueueExplanation_Cause = 14
 )
 
 // Enum value maps for QueueExplanation_Cause.
@@ -64,6 +70,9 @@ var (
 		9:  "CAUSE_MORE_ADDED",
 		10: "CAUSE_TOO_FEW_WORKERS",
 		11: "CAUSE_BACKLOG",
+		12: "CAUSE_STALLED",
+		13: "CAUSE_HELD",
+		14: "CAUSE_BLOCKED",
 	}
 	QueueExplanation_Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":       0,
@@ -78,6 +87,9 @@ var (
 		"CAUSE_MORE_ADDED":        9,
 		"CAUSE_TOO_FEW_WORKERS":   10,
 		"CAUSE_BACKLOG":           11,
+		"CAUSE_STALLED":           12,
+		"CAUSE_HELD":              13,
+		"CAUSE_BLOCKED":           14,
 	}
 )
 
@@ -258,15 +270,21 @@ type QueueExplanation struct {
 	BacklogAge *durationpb.Duration `protobuf:"bytes,6,opt,name=backlog_age,json=backlogAge,proto3" json:"backlog_age,omitempty"`
 	Ready      int64                `protobuf:"varint,7,opt,name=ready,proto3" json:"ready,omitempty"`
 	Leased     int64                `protobuf:"varint,8,opt,name=leased,proto3" json:"leased,omitempty"`
-	// Tasks per second over the last 30 s, or over up to 5 minutes if there are few. fail_rate counts
-	// attempts, including those whose lease expired.
+	// Tasks per second over the last 30 s, or over up to 5 minutes if they come rarely. fail_rate
+	// counts attempts, including those whose lease expired.
 	AddRate      float64 `protobuf:"fixed64,9,opt,name=add_rate,json=addRate,proto3" json:"add_rate,omitempty"`
 	CompleteRate float64 `protobuf:"fixed64,10,opt,name=complete_rate,json=completeRate,proto3" json:"complete_rate,omitempty"`
 	FailRate     float64 `protobuf:"fixed64,11,opt,name=fail_rate,json=failRate,proto3" json:"fail_rate,omitempty"`
 	// When no task will be ready any more at these rates. Unset if there is none, or if their number
 	// does not fall.
-	DoneIn        *durationpb.Duration `protobuf:"bytes,12,opt,name=done_in,json=doneIn,proto3" json:"done_in,omitempty"`
-	Workers       *WorkerDemand        `protobuf:"bytes,13,opt,name=workers,proto3" json:"workers,omitempty"`
+	DoneIn  *durationpb.Duration `protobuf:"bytes,12,opt,name=done_in,json=doneIn,proto3" json:"done_in,omitempty"`
+	Workers *WorkerDemand        `protobuf:"bytes,13,opt,name=workers,proto3" json:"workers,omitempty"`
+	// As in QueueCounts: delayed includes the tasks that wait for a retry.
+	Held    int64 `protobuf:"varint,14,opt,name=held,proto3" json:"held,omitempty"`
+	Delayed int64 `protobuf:"varint,15,opt,name=delayed,proto3" json:"delayed,omitempty"`
+	Dead    int64 `protobuf:"varint,16,opt,name=dead,proto3" json:"dead,omitempty"`
+	// A command line that removes the cause or shows more about it, if there is one.
+	NextStep      string `protobuf:"bytes,17,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -392,6 +410,34 @@ func (x *QueueExplanation) GetWorkers() *WorkerDemand {
 	return nil
 }
 
+func (x *QueueExplanation) GetHeld() int64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *QueueExplanation) GetDelayed() int64 {
+	if x != nil {
+		return x.Delayed
+	}
+	return 0
+}
+
+func (x *QueueExplanation) GetDead() int64 {
+	if x != nil {
+		return x.Dead
+	}
+	return 0
+}
+
+func (x *QueueExplanation) GetNextStep() string {
+	if x != nil {
+		return x.NextStep
+	}
+	return ""
+}
+
 // WorkerDemand compares the workers of a queue with its work. Workers are told apart by their
 // identities, and are assumed to be alike.
 type WorkerDemand struct {
@@ -399,7 +445,7 @@ type WorkerDemand struct {
 	// Workers that hold a task, wait for one, or have polled within the last 15 s.
 	Present int32 `protobuf:"varint,1,opt,name=present,proto3" json:"present,omitempty"`
 	// The number for an autoscaler; see docs/autoscaling.md. It is at least 1 while a task is leased.
-	// It does not exceed present, or 1, while a limit, a pause or failures hold the queue back.
+	// It does not exceed present, or 1, while a limit, a pause, failures or a stall hold the queue back.
 	Wanted int32 `protobuf:"varint,2,opt,name=wanted,proto3" json:"wanted,omitempty"`
 	// Tasks per second that one fully occupied worker completes. 0: not known yet.
 	RatePerWorker float64 `protobuf:"fixed64,3,opt,name=rate_per_worker,json=ratePerWorker,proto3" json:"rate_per_worker,omitempty"`
@@ -407,8 +453,8 @@ type WorkerDemand struct {
 	// within an hour, if no limit holds them back. Unset while rate_per_worker is not known.
 	ToKeepUp       *int32 `protobuf:"varint,4,opt,name=to_keep_up,json=toKeepUp,proto3,oneof" json:"to_keep_up,omitempty"`
 	ToFinishInHour *int32 `protobuf:"varint,5,opt,name=to_finish_in_hour,json=toFinishInHour,proto3,oneof" json:"to_finish_in_hour,omitempty"`
-	// Why more workers would not help: CAUSE_PAUSED, CAUSE_RATE_LIMIT, CAUSE_CONCURRENCY_LIMIT or
-	// CAUSE_FAILURES. Otherwise CAUSE_NONE.
+	// Why more workers would not help: CAUSE_PAUSED, CAUSE_RATE_LIMIT, CAUSE_CONCURRENCY_LIMIT,
+	// CAUSE_FAILURES or CAUSE_STALLED. Otherwise CAUSE_NONE.
 	CappedBy      QueueExplanation_Cause `protobuf:"varint,6,opt,name=capped_by,json=cappedBy,proto3,enum=switchyard.v1.QueueExplanation_Cause" json:"capped_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -905,7 +951,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x14ExplainQueueResponse\x12A\n" +
 	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
 	"\bforecast\x18\n" +
-	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xa3\x06\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xb8\a\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -921,7 +967,11 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	" \x01(\x01R\fcompleteRate\x12\x1b\n" +
 	"\tfail_rate\x18\v \x01(\x01R\bfailRate\x122\n" +
 	"\adone_in\x18\f \x01(\v2\x19.google.protobuf.DurationR\x06doneIn\x125\n" +
-	"\aworkers\x18\r \x01(\v2\x1b.switchyard.v1.WorkerDemandR\aworkers\"\x91\x02\n" +
+	"\aworkers\x18\r \x01(\v2\x1b.switchyard.v1.WorkerDemandR\aworkers\x12\x12\n" +
+	"\x04held\x18\x0e \x01(\x03R\x04held\x12\x18\n" +
+	"\adelayed\x18\x0f \x01(\x03R\adelayed\x12\x12\n" +
+	"\x04dead\x18\x10 \x01(\x03R\x04dead\x12\x1b\n" +
+	"\tnext_step\x18\x11 \x01(\tR\bnextStep\"\xc7\x02\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -936,7 +986,11 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x10CAUSE_MORE_ADDED\x10\t\x12\x19\n" +
 	"\x15CAUSE_TOO_FEW_WORKERS\x10\n" +
 	"\x12\x11\n" +
-	"\rCAUSE_BACKLOG\x10\v\"\xa4\x02\n" +
+	"\rCAUSE_BACKLOG\x10\v\x12\x11\n" +
+	"\rCAUSE_STALLED\x10\f\x12\x0e\n" +
+	"\n" +
+	"CAUSE_HELD\x10\r\x12\x11\n" +
+	"\rCAUSE_BLOCKED\x10\x0e\"\xa4\x02\n" +
 	"\fWorkerDemand\x12\x18\n" +
 	"\apresent\x18\x01 \x01(\x05R\apresent\x12\x16\n" +
 	"\x06wanted\x18\x02 \x01(\x05R\x06wanted\x12&\n" +

@@ -2,6 +2,7 @@ package forecast
 
 import (
 	"encoding/hex"
+	"math"
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -124,13 +125,8 @@ func (r *reader) readGroup(t *Task, low uint64) error {
 		return err
 	}
 	line.Before, line.Cut = int64(n), n == lineRows*r.Rows
-	if line.Head, err = rows.FirstAhead(r.View, r.Meta.UID, t.Key, seq); err != nil {
-		return err
-	}
-	var id routing.TaskID
-	_, _ = hex.Decode(id[:], []byte(strings.ReplaceAll(line.Head, "-", ""))) // FirstAhead has just formatted it
-	head, ok, err := rows.FindTask(r.View, r.Meta.UID, id)
-	if err != nil || !ok || head.Gone {
+	id, head, ok, err := r.headOf(t.Key, seq)
+	if line.Head = id; !ok {
 		return err
 	}
 	switch head.State {
@@ -169,11 +165,19 @@ func (r *reader) readKeys() error {
 		return nil
 	}
 	r.followers = map[string]float64{}
-	var sum float64
+	var sum, placed float64
+	var still []string // keys with a line, of which no task is ready or running
 	err := rows.ScanKeyRows(r.View, r.Meta.UID, func(name []byte, row *rows.KeyRow) bool {
 		var waiting, admitted float64
 		for l := &row.Lanes; l != nil; l = l.Next {
 			waiting, admitted = waiting+float64(l.Waiting), admitted+float64(l.Admitted)
+		}
+		if slots, limited := r.Limits.slots(string(name)); waiting > 0 && limited && slots <= 0 {
+			r.survey.Stuck = KeyConcurrency
+		} else if admitted > 0 {
+			placed += waiting
+		} else if waiting > 0 && len(still) < keptGroups {
+			still = append(still, string(name))
 		}
 		each := waiting / max(admitted, 1)
 		r.followers[string(name)], sum = each, sum+each
@@ -181,8 +185,34 @@ func (r *reader) readKeys() error {
 	})
 	if len(r.followers) == r.Rows {
 		r.usualFollowers = sum / float64(r.Rows)
+	} else {
+		r.survey.Unplaced = max(float64(r.Meta.Counts.Held)-placed, 0)
 	}
-	return err
+	if err != nil || r.Task != nil || !r.Limits.Ordered || r.Limits.SkipDead || r.Meta.Counts.Dead == 0 {
+		return err
+	}
+	for _, key := range still {
+		_, head, ok, err := r.headOf(key, math.MaxInt64)
+		if err != nil {
+			return err
+		}
+		if ok && head.State == rows.StoredDead {
+			r.survey.Stuck = Group
+			break
+		}
+	}
+	return nil
+}
+
+// headOf returns the first task of a group, if it is ahead of task seq and has not ended.
+func (r *reader) headOf(key string, seq uint64) (text string, head rows.Found, ok bool, err error) {
+	if text, err = rows.FirstAhead(r.View, r.Meta.UID, key, seq); err != nil || text == "" {
+		return "", head, false, err
+	}
+	var id routing.TaskID
+	_, _ = hex.Decode(id[:], []byte(strings.ReplaceAll(text, "-", ""))) // FirstAhead has just formatted it
+	head, ok, err = rows.FindTask(r.View, r.Meta.UID, id)
+	return text, head, err == nil && ok && !head.Gone, err
 }
 
 // isOwn reports whether a task with this key is one that the task in question waits for.

@@ -65,6 +65,18 @@ func (sc *Scene) Explain() Explanation {
 			causes = append(causes, c)
 		}
 	}
+	// Experiments show nothing if nobody can tell when the running tasks will end, or if they are about to.
+	if b := sc.Basis(); t.Ready && b.Workers > 0 && sc.leased > 0 && (len(causes) == 0 || sc.under(change{}).guessed) {
+		full := NoCause
+		if limit := sc.Limits.Concurrency; limit != nil && sc.leased >= float64(*limit) {
+			full = Concurrency
+		} else if sc.leased >= b.Capacity {
+			full = WorkersBusy
+		}
+		if full != NoCause && !slices.Contains(causes, full) {
+			causes = append(causes, full)
+		}
+	}
 	if e.Start.Never == Expires {
 		causes = append(causes, Expires)
 	}
@@ -160,6 +172,39 @@ type Outcome struct {
 // CatchUp returns when no task will be waiting for a worker or for its key any more, after a change. The scene must have
 // no task.
 func (sc *Scene) CatchUp(whatIf WhatIf) Outcome {
+	o := sc.workOff(whatIf)
+	if o.CaughtUp.Never != NoCause {
+		return o
+	}
+	// The simulation ends when nothing is ready, and some tasks are not ready by then.
+	var timed, unplaced, waiting float64
+	for _, s := range sc.surveys {
+		if s.Stuck != NoCause {
+			o.CaughtUp, o.LimitedBy = Estimate{Never: s.Stuck}, s.Stuck
+			return o
+		}
+		waiting, unplaced = waiting+float64(s.Waiting), unplaced+s.Unplaced
+		for i := range s.Streams {
+			for _, t := range s.Streams[i].Timed {
+				if t.In > o.CaughtUp.Wait {
+					timed += t.Count
+				}
+			}
+		}
+	}
+	if timed+unplaced > noticeable*waiting {
+		o.CaughtUp.AtLeast = true
+		if o.LimitedBy == NoCause && timed > 0 {
+			o.LimitedBy = Time
+		} else if o.LimitedBy == NoCause {
+			o.LimitedBy = Dependency
+		}
+	}
+	return o
+}
+
+// workOff is like CatchUp for the tasks that are ready, and those that follow them.
+func (sc *Scene) workOff(whatIf WhatIf) Outcome {
 	c := change{WhatIf: whatIf}
 	w := sc.under(c)
 	o := Outcome{Workers: w.workerCount}

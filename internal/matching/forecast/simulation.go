@@ -327,7 +327,7 @@ func (s *simulation) advance() {
 	for len(s.events) > 0 && s.events[0].at <= s.now {
 		e := heap.Pop(&s.events).(*event)
 		// An end matters only if something waits for it.
-		s.guessed = s.guessed || e.guessed && (s.free <= tiny && s.pending > 0 || e.slots > 0)
+		s.guessed = s.guessed || e.guessed && (s.free <= tiny && s.pending > 0 || e.slots > 0 || s.mine == nil && e.then.Count > 0)
 		s.free, s.used = s.free+e.places, s.used-e.slots
 		if e.places > 0 && e.then.Count > 0 {
 			s.pending--

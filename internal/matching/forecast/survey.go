@@ -64,6 +64,10 @@ type Survey struct {
 	Streams         []Stream
 	// Partial says that tasks are missing whose time comes before that of the task, or has come.
 	Partial bool
+	// Stuck is why some tasks that wait for their keys will never start, and Unplaced counts the held tasks that follow no
+	// task of the survey. Both are for the forecast of a whole queue.
+	Stuck    Cause   `json:",omitempty"`
+	Unplaced float64 `json:",omitempty"`
 	// Task is the one that was asked about, if it is waiting or leased.
 	Task *Task
 }

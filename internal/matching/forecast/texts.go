@@ -20,7 +20,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 			r.Remedies = append(r.Remedies, Remedy{text, command, e})
 		}
 	}
-	update := func(flag, value string) string { return sc.command("queue update", []string{sc.Queue}, flag, value) }
+	update := func(flag, value string) string { return sc.Command("queue update", []string{sc.Queue}, flag, value) }
 	removed := change{without: causeSet(0).with(cause)}
 	switch cause {
 	case Time:
@@ -28,10 +28,10 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		if t.Attempts > 0 {
 			r.Text = fmt.Sprintf("attempt %d is due in %s", t.Attempts+1, span(t.Due))
 		}
-		offer("make it due now", sc.command("task reschedule", []string{sc.Queue, t.ID}), removed)
+		offer("make it due now", sc.Command("task reschedule", []string{sc.Queue, t.ID}), removed)
 	case Paused:
 		r.Text = "the queue is paused"
-		offer("resume the queue", sc.command("queue resume", []string{sc.Queue}), removed)
+		offer("resume the queue", sc.Command("queue resume", []string{sc.Queue}), removed)
 	case RateLimit:
 		r.Text = fmt.Sprintf("the queue has a rate limit of %s/s", number(*sc.Limits.Rate))
 		offer("remove the rate limit", update("--rate-limit", "none"), removed)
@@ -59,12 +59,12 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		r.Text = fmt.Sprintf("its group %q has %s before it; the first, %s, %s", t.Key, l.size(), l.Head, states[min(l.HeadState, HeadHeld)])
 		switch head := []string{sc.Queue, l.Head}; l.HeadState {
 		case HeadDead:
-			offer("redrive that task", sc.command("queue redrive", head), change{headReady: true})
+			offer("redrive that task", sc.Command("queue redrive", head), change{headReady: true})
 		case HeadTimed:
-			offer("make that task due now", sc.command("task reschedule", head), change{headReady: true})
+			offer("make that task due now", sc.Command("task reschedule", head), change{headReady: true})
 		}
 		if l.Admitted+l.Before == 1 {
-			offer("cancel that task", sc.command("task cancel", []string{sc.Queue, l.Head}), removed)
+			offer("cancel that task", sc.Command("task cancel", []string{sc.Queue, l.Head}), removed)
 		}
 	case Dependency:
 		r.Text, r.TaskID = sc.dependencies()
@@ -73,7 +73,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	case Backlog:
 		r.Text = sc.tasksAhead(start)
 		if t.Line == nil && sc.mine().Priority > 1 {
-			try("give it priority 1", sc.command("task update", []string{sc.Queue, t.ID}, "--priority", "1"), change{urgent: true})
+			try("give it priority 1", sc.Command("task update", []string{sc.Queue, t.ID}, "--priority", "1"), change{urgent: true})
 		}
 	case WorkersBusy:
 		r.Text = fmt.Sprintf("%s can run %s at a time", amount(float64(b.Workers), "worker"), amount(b.Capacity, "task"))
@@ -83,7 +83,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		try("start "+amount(float64(b.Workers), "more worker"), "", change{WhatIf: WhatIf{MoreWorkers: b.Workers}})
 	case NoWorker:
 		r.Text = "no worker polls the queue"
-		offer("start a worker", sc.command("work", []string{sc.Queue})+" -- CMD", change{WhatIf: WhatIf{MoreWorkers: 1}})
+		offer("start a worker", sc.Command("work", []string{sc.Queue})+" -- CMD", change{WhatIf: WhatIf{MoreWorkers: 1}})
 	case NoWorkerOfKind:
 		r.Text = fmt.Sprintf("no worker has a handler for the kind %q, so its attempts will fail", sc.Kind)
 		offer("add a handler for that kind to the workers", "", removed)
@@ -96,7 +96,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 // DeadTask returns the reason of a task that is dead. It needs no surveys.
 func (sc *Scene) DeadTask(id string) Reason {
 	return Reason{Cause: Dead, Text: "it is dead", Remedies: []Remedy{{
-		Text: "redrive it", Command: sc.command("queue redrive", []string{sc.Queue, id}), Start: Estimate{AtLeast: true},
+		Text: "redrive it", Command: sc.Command("queue redrive", []string{sc.Queue, id}), Start: Estimate{AtLeast: true},
 	}}}
 }
 
@@ -146,8 +146,8 @@ func (sc *Scene) dependencies() (text, id string) {
 	return text, ""
 }
 
-// command returns a command line of the program.
-func (sc *Scene) command(name string, args []string, flags ...string) string {
+// Command returns a command line of the program.
+func (sc *Scene) Command(name string, args []string, flags ...string) string {
 	if sc.Namespace != "" {
 		flags = append(flags, "--namespace", sc.Namespace)
 	}

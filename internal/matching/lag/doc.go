@@ -3,7 +3,8 @@
 // It is pure. Explain takes the present State of a queue and the Minutes of its last hour, and works with as many of
 // them as there are, including none.
 //
-//	state.go     the inputs, and the rates that are derived from them
+//	state.go     the inputs
+//	rates.go     the rates that are derived from them, and stalls
 //	explain.go   behind or not, since when, and the cause
 //	workers.go   what one worker achieves, and the number of workers for an autoscaler
 //

@@ -10,7 +10,7 @@ import (
 // Cause is why the tasks of a queue wait. The numbers are those of the API.
 type Cause int32
 
-// If several causes apply, Explain names the first.
+// docs/explain.md says which cause is named if several apply.
 const (
 	None             Cause = iota + 1 // the queue keeps up
 	Paused                            // it is paused
@@ -23,6 +23,9 @@ const (
 	MoreAdded                         // a third more is added than before
 	TooFewWorkers                     // more is added than completed
 	Backlog                           // the workers are catching up
+	Stalled                           // workers hold tasks and complete none
+	Held                              // tasks wait for their keys or for other tasks
+	Blocked                           // they do, and nothing is under way that would release them
 )
 
 // Defaults of Options.
@@ -63,7 +66,16 @@ type queue struct {
 	minutes []Minute
 	// waiting says that tasks wait for more than the moment that any task takes to reach a poll.
 	waiting bool
-	failing bool
+	// failShare is the share of the attempts that fail, if the queue is failing.
+	failing   bool
+	failShare float64
+	// seen is the work that shows what a worker achieves, and runTime the seconds that a task takes, or 0.
+	seen    Work
+	runTime float64
+	// silence is for how long workers have held tasks without completing one, and stalled says that this is too long.
+	// unproven says that tasks wait for workers that are not known to have ever completed one.
+	silence           time.Duration
+	stalled, unproven bool
 	// keptUp is the index of the last minute in which the queue kept up, or -1.
 	keptUp int
 }
@@ -72,13 +84,10 @@ type queue struct {
 func Explain(s State, minutes []Minute, o Options) Explanation {
 	o.LateAfter, o.DrainTime = cmp.Or(o.LateAfter, DefaultLateAfter), cmp.Or(o.DrainTime, DefaultDrainTime)
 	q := queue{State: &s, Options: o, minutes: minutes}
-	in, out := window(&s, minutes, added), window(&s, minutes, attempts)
-	q.AddRate, q.CompleteRate, q.FailRate = in.perSecond(in.Added), out.perSecond(out.Completed), out.perSecond(out.Failed)
-	// One or two failures are no pattern, however few attempts there were.
-	q.failing = out.Failed >= 3 && out.Failed > attempts(out)/5
 	q.waiting = s.Ready > 0 && (s.Age >= time.Second || s.Workers == 0)
+	q.findRates()
 	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused
-	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && s.Workers > 0 && !q.stopped() {
+	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && s.Workers > 0 && !q.stopped() && !q.stalled {
 		q.DoneIn = time.Duration(min(max(float64(s.Ready)/gain, 1), maxSeconds)) * time.Second
 	}
 	q.findSince()
@@ -133,7 +142,7 @@ func (q *queue) limit() Cause {
 		return RateLimit
 	case q.Concurrency == 0 && q.Ready > 0:
 		return ConcurrencyLimit
-	case !q.waiting || q.Workers == 0:
+	case !q.waiting || q.Workers == 0, q.stalled: // Tasks that hang use up a limit, but raising it is no cure.
 		return None
 	case q.RateLimited && q.Free > 0, q.RateLimit > 0 && q.CompleteRate+q.FailRate >= 0.9*q.RateLimit:
 		return RateLimit
@@ -153,6 +162,16 @@ func (q *queue) findCause() (Cause, string) {
 		return limit, "held back by a rate limit"
 	case limit == ConcurrencyLimit:
 		return limit, fmt.Sprintf("held back by its concurrency limit of %d", q.Concurrency)
+	}
+	switch {
+	case q.stalled && !q.failing && q.Recent.Failed > 0:
+		return Stalled, "no task has been completed for " + spanText(q.silence)
+	case q.stalled && !q.failing:
+		return Stalled, fmt.Sprintf("no task has ended for %s, although workers hold %d", spanText(q.silence), q.Leased)
+	case q.Held > 0 && q.Ready+q.Leased == 0 && q.KeysStopped:
+		return Blocked, tasks(q.Held) + " held, and the concurrency of keys is 0"
+	case q.Held > 0 && q.Ready+q.Leased+q.Delayed == 0 && q.Dead > 0 && q.Recent.Completed == 0:
+		return Blocked, tasks(q.Held) + " held and none runs" + q.andDead()
 	}
 	if q.waiting {
 		if q.Workers == 0 && q.mostWorkers(q.Now.Add(-memory)) == 0 {
@@ -175,14 +194,38 @@ func (q *queue) findCause() (Cause, string) {
 	}
 	switch {
 	case q.failing:
-		return Failures, fmt.Sprintf("%.0f%% of the attempts fail", 100*q.FailRate/(q.FailRate+q.CompleteRate))
+		return Failures, fmt.Sprintf("%.0f%% of the attempts fail", 100*q.failShare)
 	case q.waiting:
 		return q.compareRates()
-	case q.Leased == 0 && q.CompleteRate == 0 && q.Ready == 0:
-		return None, "idle"
+	case q.Held > 0:
+		return Held, tasks(q.Held) + " held by keys or by other tasks" + q.andDead()
+	case q.Leased > 0 || q.CompleteRate > 0 || q.Ready > 0:
+		return None, "keeps up" + q.andDead()
+	case q.Delayed > 0:
+		return None, tasks(q.Delayed) + " delayed or retrying" + q.andDead()
+	case q.Dead > 0:
+		return None, tasks(q.Dead) + " dead"
 	}
-	return None, "keeps up"
+	return None, "idle"
 }
+
+// andDead returns the end of a summary that mentions the dead tasks, if there are any.
+func (q *queue) andDead() string {
+	if q.Dead == 0 {
+		return ""
+	}
+	return "; " + tasks(q.Dead) + " dead"
+}
+
+// tasks writes "1 task is" and "2 tasks are".
+func tasks(n int64) string {
+	if n == 1 {
+		return "1 task is"
+	}
+	return fmt.Sprintf("%d tasks are", n)
+}
+
+func spanText(d time.Duration) string { return d.Truncate(time.Second).String() }
 
 // compareRates finds the cause of a queue whose workers are there and succeed.
 func (q *queue) compareRates() (Cause, string) {
@@ -243,14 +286,14 @@ type Rank struct {
 	Rate float64
 }
 
-// Compare puts the queues that are behind first, the latest at the top; then those that fail; then those whose tasks
+// Compare puts the queues that are behind first, the latest at the top; then those that fail or are stuck; then those whose tasks
 // wait; then the busiest.
 func Compare(a, b Rank) int {
 	class := func(r Rank) int {
 		switch {
 		case r.Behind:
 			return 0
-		case r.Cause == Failures:
+		case r.Cause == Failures, r.Cause == Stalled, r.Cause == Blocked:
 			return 1
 		case r.Cause > None:
 			return 2

@@ -167,13 +167,14 @@ func TestExplain_keepsItsPromisesInAnyState(t *testing.T) {
 		s := State{
 			Now: noon, Paused: r.IntN(9) == 0, RateLimit: float64(some() - r.Int64N(2)), Concurrency: some() - r.Int64N(2), Ready: some(), Leased: some(),
 			Age: time.Duration(some()) * time.Millisecond, Workers: int(min(some(), 1e4)), Free: some(), RateLimited: r.IntN(4) == 0, OutOfSlots: r.IntN(4) == 0, Recent: work(),
+			Held: some(), Delayed: some(), Dead: some(), LongestRun: time.Duration(some()) * time.Millisecond, Quiet: time.Duration(some()) * time.Millisecond,
 		}
 		var minutes []Minute
 		for ago := r.IntN(9); ago > 0; ago -= 1 + r.IntN(2) {
 			minutes = append(minutes, Minute{noon.Add(-time.Duration(ago) * time.Minute), work(), some(), time.Duration(some()) * time.Millisecond, r.IntN(3)})
 		}
 		e := Explain(s, minutes, Options{})
-		ok := e.Cause >= None && e.Cause <= Backlog && e.Summary != "" && e.DoneIn >= 0 && e.Wanted >= 0 && e.Wanted <= maxWorkers && e.InHour >= e.KeepUp &&
+		ok := e.Cause >= None && e.Cause <= Blocked && e.Summary != "" && e.DoneIn >= 0 && e.Wanted >= 0 && e.Wanted <= maxWorkers && e.InHour >= e.KeepUp &&
 			(s.Leased == 0 || e.Wanted > 0) && (e.CappedBy == None || e.Wanted <= max(s.Workers, 1)) && (!e.Behind || e.Cause != None && !e.Since.After(noon.Add(-s.Age)))
 		if !ok {
 			t.Fatalf("%+v\n%+v\n%+v", s, minutes, e)
@@ -190,4 +191,41 @@ func TestCompare_putsTroubleFirst(t *testing.T) {
 	slices.Reverse(got)
 	slices.SortFunc(got, Compare)
 	require.Equal(t, want, got)
+}
+
+func TestExplain_takesNeitherLongTasksNorRareOnesForAStall(t *testing.T) {
+	// A task is added every two minutes, and takes eight. One has ended every two minutes, until three minutes ago.
+	s := State{Now: noon, RateLimit: NoLimit, Concurrency: NoLimit, Workers: 4, Leased: 4, Ready: 30, Age: time.Hour, LongestRun: 8 * time.Minute, Recent: Work{Seconds: 30}}
+	var minutes []Minute
+	for ago := 59; ago > 0; ago-- {
+		m := Minute{Start: noon.Add(-time.Duration(ago) * time.Minute), Workers: 4, Work: Work{Seconds: 60, Busy: 240, Added: float64(ago % 2)}}
+		if ago > 3 {
+			m.Completed = float64(1 - ago%2)
+		}
+		minutes = append(minutes, m)
+	}
+	e := Explain(s, minutes, Options{})
+	require.Equal(t, None, e.CappedBy)
+	require.Greater(t, e.Wanted, 4)
+	require.InEpsilon(t, 1/480.0, e.PerWorker, 0.1)
+	require.InEpsilon(t, 1/120.0, e.AddRate, 0.25)
+	require.Positive(t, e.CompleteRate)
+}
+
+func TestExplain_callsOnlyAnEmptyQueueIdle(t *testing.T) {
+	for summary, s := range map[string]State{
+		"idle": {}, "410 tasks are delayed or retrying": {Delayed: 410}, "1 task is dead": {Dead: 1},
+		"keeps up; 2 tasks are dead": {Leased: 1, Workers: 1, Dead: 2}, "3 tasks are held by keys or by other tasks": {Held: 3},
+	} {
+		s.RateLimit, s.Concurrency = NoLimit, NoLimit
+		require.Equal(t, summary, Explain(s, nil, Options{}).Summary)
+	}
+}
+
+func TestWanted_doesNotGrowBetweenTwoAttemptsThatTimeOut(t *testing.T) {
+	s, minutes := live(healthy)
+	s.Now, s.Ready, s.Age, s.Leased, s.Free, s.Recent = noon.Add(40*time.Second), 80_000, 40*time.Second, 0, 0, Work{Seconds: 30, Added: 6000, Failed: 2}
+	e := Explain(s, minutes, Options{})
+	require.Equal(t, "no task has been completed for 30s", e.Summary)
+	require.Equal(t, 25, e.Wanted)
 }

@@ -15,8 +15,13 @@ type State struct {
 	// RateLimit is in tasks per second, and Concurrency in leases. Each is NoLimit if it is not set; 0 stops the queue.
 	RateLimit   float64
 	Concurrency int64
+	// KeysStopped says that the concurrency limit of keys is 0.
+	KeysStopped bool
 
-	Ready, Leased int64
+	// Held tasks wait for their keys or for other tasks, and Delayed ones for their time or a retry.
+	Ready, Leased, Held, Delayed, Dead int64
+	// LongestRun is for how long the oldest lease has been held. Quiet is the time since the last completion in Recent.
+	LongestRun, Quiet time.Duration
 	// Age is how long the oldest ready task has waited.
 	Age time.Duration
 	// Workers hold a task, wait for one, or have just polled. Free is how many tasks their waiting polls ask for.
@@ -64,8 +69,9 @@ func (w Work) perSecond(n float64) float64 {
 	return n / w.Seconds
 }
 
-func added(w Work) float64    { return w.Added }
-func attempts(w Work) float64 { return w.Completed + w.Failed }
+func added(w Work) float64     { return w.Added }
+func completed(w Work) float64 { return w.Completed }
+func attempts(w Work) float64  { return w.Completed + w.Failed }
 
 const (
 	// enough is the number of events from which a rate is trusted.
@@ -80,20 +86,6 @@ func latest(minutes []Minute, from time.Time, done func(Work) bool) (sum Work) {
 		sum.add(minutes[i].Work)
 	}
 	return sum
-}
-
-// window returns the shortest recent time that has enough of some events. A queue whose tasks take minutes would
-// otherwise seem to stand still most of the time.
-func window(s *State, minutes []Minute, events func(Work) float64) Work {
-	if events(s.Recent) >= enough {
-		return s.Recent
-	}
-	w := latest(minutes, s.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 && events(w) >= enough })
-	// The minutes lack the last seconds.
-	if events(w) < events(s.Recent) {
-		return s.Recent
-	}
-	return w
 }
 
 // Busy returns the Work.Busy of some seconds, in which tasks were leased for leaseSeconds in total, and at whose end

@@ -27,12 +27,16 @@ const (
 )
 
 func (q *queue) findDemand() {
-	// What a worker can do is remembered for as long as the history, so that a queue which was scaled to zero gets
-	// the right number at once.
-	seen := latest(q.minutes, time.Time{}, func(w Work) bool { return w.Busy > 0 && w.Seconds >= 60 && w.Completed >= enough })
-	if seen.Completed > 0 && seen.Busy > 0 {
+	seen, busy, recovering := q.seen, q.busyNow(), q.recovering()
+	switch {
+	case q.stalled, q.failShare == 1 && q.Workers > 0:
+		// What the workers used to achieve says nothing about them now.
+	case seen.Completed > 0 && seen.Busy > 0:
 		q.PerWorker = seen.Completed / seen.Busy
-	} else if busy := q.busyNow(); busy > 0 {
+		if recovering && busy > 0 {
+			q.PerWorker = max(q.PerWorker, q.CompleteRate/busy)
+		}
+	case busy > 0:
 		q.PerWorker = q.CompleteRate / busy
 	}
 	if q.PerWorker > 0 {
@@ -41,6 +45,8 @@ func (q *queue) findDemand() {
 	}
 	if q.CappedBy = q.limit(); q.CappedBy == None && q.failing {
 		q.CappedBy = Failures
+	} else if q.CappedBy == None && (q.stalled || q.unproven) {
+		q.CappedBy = Stalled
 	}
 
 	switch {
@@ -49,8 +55,8 @@ func (q *queue) findDemand() {
 		if q.Leased > 0 {
 			q.Wanted = q.Workers
 		}
-	case q.waiting && (q.CappedBy == None || q.CappedBy == Failures):
-		q.Wanted = q.forBacklog(seen.Completed >= enough)
+	case q.waiting && (q.CappedBy == None || q.CappedBy == Failures || q.CappedBy == Stalled):
+		q.Wanted = q.forBacklog(seen.Completed >= enough && !recovering)
 	default:
 		q.Wanted = q.forLoad()
 	}

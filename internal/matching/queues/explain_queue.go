@@ -3,6 +3,7 @@ package queues
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -45,7 +46,7 @@ func (q *Queues) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) 
 		return nil, err
 	}
 	e := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
-	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(&state, &e)}
+	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(row, &state, &e)}
 	// Autoscalers ask every few seconds, so the backlog is read only for those who want a forecast.
 	if req.GetWhatIf() != nil {
 		if resp.Forecast, err = q.forecastQueue(ctx, row, req.GetWhatIf()); err != nil {
@@ -96,7 +97,7 @@ func (q *Queues) ListQueueHistories(ctx context.Context, req *v1.ListQueueHistor
 		rank := lag.Rank{Name: names[i], Behind: true}
 		if err == nil {
 			e := lag.Explain(state, minutes, lag.Options{LateAfter: req.GetLateAfter().AsDuration()})
-			entry.Explanation = explanationProto(&state, &e)
+			entry.Explanation = explanationProto(row, &state, &e)
 			rank = lag.Rank{Name: names[i], Behind: e.Behind, Cause: e.Cause, Age: state.Age, Rate: e.AddRate + e.CompleteRate}
 		} else if ctx.Err() != nil {
 			entry.Error = "a partition did not answer in time"
@@ -196,6 +197,9 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 	if c := row.GetConfig(); c != nil && c.Concurrency != nil {
 		s.Concurrency = int64(c.GetConcurrency())
 	}
+	if c := row.GetConfig(); c != nil && c.KeyConcurrency != nil {
+		s.KeysStopped = c.GetKeyConcurrency() == 0
+	}
 	var mu sync.Mutex
 	workers := &v1.QueueActivity{}
 	err := q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
@@ -210,6 +214,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 			counts, a := d.GetPartition().GetCounts(), d.GetActivity()
 			s.Ready += counts.GetReady()
 			s.Leased += counts.GetLeased()
+			s.Held, s.Delayed, s.Dead = s.Held+counts.GetHeld(), s.Delayed+counts.GetDelayed(), s.Dead+counts.GetDead()
 			s.Age = max(s.Age, d.GetStats().GetBacklogAge().AsDuration())
 			s.Recent.Added += d.GetStats().GetAddRate() * rateSeconds
 			s.Recent.Completed += d.GetStats().GetCompleteRate() * rateSeconds
@@ -223,10 +228,11 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 	return s, err
 }
 
-func explanationProto(s *lag.State, e *lag.Explanation) *v1.QueueExplanation {
+func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1.QueueExplanation {
 	out := &v1.QueueExplanation{
 		Behind: e.Behind, Cause: v1.QueueExplanation_Cause(e.Cause), Summary: e.Summary, SinceOrEarlier: e.OrEarlier,
 		BacklogAge: durationpb.New(s.Age), Ready: s.Ready, Leased: s.Leased, AddRate: e.AddRate, CompleteRate: e.CompleteRate, FailRate: e.FailRate,
+		Held: s.Held, Delayed: s.Delayed, Dead: s.Dead, NextStep: nextStep(row, s, e),
 		Workers: &v1.WorkerDemand{Present: int32(s.Workers), Wanted: int32(e.Wanted), RatePerWorker: e.PerWorker, CappedBy: v1.QueueExplanation_Cause(e.CappedBy)},
 	}
 	if e.Behind {
@@ -239,6 +245,62 @@ func explanationProto(s *lag.State, e *lag.Explanation) *v1.QueueExplanation {
 		out.Workers.ToKeepUp, out.Workers.ToFinishInHour = proto.Int32(int32(e.KeepUp)), proto.Int32(int32(e.InHour))
 	}
 	return out
+}
+
+// nextStep returns a command that removes a cause, or shows more about it.
+func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
+	sc := newScene(row)
+	command := func(name string, flags ...string) string { return sc.Command(name, []string{row.GetName()}, flags...) }
+	raise := func(flag, prefix string, limit float64) string {
+		if limit *= 2; limit == 0 {
+			limit = 1
+		}
+		return command("queue update", flag, prefix+strconv.FormatFloat(limit, 'f', -1, 64))
+	}
+	switch e.Cause {
+	case lag.Paused:
+		return command("queue resume")
+	case lag.NoWorkers:
+		return command("work") + " -- PROGRAM"
+	case lag.RateLimit:
+		// The queue's own limit is to blame if it is nearly reached, or if there is no other.
+		l := sc.Limits
+		if l.Rate != nil && (e.CompleteRate+e.FailRate >= *l.Rate/2 || l.FairnessRate == nil && len(l.FairnessRates) == 0) {
+			return raise("--rate-limit", "", *l.Rate)
+		}
+		if l.FairnessRate != nil && len(l.FairnessRates) == 0 {
+			return raise("--fairness-rate-limit", "", *l.FairnessRate)
+		}
+		if l.FairnessRate == nil && len(l.FairnessRates) == 1 {
+			for key, limit := range l.FairnessRates {
+				return raise("--fairness-limit", key+"=", limit)
+			}
+		}
+		// Which of several limits of fairness keys it is, is not known here.
+		return command("queue describe")
+	case lag.ConcurrencyLimit:
+		return raise("--concurrency", "", float64(max(s.Concurrency, 0)))
+	case lag.WorkersGone:
+		return command("queue describe")
+	case lag.Failures:
+		return command("queue errors")
+	case lag.Stalled:
+		return command("task list", "--state", "leased")
+	case lag.Blocked:
+		if s.KeysStopped {
+			return raise("--key-concurrency", "", 0)
+		}
+		return command("task list", "--state", "dead")
+	case lag.Held:
+		return command("task list", "--state", "held")
+	}
+	switch {
+	case e.Cause == lag.None && s.Dead > 0:
+		return command("queue errors")
+	case e.Cause == lag.None && s.Delayed > 0:
+		return command("task list", "--state", "delayed,retrying")
+	}
+	return ""
 }
 
 func minutesProto(minutes []lag.Minute) []*v1.QueueMinute {

@@ -71,11 +71,12 @@ type ring struct {
 	// minutes before first are not known, because there was no room for the queue then.
 	newest, active, first minute
 
-	// The rest is only kept up to date on the keeper: the last count, and the last verdict.
-	count  Count
-	cause  lag.Cause
-	wanted int32
-	rate   float32
+	// The rest is only kept up to date on the keeper: the last count, the last verdict, and the last tick.
+	count                    Count
+	cause                    lag.Cause
+	wanted                   int32
+	rate                     float32
+	added, completed, failed number
 }
 
 // at returns the slot of a minute, or nil if that is too old.
@@ -107,12 +108,21 @@ type Count struct {
 	RateLimit   float64
 	Concurrency int32
 	Paused      bool
+	// These say whether there are such tasks. Their numbers do not change the rank of a queue, and a ring has no room for them.
+	Held, Delayed, Dead bool
 }
 
 // uncounted stands in for the count of a queue that is newer than the last one.
 var uncounted = Count{RateLimit: lag.NoLimit, Concurrency: lag.NoLimit}
 
-func (c *Count) hasWork() bool { return c.Ready > 0 || c.Leased > 0 }
+func (c *Count) hasWork() bool { return c.Ready > 0 || c.Leased > 0 || c.Held }
+
+func one(some bool) int64 {
+	if some {
+		return 1
+	}
+	return 0
+}
 
 // book has the histories of all queues that have had tasks or workers in the last hour. It reads no clock and is not
 // safe for concurrent use.
@@ -229,7 +239,15 @@ func (b *book) enter(end time.Time, reports activities) {
 		}
 		s.ready, s.age = pack(c.Ready), pack(int64(c.Age/time.Second))
 		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: c.Leased, Age: c.Age}
-		if a := reports[name]; a != nil {
+		state.Held, state.Delayed, state.Dead = one(c.Held), one(c.Delayed), one(c.Dead)
+		// Two ticks are the 30 s over which partitions measure the rates for a call.
+		a := reports[name]
+		state.Recent = lag.Work{
+			Seconds: 2 * tick.Seconds(), Added: float64(r.added.value() + a.GetAdded()),
+			Completed: float64(r.completed.value() + a.GetCompleted()), Failed: float64(r.failed.value() + a.GetFailed()),
+		}
+		r.added, r.completed, r.failed = pack(a.GetAdded()), pack(a.GetCompleted()), pack(a.GetFailed())
+		if a != nil {
 			SetWorkers(&state, a)
 			// A report is newer than the count, but lacks the partitions that have no owner at the moment.
 			state.Leased = max(a.GetLeased(), min(c.Leased, 1))

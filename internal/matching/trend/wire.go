@@ -2,6 +2,7 @@ package trend
 
 import (
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -20,6 +21,10 @@ func Merge(sum, a *v1.QueueActivity) {
 	sum.LeaseSeconds += a.GetLeaseSeconds()
 	sum.Leased += a.GetLeased()
 	sum.Free += a.GetFree()
+	sum.LongestRunSeconds = max(sum.LongestRunSeconds, a.GetLongestRunSeconds())
+	if a != nil && a.QuietSeconds != nil && (sum.QuietSeconds == nil || a.GetQuietSeconds() < sum.GetQuietSeconds()) {
+		sum.QuietSeconds = new(a.GetQuietSeconds())
+	}
 	sum.RateLimited = sum.RateLimited || a.GetRateLimited()
 	sum.ConcurrencyLimited = sum.ConcurrencyLimited || a.GetConcurrencyLimited()
 	if len(a.GetWorkers()) > 0 {
@@ -33,6 +38,8 @@ func Merge(sum, a *v1.QueueActivity) {
 // SetWorkers copies into a state what the merged activity of a queue says about its workers and limits.
 func SetWorkers(s *lag.State, a *v1.QueueActivity) {
 	s.Workers, s.Free = len(a.GetWorkers()), a.GetFree()
+	s.LongestRun = time.Duration(a.GetLongestRunSeconds() * float64(time.Second))
+	s.Quiet = time.Duration(a.GetQuietSeconds() * float64(time.Second))
 	s.RateLimited, s.OutOfSlots = a.GetRateLimited(), a.GetConcurrencyLimited()
 }
 
