@@ -127,6 +127,11 @@ func (a *app) explainTask(ctx context.Context, req *v1.ExplainTaskRequest) error
 		if err != nil {
 			return err
 		}
+		for _, r := range e.GetReasons() {
+			for _, m := range r.GetRemedies() {
+				m.Command = a.adoptCommand(m.GetCommand())
+			}
+		}
 		if a.json() {
 			return a.printJSON(viewTaskExplanation(req.GetId(), e))
 		}
@@ -177,6 +182,9 @@ func (a *app) printForecast(f *v1.QueueForecast, change *v1.WhatIf) error {
 		v1.WaitCause_WAIT_CAUSE_FAIRNESS_RATE_LIMIT: "the rate limits of fairness keys",
 		v1.WaitCause_WAIT_CAUSE_CONCURRENCY:         "the concurrency limit",
 		v1.WaitCause_WAIT_CAUSE_KEY_CONCURRENCY:     "the concurrency of keys",
+		v1.WaitCause_WAIT_CAUSE_TIME:                "delays and retries",
+		v1.WaitCause_WAIT_CAUSE_GROUP:               "a dead task",
+		v1.WaitCause_WAIT_CAUSE_DEPENDENCY:          "tasks that wait for others",
 		v1.WaitCause_WAIT_CAUSE_WORKERS_BUSY:        "the workers",
 		v1.WaitCause_WAIT_CAUSE_BACKLOG:             "several things at once",
 	}
@@ -223,8 +231,8 @@ func neverText(c v1.WaitCause) string {
 		v1.WaitCause_WAIT_CAUSE_RATE_LIMIT:          "the rate limit is 0",
 		v1.WaitCause_WAIT_CAUSE_FAIRNESS_RATE_LIMIT: "the rate limit of a fairness key is 0",
 		v1.WaitCause_WAIT_CAUSE_CONCURRENCY:         "the concurrency limit is 0",
-		v1.WaitCause_WAIT_CAUSE_KEY_CONCURRENCY:     "the concurrency limit of its key is 0",
-		v1.WaitCause_WAIT_CAUSE_GROUP:               "the first task of its group is dead",
+		v1.WaitCause_WAIT_CAUSE_KEY_CONCURRENCY:     "the concurrency limit of a key is 0",
+		v1.WaitCause_WAIT_CAUSE_GROUP:               "the first task of a group is dead",
 		v1.WaitCause_WAIT_CAUSE_DEPENDENCY:          "a task that it depends on cannot start",
 		v1.WaitCause_WAIT_CAUSE_BACKLOG:             "tasks arrive faster than they can start",
 		v1.WaitCause_WAIT_CAUSE_NO_WORKER:           "there is no worker",
