@@ -99,6 +99,9 @@ func (o *overview) judge() {
 		found, one, many = having(queueRow.Behind), "is behind", "are behind"
 	}
 	if len(found) == 0 {
+		found, one, many = having(queueRow.Stuck), "is stuck", "are stuck"
+	}
+	if len(found) == 0 {
 		found, one, many = having(queueRow.Failing), "is failing", "are failing"
 	}
 	n, all := len(found), len(o.Rows)

@@ -51,6 +51,12 @@ func (q queueRow) Paused() bool     { return q.because(v1.QueueExplanation_CAUSE
 func (q queueRow) Failing() bool    { return q.because(v1.QueueExplanation_CAUSE_FAILURES) }
 func (q queueRow) Unattended() bool { return q.because(v1.QueueExplanation_CAUSE_NO_WORKERS) }
 
+// Stuck reports whether tasks cannot end or start without somebody's help. Such a queue need not be behind, because only
+// ready tasks count for that.
+func (q queueRow) Stuck() bool {
+	return q.because(v1.QueueExplanation_CAUSE_STALLED) || q.because(v1.QueueExplanation_CAUSE_BLOCKED)
+}
+
 // Unreached reports whether a partition of the queue has not answered.
 func (q queueRow) Unreached() bool { return q.Explanation == nil }
 
@@ -70,7 +76,7 @@ func (q queueRow) Level() string {
 		return "red"
 	case q.Behind() && q.Age() > show.VeryLate:
 		return "orange"
-	case q.Behind(), q.Failing():
+	case q.Behind(), q.Failing(), q.Stuck():
 		return "yellow"
 	}
 	return ""
@@ -87,6 +93,8 @@ func (q queueRow) State() string {
 		return "Rate limited"
 	case q.Behind():
 		return "Behind"
+	case q.Stuck():
+		return "Stuck"
 	case q.Failing():
 		return "Failing"
 	case q.Unattended():
