@@ -163,7 +163,7 @@ func unreachable(e *reason.Error) bool {
 	switch e.Code() {
 	case codes.Unavailable, codes.DeadlineExceeded:
 		return strings.Contains(e.Message(), "connection error") || strings.Contains(e.Message(), "name resolver error") ||
-			strings.Contains(e.Message(), "error reading from server")
+			strings.Contains(e.Message(), "error reading from server") || strings.HasPrefix(e.Message(), "write tcp ")
 	}
 	return false
 }

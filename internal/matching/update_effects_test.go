@@ -71,6 +71,17 @@ func TestUpdateTasks_selectsNoTaskThatItHasReleasedItself(t *testing.T) {
 	}
 }
 
+func TestUpdateTasks_aMoveLeavesNoTaskOfAGroupBehindThatItHasReleased(t *testing.T) {
+	withUpdates(t, &v1.QueueConfig{Partitions: 1, Ordered: true}, func(f *fixture) {
+		f.addSpecs(4, func(_ int, s *v1.TaskSpec) { s.Key = "k" })
+		f.failNext(true)
+		time.Sleep(time.Second)
+		filter := inStates(v1.TaskState_TASK_STATE_DEAD, v1.TaskState_TASK_STATE_HELD)
+		op := f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "other", Filter: filter, RateLimit: 5}))
+		require.EqualValues(f, 4, op.GetChanged())
+	})
+}
+
 func TestUpdateTasks_aMoveFailsIfItsLastPageComesBack(t *testing.T) {
 	withUpdates(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
 		f.createWith("small", &v1.QueueConfig{Partitions: 1, MaxLength: 3})

@@ -64,7 +64,10 @@ func (p *Plan) Adapt(m *rows.Meta) {
 
 // selects reports whether the operation is meant for a task.
 func (p *Plan) selects(f *rows.Found) (bool, error) {
-	if ok, err := p.Filter.Matches(f, p.Clock); !ok || !p.released(f) {
+	ok, err := p.Filter.Matches(f, p.Clock)
+	// A move that takes the held tasks of a group must also take the one that it has released, or the others overtake it.
+	keepsOrder := p.Action == Move && p.Ordered && f.Ties.GetKey() != ""
+	if err != nil || !ok && !keepsOrder || !p.released(f) {
 		return ok, err
 	}
 	// The operation itself may have released the task, by removing the one before it. Cancelling what is ready would then
@@ -138,7 +141,8 @@ func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
 	x = rows.IndexIDs
 	if p.Filter.OnlyDead() || p.Action == Redrive {
 		x = rows.IndexDead
-	} else if p.Filter.OnlyDeferred() {
+	} else if p.Filter.OnlyDeferred() && (p.Action != Move || !p.Ordered) {
+		// A move that releases the next task of a group sends it to the backlog, where it must still find it.
 		x = rows.IndexDeferred
 	}
 	switch {
