@@ -62,6 +62,7 @@ type Console struct {
 	sessions  session.Store
 	streams   streams
 	recent    recent
+	sent      sentForms
 	life      context.Context
 	stop      context.CancelFunc
 }

@@ -11,5 +11,5 @@
 //   - A template named "live:ID" must write exactly one element with that id, and is given the view as its dot. While
 //     the page is open, its handler runs again every few seconds, and the elements that have changed are sent.
 //   - A change is a route with a post handler, which only runs with a valid CSRF token. [confirmed] puts a question
-//     before it.
+//     before it, and lets each form make its change only once.
 package console

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 )
 
@@ -15,7 +16,7 @@ import (
 type entry struct {
 	question
 	Inputs []input
-	// Hidden has what was decided when the question was asked, such as the ID that makes a second post harmless.
+	// Hidden has what was decided when the question was asked, such as the tasks that it is about.
 	Hidden url.Values
 }
 
@@ -35,28 +36,28 @@ func entered(tab string, ask func(*request) (*entry, error), do func(*request, *
 		if err != nil {
 			return nil, err
 		}
-		v := page("entry", e.Title, e)
-		v.still = true
-		return v, nil
+		// A line may be filled in from the address, which anybody can have written.
+		for i, in := range e.Inputs {
+			if in.Lines == 0 {
+				e.Inputs[i].Value = show.Plain(in.Value)
+			}
+		}
+		return r.pose("entry", &e.question, e), nil
 	}
 	post := func(r *request) (*view, error) {
-		asked, err := get(r)
-		if err != nil {
-			return nil, err
-		}
-		// If the form comes back, it has what the user has typed.
-		e := asked.Data.(*entry)
-		for i, in := range e.Inputs {
-			e.Inputs[i].Value = r.Form.Get(in.Name)
-		}
-		if e.Type != "" && r.typed("confirm") != e.Type {
-			return rejected(asked, invalid("nothing was changed, because that is not the name"))
-		}
-		v, err := do(r, e)
-		if err != nil {
-			return rejected(asked, err)
-		}
-		return v, nil
+		var e *entry
+		return r.answer(func() (*view, *question, error) {
+			asked, err := get(r)
+			if err != nil {
+				return nil, nil, err
+			}
+			// If the form comes back, it has what the user has typed. Escapes would become a part of it.
+			e = asked.Data.(*entry)
+			for i, in := range e.Inputs {
+				e.Inputs[i].Value = r.Form.Get(in.Name)
+			}
+			return asked, &e.question, nil
+		}, func() (*view, error) { return do(r, e) })
 	}
 	return route{tab: tab, get: get, post: post}
 }

@@ -2,6 +2,8 @@ package console
 
 import (
 	"net/http"
+	"strconv"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 
@@ -12,8 +14,8 @@ import (
 // failure is the data of the page that explains an error.
 type failure struct {
 	Heading, Message, Reason string
-	// Right is the one that the caller lacks, if that is why.
-	Right string
+	// Right is the one that the caller lacks, if that is why, and Queue where, if that is known.
+	Right, Queue string
 	// Unchanged says that a change has certainly not been made, and Unsure that it may have been.
 	Unchanged, Unsure bool
 	// Alerts may say why a part of the store is out of reach.
@@ -26,7 +28,13 @@ func (r *request) explain(err error) *view {
 	if e.Code() == codes.Unauthenticated {
 		return r.toLogin()
 	}
-	f := &failure{Message: e.Message(), Reason: e.Reason(), Right: e.Meta()["right"]}
+	f := &failure{Message: e.Message(), Reason: e.Reason(), Right: e.Meta()["right"], Queue: e.Meta()["queue"]}
+	// A change can involve several queues, and the refusal of a call names the one at fault only in its message.
+	for _, queue := range []string{r.Query.Get("queue"), r.typed("queue"), r.typed("to")} {
+		if f.Queue == "" && strings.Contains(f.Message, "queue "+strconv.Quote(queue)) {
+			f.Queue = queue
+		}
+	}
 	v := page("error", "", f)
 	v.still = true
 	switch e.Code() {

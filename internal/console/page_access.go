@@ -29,8 +29,8 @@ var rightWords = []fact{
 	{"read", "List and describe queues and tasks"},
 	{"payloads", "See payloads and headers"},
 	{"manage", "Change queues; cancel and redrive tasks"},
-	{"operate", "See the state of the cluster"},
-	{"admin", "Everything, including keys"},
+	{"operate", "See the state of the whole cluster"},
+	{"admin", "Everything in the whole cluster, including keys"},
 }
 
 // accessState is the data of the page of keys.
@@ -142,7 +142,10 @@ func accessPage(r *request) (*view, error) {
 
 func askNewKey(r *request) (*entry, error) {
 	e := &entry{
-		question: question{Title: "New key", Text: "Give a program only the rights that it needs. The key is shown once.", Button: "Create the key", Back: r.URL("access")},
+		question: question{
+			Title: "New key", Text: "Give a program only the rights that it needs. The key is shown once.", Button: "Create the key", Back: r.URL("access"),
+			Again: "Created the key. It cannot be shown again, so if you have not copied it, revoke it and create another.",
+		},
 		Inputs: []input{
 			{Name: "name", Label: "Name", Hint: "What the key is for; the audit log shows it", Required: true},
 			{Name: "valid", Label: "Valid for", Hint: "Such as 12h or 90 days. Empty: for ever"},
@@ -154,6 +157,7 @@ func askNewKey(r *request) (*entry, error) {
 	if r.Who.Credential == "" {
 		e.Text = "This is the first key, so it must have the right admin. From then on every caller needs a key, and so do you."
 	}
+	e.Text += " The rights operate and admin apply to the whole cluster: no namespace and no queue limits them."
 	return e, r.need("admin")
 }
 
@@ -168,6 +172,15 @@ func createKey(r *request, _ *entry) (*view, error) {
 		if r.Form.Has(right.Name) {
 			grant.Rights = append(grant.Rights, rightNamed(right.Name))
 		}
+	}
+	// No key may reach further than the form suggests.
+	switch {
+	case grant.Namespace == "":
+		return nil, invalid("name a namespace, or write * for all")
+	case len(grant.Queues) == 0 && r.typed("queues") != "":
+		return nil, invalid("%.40q names no queue; for all queues, leave the field empty", r.typed("queues"))
+	case len(grant.Queues) > 0 && (r.Form.Has("operate") || r.Form.Has("admin")):
+		return nil, invalid("the rights operate and admin apply to the whole cluster, so queues cannot limit them")
 	}
 	// The first key locks its maker out, so the rest of the page is read before.
 	a, err := r.accessState()

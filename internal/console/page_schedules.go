@@ -148,7 +148,7 @@ func (r *request) afterSchedule(verb string, err error) (*view, error) {
 }
 
 func runSchedule(r *request) (*view, error) {
-	_, err := r.schedules.RunSchedule(r.ctx, &v1.RunScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name")})
+	_, err := r.schedules.RunSchedule(r.ctx, &v1.RunScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name"), TaskId: r.Form.Get("id")})
 	return r.afterSchedule("Fired", err)
 }
 

@@ -1,8 +1,10 @@
 package console
 
 import (
-	"strings"
+	"cmp"
+	"slices"
 
+	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -24,36 +26,47 @@ type question struct {
 	Grave  bool
 	// Back is the address to return to.
 	Back string
+	// Again tells somebody who sends the form twice what it did the first time, if the change leaves no notice.
+	Again string
+	// ID is a UUID that is made with the form. Calls that take one can be repeated after an error with an unknown outcome.
+	ID string
+}
+
+func newFormID() string { return uuid.Must(uuid.NewV7()).String() }
+
+// pose completes a question, and returns its page. data is the question or the entry that has it.
+func (r *request) pose(template string, q *question, data any) *view {
+	q.ID = cmp.Or(r.Form.Get("id"), newFormID())
+	// Namespaces often have queues of the same name. Only keys and the cluster are outside of them.
+	if r.route.tab != "access" && r.route.tab != "cluster" {
+		q.Facts = slices.Insert(q.Facts, 0, fact{"Namespace", r.Namespace})
+	}
+	v := page(template, q.Title, data)
+	v.still = true
+	return v
 }
 
 // fact is a line of a question. For a choice, Name is that of the field and Value its label.
 type fact struct{ Name, Value string }
 
 // confirmed returns the route of a change. A get shows the question, whose form posts to the same address, so both ask
-// and do find what they are about in the request's Query.
+// and do find what they are about in the request's Query. A form makes its change only once.
 func confirmed(tab string, ask func(*request) (*question, error), do handler) route {
 	get := func(r *request) (*view, error) {
 		q, err := ask(r)
 		if err != nil {
 			return nil, err
 		}
-		v := page("question", q.Title, q)
-		v.still = true
-		return v, nil
+		return r.pose("question", q, q), nil
 	}
 	post := func(r *request) (*view, error) {
-		asked, err := get(r)
-		if err != nil {
-			return nil, err
-		}
-		if name := asked.Data.(*question).Type; name != "" && strings.TrimSpace(r.Form.Get("confirm")) != name {
-			return rejected(asked, invalid("nothing was changed, because that is not the name"))
-		}
-		v, err := do(r)
-		if err != nil {
-			return rejected(asked, err)
-		}
-		return v, nil
+		return r.answer(func() (*view, *question, error) {
+			asked, err := get(r)
+			if err != nil {
+				return nil, nil, err
+			}
+			return asked, asked.Data.(*question), nil
+		}, func() (*view, error) { return do(r) })
 	}
 	return route{tab: tab, get: get, post: post}
 }
@@ -64,7 +77,11 @@ func (r *request) need(right string, queue ...string) error {
 	if r.May(right, queue...) {
 		return nil
 	}
-	err := reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right},
+	meta := map[string]string{"right": right}
+	if len(queue) > 0 {
+		meta["queue"] = queue[0]
+	}
+	err := reason.New(codes.PermissionDenied, reason.AccessDenied, meta,
 		"the %s %q does not have the right %q here", r.Who.Credential, r.Who.Name, right)
 	r.console.opts.Node.Audit(r.ctx, r.Who, r.http.Method+" "+Root+r.Path, err)
 	return err

@@ -1,14 +1,19 @@
 package console
 
 import (
-	"crypto/rand"
 	"maps"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
 )
@@ -68,7 +73,18 @@ func (r *request) taskChange() (c taskChange, err error) {
 	if c.query.Get("id") != "" || r.Query.Has("select") && c.query.Get("queue") == "" {
 		return c, invalid("to change the tasks that match, the search must name a queue and no ID")
 	}
+	// A search may include tasks that have ended, but a change may not.
+	if len(c.filter.States) > 0 {
+		if c.filter.States = slices.DeleteFunc(c.filter.States, func(s v1.TaskState) bool { return taskState(s).Ended() }); len(c.filter.States) == 0 {
+			return c, invalid("tasks that have ended cannot be changed")
+		}
+	}
 	return c, nil
+}
+
+// touches reports whether the change can do anything to a task in this state.
+func (c taskChange) touches(s taskState) bool {
+	return c.applies(s) && (len(c.filter.States) == 0 || slices.Contains(c.filter.States, v1.TaskState(s)))
 }
 
 // byQueue sorts the values of checkboxes, which are an ID and a queue with a space between them.
@@ -76,7 +92,9 @@ func byQueue(ticked []string) map[string][]string {
 	ids := map[string][]string{}
 	for _, value := range ticked {
 		id, queue, _ := strings.Cut(value, " ")
-		ids[queue] = append(ids[queue], id)
+		if id = strings.ToLower(id); !slices.Contains(ids[queue], id) {
+			ids[queue] = append(ids[queue], id)
+		}
 	}
 	return ids
 }
@@ -90,9 +108,9 @@ func askTaskChange(r *request) (*entry, error) {
 	if r.Query.Get("back") == "dead" {
 		e.Back = r.URL("dead")
 	}
-	e.Hidden = url.Values{"operation": {"console-" + strings.ToLower(rand.Text())}, "task": r.Query["task"]}
+	e.Hidden = url.Values{"task": r.Query["task"]}
 	if r.posted() {
-		e.Hidden = url.Values{"operation": r.Form["operation"], "task": r.Form["task"]}
+		e.Hidden = url.Values{"task": r.Form["task"]}
 	}
 	count, queues, err := r.selectTasks(c, e)
 	if err != nil {
@@ -112,12 +130,14 @@ func askTaskChange(r *request) (*entry, error) {
 	if c.all {
 		e.Text += " The server does this by itself, to all tasks that match when it reaches them. You can stop it."
 		e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks a second", Hint: "Empty: as fast as possible"})
-		for _, cond := range c.query {
-			e.Facts = append(e.Facts, fact{strings.TrimSuffix(sentence(cond.Label()), "."), cond.Value})
-		}
 		if c.Grave {
 			e.Type = queues[0]
 		}
+	} else if proto.Size(c.filter) > 0 {
+		e.Text += " A task that no longer matches the search stays as it is."
+	}
+	for _, cond := range c.query {
+		e.Facts = append(e.Facts, fact{strings.TrimSuffix(sentence(cond.Label()), "."), cond.Value})
 	}
 	return e, nil
 }
@@ -134,17 +154,20 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			return count, nil, err
 		}
 		if c.all {
-			// The button counts only what a redrive would change.
-			if c.action == v1.TaskAction_TASK_ACTION_REDRIVE && (len(c.filter.States) == 0 || slices.Contains(c.filter.States, v1.TaskState_TASK_STATE_DEAD)) {
-				c.filter.States = []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}
+			// The button counts only the tasks in states to which the action applies. Cancelling applies to all.
+			filter := proto.CloneOf(c.filter)
+			if c.action != v1.TaskAction_TASK_ACTION_CANCEL {
+				if filter.States = statesWhere(c.touches); len(filter.States) == 0 {
+					return count, []string{queue}, nil
+				}
 			}
 			// The ID of a group tells nobody which error it is.
 			if c.filter.GetErrorGroup() != "" {
-				if f, _ := r.search(s, c.filter, queue, "", 1); len(f.tasks) > 0 {
+				if f, _ := r.search(s, filter, queue, "", 1); len(f.tasks) > 0 {
 					e.Facts = append(e.Facts, fact{"Errors such as", taskview.Headline(f.tasks[0].GetLastError())})
 				}
 			}
-			count, err = r.countTasks(s.queues[0], c.filter)
+			count, err = r.countTasks(s.queues[0], filter)
 			return count, []string{queue}, err
 		}
 		if !r.posted() {
@@ -162,13 +185,37 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 	if len(ticked) == 0 || len(ticked) > listedTasks {
 		return count, nil, invalid("go back and tick 1 to %d tasks, or select all that match", listedTasks)
 	}
-	queues = slices.Sorted(maps.Keys(byQueue(ticked)))
+	selected := byQueue(ticked)
+	queues = slices.Sorted(maps.Keys(selected))
 	for _, queue := range queues {
 		if err := r.need("manage", queue); err != nil {
 			return count, nil, err
 		}
 	}
-	return tally{N: int64(len(ticked))}, queues, nil
+	var spared int64
+	for queue, ids := range selected {
+		n := r.countSpared(c, queue, ids)
+		count.N, spared = count.N+int64(len(ids))-n, spared+n
+	}
+	if spared > 0 {
+		e.Facts = append(e.Facts, fact{"Not counted", show.Plural(spared, "ticked task") + " in another state"})
+	}
+	return count, queues, nil
+}
+
+// countSpared returns how many of these tasks are known to be gone, or in a state in which the change leaves them alone.
+func (r *request) countSpared(c taskChange, queue string, ids []string) int64 {
+	if !r.May("read", queue) {
+		return 0
+	}
+	var n atomic.Int64
+	each(ids, func(id *string) {
+		resp, err := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: queue, Id: *id})
+		if err == nil && !c.touches(taskState(resp.GetTask().GetState())) || err != nil && reason.From(err).Code() == codes.NotFound {
+			n.Add(1)
+		}
+	})
+	return n.Load()
 }
 
 func changeTasks(r *request, e *entry) (*view, error) {
@@ -193,13 +240,14 @@ func changeTasks(r *request, e *entry) (*view, error) {
 	// Each queue gets an operation with the form's ID. So if one fails, the form can be sent again.
 	for _, queue := range slices.Sorted(maps.Keys(selected)) {
 		req := &v1.UpdateTasksRequest{
-			Namespace: r.Namespace, Queue: queue, OperationId: e.Hidden.Get("operation"), Ids: selected[queue],
+			Namespace: r.Namespace, Queue: queue, OperationId: "console-" + e.ID, Ids: selected[queue],
 			Action: c.action, Delay: delay, Priority: r.typedPriority(), ToQueue: r.typed("to"), RateLimit: rate,
 		}
-		if c.all && len(c.query) == 1 {
-			req.All = true
-		} else if c.all {
+		// Ticked tasks get the filter too: one that was ticked as dead may be at a worker by now.
+		if proto.Size(c.filter) > 0 {
 			req.Filter = c.filter
+		} else {
+			req.All = c.all
 		}
 		if _, err := r.queues.UpdateTasks(r.ctx, req); err != nil {
 			return nil, err

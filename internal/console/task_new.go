@@ -5,17 +5,16 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
 // payloadInputs returns the fields for a payload. What a text field would change is put in as Base64.
@@ -50,16 +49,19 @@ func (r *request) typedTask() (*v1.TaskSpec, error) {
 		t.PayloadFormat = v1.PayloadFormat_PAYLOAD_FORMAT_TEXT.Enum()
 	}
 	t.Headers = map[string]string{}
-	for line := range strings.Lines(r.typed("headers")) {
+	for line := range strings.Lines(r.Form.Get("headers")) {
 		if name, value, ok := strings.Cut(strings.TrimRight(line, "\r\n"), "="); ok {
-			t.Headers[name] = value
-		} else if name != "" {
+			t.Headers[strings.TrimSpace(name)] = value
+		} else if strings.TrimSpace(name) != "" {
 			return nil, invalid("the header %.40q has no value; write name=value", name)
 		}
 	}
 	t.Delay, err = r.typedDuration("delay")
 	return t, err
 }
+
+// fitsField reports whether a text is visible in a field, and comes back from it as it is.
+func fitsField(text string) bool { return text == show.Plain(text) && text == strings.TrimSpace(text) }
 
 func askNewTask(r *request) (*entry, error) {
 	if err := r.need("add"); err != nil {
@@ -77,23 +79,27 @@ func askNewTask(r *request) (*entry, error) {
 	}
 	var headers []string
 	for _, name := range slices.Sorted(maps.Keys(like.GetHeaders())) {
-		// A line break in a value would make a header of what follows it.
-		if line := name + "=" + like.GetHeaders()[name]; strings.ContainsAny(line, "\r\n") {
-			e.Text += " The header " + name + " is left out, because it has several lines."
+		if value := like.GetHeaders()[name]; fitsField(name) && !strings.Contains(name, "=") && value == show.Plain(value) {
+			headers = append(headers, name+"="+value)
 		} else {
-			headers = append(headers, line)
+			e.Text += " The header “" + name + "” is left out, because this form cannot hold it as it is."
 		}
 	}
-	// With its ID in the form, a task is added once however often the form is sent.
-	e.Hidden = url.Values{"id": {cmp.Or(r.Form.Get("id"), uuid.Must(uuid.NewV7()).String())}}
+	copied := func(what, text string) string {
+		if fitsField(text) {
+			return text
+		}
+		e.Text += " The " + what + " “" + text + "” is left out, because this form cannot hold it as it is."
+		return ""
+	}
 	e.Inputs = slices.Concat([]input{
 		{Name: "queue", Label: "Queue", Value: queue, Required: true},
-		{Name: "kind", Label: "Kind", Value: like.GetKind(), Hint: "Selects the worker’s handler, such as email.send", Required: true},
+		{Name: "kind", Label: "Kind", Value: copied("kind", like.GetKind()), Hint: "Selects the worker’s handler, such as email.send", Required: true},
 	}, payloadInputs(like.GetPayload()), []input{
 		priorityInput(cmp.Or(like.GetPriority(), 3)),
 		{Name: "headers", Label: "Headers", Value: strings.Join(headers, "\n"), Hint: "One name=value in a line", Lines: 3},
-		{Name: "key", Label: "Key", Value: like.GetKey(), Hint: "For limits and order per customer"},
-		{Name: "fairness-key", Label: "Fairness key", Value: like.GetFairnessKey(), Hint: "Tasks with different ones take turns"},
+		{Name: "key", Label: "Key", Value: copied("key", like.GetKey()), Hint: "For limits and order per customer"},
+		{Name: "fairness-key", Label: "Fairness key", Value: copied("fairness key", like.GetFairnessKey()), Hint: "Tasks with different ones take turns"},
 		{Name: "delay", Label: "Delay", Hint: "Such as 90s or 2h. Empty: none"},
 	})
 	return e, nil
@@ -105,7 +111,7 @@ func addTask(r *request, e *entry) (*view, error) {
 		return nil, err
 	}
 	queue := r.typed("queue")
-	t.Id = e.Hidden.Get("id")
+	t.Id = e.ID
 	resp, err := r.tasks.AddTasks(r.ctx, &v1.AddTasksRequest{Namespace: r.Namespace, Queue: queue, Tasks: []*v1.TaskSpec{t}})
 	if err != nil && reason.From(err).Code() == codes.NotFound {
 		return nil, invalid("%s", reason.From(err).Message())
@@ -116,12 +122,13 @@ func addTask(r *request, e *entry) (*view, error) {
 	if err := reason.FromItem(result.GetError()); err != nil {
 		return nil, err
 	}
+	if result.GetAlreadyAdded() {
+		e.ID = newFormID()
+		return nil, invalid("this form has added a task before, so nothing was added now; send it again to add what it has now as another task")
+	}
 	next := r.TaskURL(queue, t.Id)
 	if !r.May("read", queue) {
 		next = r.URL("add", "queue", queue)
-	}
-	if result.GetAlreadyAdded() {
-		return r.done(next, "This form has added its task before, so nothing was added now."), nil
 	}
 	return r.done(next, "Added the task to %s.", queue), nil
 }

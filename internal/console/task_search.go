@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -142,6 +143,16 @@ func (t tally) Tasks() string {
 	return show.Plural(t.N, "task")
 }
 
+// statesWhere returns the states of which something is true, in the order of their numbers.
+func statesWhere(is func(taskState) bool) (states []v1.TaskState) {
+	for _, n := range slices.Sorted(maps.Keys(v1.TaskState_name)) {
+		if is(taskState(n)) {
+			states = append(states, v1.TaskState(n))
+		}
+	}
+	return states
+}
+
 // countTasks counts the tasks of a queue that match, in the cheapest way that the filter allows.
 func (r *request) countTasks(q scopedQueue, filter *v1.TaskFilter) (tally, error) {
 	dead := []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}
@@ -150,6 +161,10 @@ func (r *request) countTasks(q scopedQueue, filter *v1.TaskFilter) (tally, error
 		return tally{N: waiting(q.counts) + q.counts.GetLeased() + q.counts.GetDead()}, nil
 	case proto.Equal(filter, &v1.TaskFilter{States: dead}):
 		return tally{N: q.counts.GetDead()}, nil
+	case proto.Equal(filter, &v1.TaskFilter{States: statesWhere(taskState.Waiting)}):
+		return tally{N: waiting(q.counts)}, nil
+	case proto.Equal(filter, &v1.TaskFilter{States: statesWhere(taskState.resting)}):
+		return tally{N: waiting(q.counts) + q.counts.GetDead()}, nil
 	case filter.GetErrorGroup() != "" || filter.GetErrorContains() != "" || slices.Equal(filter.GetStates(), dead):
 		// All these have failed, so the server can count them without sending them.
 		ctx, cancel := context.WithTimeout(r.ctx, countTime)

@@ -40,6 +40,7 @@ type view struct {
 	template string // a file in templates, without ".html"
 	status   int    // 0 for 200
 	location string // where to go instead
+	notice   string // what the page at location will say
 	// still keeps the page from being refreshed, because it has a form or is expensive to make.
 	still bool
 }
@@ -55,8 +56,9 @@ func redirect(address string) *view { return &view{location: address} }
 // done is like redirect, and has the next page say what was changed.
 func (r *request) done(address, format string, args ...any) *view {
 	text := fmt.Sprintf(format, args...)
-	r.leave(noticeCookie, text[:min(len(text), 1000)], 30)
-	return redirect(address)
+	text = strings.Clone(text[:min(len(text), 1000)])
+	r.leave(noticeCookie, text, 30)
+	return &view{location: address, notice: text}
 }
 
 // Stream returns the address of the page's stream, or "" if it has none.
@@ -147,7 +149,7 @@ func (r *request) respond(v *view, err error) {
 	var body bytes.Buffer
 	if v.location == "" {
 		v.request, v.Nonce, v.Frame = r, rand.Text(), r.frame()
-		r.salt = rand.Text()
+		r.salt = r.console.sent.salt()
 		v.Frame.Notice = r.take(noticeCookie)
 		if err := r.console.templates[v.template].ExecuteTemplate(&body, "layout", v); err != nil {
 			r.console.opts.Logger.Error("cannot write a page of the console", "page", v.template, "err", err)

@@ -1,0 +1,160 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+const (
+	// keptForms limits the forms that are remembered, and keptAddress the address that is kept for each.
+	keptForms   = 4096
+	keptAddress = 1000
+)
+
+// sentForms remembers the forms that have made a change, so that none makes it twice. A form is known by its CSRF token,
+// which differs between pages and is worth nothing to another process. It is safe for concurrent use.
+type sentForms struct {
+	pages atomic.Uint64
+
+	mu    sync.Mutex
+	byKey map[formKey]*sentForm
+	order []*sentForm
+	// floor is the number of the oldest page whose form cannot have been forgotten.
+	floor uint64
+}
+
+type formKey [sha256.Size]byte
+
+// sentForm is a post of a form. What follows ended may be read once that is closed.
+type sentForm struct {
+	key     formKey
+	page    uint64
+	content [sha256.Size]byte
+	ended   chan struct{}
+	// refused says that the form may be sent again. Otherwise next is empty if the outcome is not known.
+	refused      bool
+	next, notice string
+}
+
+// salt returns the salt for the CSRF token of a new page. It begins with the number of the page.
+func (s *sentForms) salt() string { return strconv.FormatUint(s.pages.Add(1), 10) + "-" + rand.Text() }
+
+// claim records a post, unless there is an earlier one of its form, which it then returns.
+func (s *sentForms) claim(f *sentForm) (earlier *sentForm, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if earlier := s.byKey[f.key]; earlier != nil {
+		return earlier, nil
+	}
+	if f.page < s.floor {
+		return nil, invalid("the form is too old; go back, reload the page and send it again")
+	}
+	if s.byKey == nil {
+		s.byKey = map[formKey]*sentForm{}
+	}
+	if len(s.order) == keptForms {
+		oldest := s.order[0]
+		s.order, s.floor = s.order[1:], max(s.floor, oldest.page+1)
+		delete(s.byKey, oldest.key)
+	}
+	s.byKey[f.key], s.order = f, append(s.order, f)
+	return nil, nil
+}
+
+// end lets other posts of the form go on. A refused post leaves no trace, so it cannot push out those of other users.
+func (s *sentForms) end(f *sentForm) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f.refused && s.byKey[f.key] == f {
+		delete(s.byKey, f.key)
+		s.order = slices.DeleteFunc(s.order, func(other *sentForm) bool { return other == f })
+	}
+	close(f.ended)
+}
+
+// answer handles the post of a question: it asks again, checks the typed name, and makes the change if this form has not.
+func (r *request) answer(ask func() (*view, *question, error), do func() (*view, error)) (*view, error) {
+	token := r.Form.Get("csrf")
+	number, _, _ := strings.Cut(token, "-")
+	f := &sentForm{key: sha256.Sum256([]byte(token + " " + r.Here())), content: sha256.Sum256([]byte(r.Form.Encode())), ended: make(chan struct{}), refused: true}
+	f.page, _ = strconv.ParseUint(number, 10, 64) // A token without a number counts as the oldest.
+	for {
+		earlier, err := r.console.sent.claim(f)
+		if err != nil {
+			return nil, err
+		} else if earlier == nil {
+			break
+		}
+		select {
+		case <-earlier.ended:
+		case <-r.ctx.Done():
+			return nil, r.ctx.Err()
+		}
+		if !earlier.refused {
+			return r.answerAgain(earlier, f, ask)
+		}
+	}
+	defer r.console.sent.end(f)
+
+	asked, q, err := ask()
+	if err != nil {
+		return nil, err
+	}
+	if q.Type != "" && r.typed("confirm") != q.Type {
+		return rejected(asked, invalid("nothing was changed, because that is not the name"))
+	}
+	// On a double click, a browser drops the first post and shows the answer to the second. So the first must go on.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), changeTime)
+	stop := context.AfterFunc(r.console.life, cancel)
+	r.atEnd(func() { stop(); cancel() })
+	r.ctx, f.refused = ctx, false
+	v, err := do()
+	if err != nil {
+		f.refused = !unsure(err)
+		return rejected(asked, err)
+	}
+	if f.next, f.notice = cmp.Or(v.location, q.Back), cmp.Or(q.Again, v.notice); len(f.next) > keptAddress {
+		f.next = Root
+	}
+	return v, nil
+}
+
+// answerAgain answers a later post of a form, and changes nothing.
+func (r *request) answerAgain(first, again *sentForm, ask func() (*view, *question, error)) (*view, error) {
+	if first.next != "" && first.content == again.content {
+		if first.notice == "" {
+			return r.done(first.next, "This form was sent before, so nothing was changed now."), nil
+		}
+		return r.done(first.next, "This form was sent before, so nothing was changed now. The first time: %s", first.notice), nil
+	}
+	// The form comes back with a new token, so the user can still have what was entered.
+	asked, q, err := ask()
+	if err != nil {
+		return nil, err
+	}
+	if first.next == "" {
+		return rejected(asked, invalid("nothing was changed now: this form was sent before, and may have made its change then; look before you send it again"))
+	}
+	q.ID = newFormID()
+	return rejected(asked, invalid("nothing was changed now: this form was sent before, with other entries; send it again to make this change as well"))
+}
+
+// unsure reports whether a change may have been made in spite of its error.
+func unsure(err error) bool {
+	switch reason.From(err).Code() {
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Internal, codes.Unknown, codes.DataLoss:
+		return true
+	}
+	return false
+}
