@@ -85,9 +85,14 @@ func TestDiscard_makesTheOthersFillAMember(t *testing.T) {
 		case <-time.After(waitLimit):
 			t.Fatal("it goes on")
 		}
+		was := victim.engine.Identity()
 		victim.kill()
 		victim.start()
-		await.True(t, "it has a vote again", victim.votes)
+		// If the others have no master yet, it starts with its old data, and ends again once they can spare it.
+		await.True(t, "it has a vote again", func() bool {
+			victim.revive()
+			return victim.engine.Identity() != was && victim.votes()
+		})
 		g.wantEverywhere(want)
 	}
 }
