@@ -6088,7 +6088,9 @@ type ChangeOperationRequest struct {
 	//
 	//	*ChangeOperationRequest_Start
 	//	*ChangeOperationRequest_Stop
-	Change        isChangeOperationRequest_Change `protobuf_oneof:"change"`
+	Change isChangeOperationRequest_Change `protobuf_oneof:"change"`
+	// For a start: the name of the caller.
+	StartedBy     string `protobuf:"bytes,3,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6146,6 +6148,13 @@ func (x *ChangeOperationRequest) GetStop() *StopOperationRequest {
 		}
 	}
 	return nil
+}
+
+func (x *ChangeOperationRequest) GetStartedBy() string {
+	if x != nil {
+		return x.StartedBy
+	}
+	return ""
 }
 
 type isChangeOperationRequest_Change interface {
@@ -6895,10 +6904,12 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\bexamined\x18\x05 \x01(\x03R\bexamined\x12\x18\n" +
 	"\achanged\x18\x06 \x01(\x03R\achanged\x12\x18\n" +
 	"\askipped\x18\a \x01(\x03R\askipped\x12\x12\n" +
-	"\x04done\x18\b \x01(\bR\x04done\"\x98\x01\n" +
+	"\x04done\x18\b \x01(\bR\x04done\"\xb7\x01\n" +
 	"\x16ChangeOperationRequest\x129\n" +
 	"\x05start\x18\x01 \x01(\v2!.switchyard.v1.UpdateTasksRequestH\x00R\x05start\x129\n" +
-	"\x04stop\x18\x02 \x01(\v2#.switchyard.v1.StopOperationRequestH\x00R\x04stopB\b\n" +
+	"\x04stop\x18\x02 \x01(\v2#.switchyard.v1.StopOperationRequestH\x00R\x04stop\x12\x1d\n" +
+	"\n" +
+	"started_by\x18\x03 \x01(\tR\tstartedByB\b\n" +
 	"\x06change\"Q\n" +
 	"\x17ChangeOperationResponse\x126\n" +
 	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xeb\x01\n" +

@@ -42,7 +42,8 @@ const (
 	// Moves a waiting or dead task to to_queue, where it has all its attempts. A task that waits for
 	// its dependencies or for a task with its unique value stays, and so does one in a sticky queue.
 	TaskAction_TASK_ACTION_MOVE TaskAction = 6
-	// Removes a waiting or dead task, like PurgeQueue: its dependents in the same queue go too.
+	// Removes a waiting or dead task, like PurgeQueue. Its dependents stay unless they are selected too,
+	// and are treated as after a cancellation.
 	TaskAction_TASK_ACTION_DROP TaskAction = 7
 )
 
@@ -378,7 +379,9 @@ type Operation struct {
 	// Unset until it is DONE, STOPPED or FAILED.
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// What holds it up at the moment, or why it has failed.
-	Problem       string `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`
+	Problem string `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`
+	// The name of the API key, certificate or token that started it. Empty if the server needed none.
+	StartedBy     string `protobuf:"bytes,14,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -500,6 +503,13 @@ func (x *Operation) GetEndedAt() *timestamppb.Timestamp {
 func (x *Operation) GetProblem() string {
 	if x != nil {
 		return x.Problem
+	}
+	return ""
+}
+
+func (x *Operation) GetStartedBy() string {
+	if x != nil {
+		return x.StartedBy
 	}
 	return ""
 }
@@ -867,7 +877,7 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"rate_limit\x18\r \x01(\x01R\trateLimit\"M\n" +
 	"\x13UpdateTasksResponse\x126\n" +
-	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xcb\x04\n" +
+	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xea\x04\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -883,7 +893,9 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
 	"\bended_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x18\n" +
-	"\aproblem\x18\r \x01(\tR\aproblem\"z\n" +
+	"\aproblem\x18\r \x01(\tR\aproblem\x12\x1d\n" +
+	"\n" +
+	"started_by\x18\x0e \x01(\tR\tstartedBy\"z\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_RUNNING\x10\x01\x12\x12\n" +

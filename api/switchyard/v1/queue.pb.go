@@ -2242,7 +2242,8 @@ type RedriveDeadTasksRequest struct {
 	All bool `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`
 	// Moves the tasks to this queue of the same namespace. Empty: they stay in their queue.
 	// With it, waiting dead letters count as dead tasks too: those that another queue has moved here
-	// because this is its dead_letter_queue.
+	// because this is its dead_letter_queue. A task that waits for others, or that others wait for, stays;
+	// if ids names one, the call fails.
 	ToQueue       string `protobuf:"bytes,6,opt,name=to_queue,json=toQueue,proto3" json:"to_queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -2299,6 +2299,7 @@ func (x *GetTaskResponse) GetTask() *Task {
 type TaskFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Any of these states. Empty: READY, DELAYED, RETRYING, HELD, LEASED and DEAD.
+	// DEAD also selects the dead letters that wait in a dead-letter queue and have not failed there.
 	States []TaskState `protobuf:"varint,1,rep,packed,name=states,proto3,enum=switchyard.v1.TaskState" json:"states,omitempty"`
 	// Any of these kinds; at most 100.
 	Kinds []string `protobuf:"bytes,2,rep,name=kinds,proto3" json:"kinds,omitempty"`
