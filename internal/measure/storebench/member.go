@@ -85,7 +85,9 @@ func runMember(args []string) error {
 	if err != nil {
 		return err
 	}
-	s := grpc.NewServer(grpc.MaxRecvMsgSize(storagerpc.MaxMessage), grpc.MaxSendMsgSize(storagerpc.MaxMessage))
+	// The windows are those of a real node. With gRPC's own, nearly every message would cause a ping.
+	s := grpc.NewServer(grpc.StaticStreamWindowSize(4<<20), grpc.StaticConnWindowSize(32<<20),
+		grpc.MaxRecvMsgSize(storagerpc.MaxMessage), grpc.MaxSendMsgSize(storagerpc.MaxMessage))
 	served.Register(s)
 	transport.Register(s)
 	go func() {

@@ -71,6 +71,9 @@ func (t *Transport) peer(id raft.ServerID, address raft.ServerAddress) (*peer, e
 	return p, nil
 }
 
+// answerWindow is how many bytes of answers may be under way unread. Answers are a few bytes each.
+const answerWindow = 1 << 20
+
 // dial makes a connection, which is set up when it is used first.
 func (t *Transport) dial(address string) (*grpc.ClientConn, error) {
 	opts := append([]grpc.DialOption{
@@ -79,6 +82,9 @@ func (t *Transport) dial(address string) (*grpc.ClientConn, error) {
 			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, Jitter: 0.2, MaxDelay: 250 * time.Millisecond},
 			MinConnectTimeout: 2 * time.Second,
 		}),
+		// Without windows of a fixed size, gRPC sends a ping and a window update after nearly every answer.
+		grpc.WithStaticStreamWindowSize(answerWindow),
+		grpc.WithStaticConnWindowSize(answerWindow),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithIdleTimeout(0),
 	}, t.opts.DialOptions...)
