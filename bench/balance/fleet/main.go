@@ -23,6 +23,7 @@ var (
 	duration = flag.Duration("duration", time.Minute, "time for each kind of client")
 	flap     = flag.Duration("flap", 2*time.Second, "how long a flapping server is up, and how long it is down")
 	slow     = flag.Duration("slow", 500*time.Millisecond, "service time of the slow server")
+	only     = flag.String("only", "", "run only the kind of client with this `name`, such as Switchyard")
 )
 
 const (
@@ -40,6 +41,12 @@ func main() {
 	requests := int(duration.Seconds() * float64(*rate))
 	if *clients < 1 || *servers < 4 || *rate < 1 || requests < 1 || *flap <= 0 {
 		log.Fatal("at least 1 client, 4 servers, 1 request and a positive -flap are needed")
+	}
+	if *only != "" {
+		kinds = slices.DeleteFunc(kinds, func(k kind) bool { return k.name != *only })
+		if len(kinds) == 0 {
+			log.Fatalf("no kind of client is named %q", *only)
+		}
 	}
 	fmt.Println("| client | requests | failed | success | sent to the slow server | p50 ms | p99 ms |\n|---|---|---|---|---|---|---|")
 	for _, k := range kinds {
