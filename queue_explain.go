@@ -46,9 +46,9 @@ type QueueExplanation struct {
 	// BacklogAge is how long the oldest ready task has waited.
 	BacklogAge    time.Duration
 	Ready, Leased int64
-	// Held tasks wait for their keys or for other tasks, and Delayed ones for
-	// their time or a retry.
-	Held, Delayed, Dead int64
+	// Held tasks wait for their keys or for other tasks, Delayed ones for
+	// their start time, and Retrying ones for the time of another attempt.
+	Held, Delayed, Retrying, Dead int64
 	// NextStep is a command line that removes the cause or shows more about it, or "".
 	NextStep string
 	// The rates are per second. FailRate includes leases that expired.
@@ -111,7 +111,7 @@ func queueExplanationOf(e *v1.QueueExplanation) *QueueExplanation {
 	return &QueueExplanation{
 		Behind: e.GetBehind(), Cause: cause(e.GetCause()), Summary: e.GetSummary(), Since: timeOf(e.GetSince()), SinceOrEarlier: e.GetSinceOrEarlier(),
 		BacklogAge: e.GetBacklogAge().AsDuration(), Ready: e.GetReady(), Leased: e.GetLeased(),
-		Held: e.GetHeld(), Delayed: e.GetDelayed(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
+		Held: e.GetHeld(), Delayed: e.GetDelayed(), Retrying: e.GetRetrying(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
 		AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: e.GetDoneIn().AsDuration(),
 		Workers: WorkerDemand{
 			Present: int(w.GetPresent()), Wanted: int(w.GetWanted()), RatePerWorker: w.GetRatePerWorker(),

@@ -17,12 +17,13 @@ type Queues struct{ c *Client }
 // Queues returns the interface for managing queues.
 func (c *Client) Queues() Queues { return Queues{c} }
 
-// QueueCounts has the number of tasks in each state. Delayed includes tasks
-// that are waiting for a retry. Held tasks wait for their key or for other tasks.
-type QueueCounts struct{ Ready, Delayed, Leased, Dead, Held int64 }
+// QueueCounts has the number of tasks in each state. Delayed tasks wait for
+// their start time and Retrying ones for the time of another attempt; both count
+// as Ready once it has come. Held tasks wait for their key or for other tasks.
+type QueueCounts struct{ Ready, Delayed, Retrying, Leased, Dead, Held int64 }
 
 func countsOf(c *v1.QueueCounts) QueueCounts {
-	return QueueCounts{Ready: c.GetReady(), Delayed: c.GetDelayed(), Leased: c.GetLeased(), Dead: c.GetDead(), Held: c.GetHeld()}
+	return QueueCounts{Ready: c.GetReady(), Delayed: c.GetDelayed(), Retrying: c.GetRetrying(), Leased: c.GetLeased(), Dead: c.GetDead(), Held: c.GetHeld()}
 }
 
 // QueueSummary is an entry in a list of queues.

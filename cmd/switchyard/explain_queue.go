@@ -43,6 +43,7 @@ type queueExplanationView struct {
 	Leased         int64      `json:"leased"`
 	Held           int64      `json:"held"`
 	Delayed        int64      `json:"delayed"`
+	Retrying       int64      `json:"retrying"`
 	Dead           int64      `json:"dead"`
 	AddRate        float64    `json:"add_rate"`
 	CompleteRate   float64    `json:"complete_rate"`
@@ -73,7 +74,7 @@ func viewQueueTrend(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMin
 		v.queueExplanationView = &queueExplanationView{
 			Behind: e.GetBehind(), Cause: queueCauseName(e.GetCause()), Summary: e.GetSummary(), Since: viewTime(e.GetSince()), SinceOrEarlier: e.GetSinceOrEarlier(),
 			BacklogAge: e.GetBacklogAge().AsDuration().Seconds(), Ready: e.GetReady(), Leased: e.GetLeased(),
-			Held: e.GetHeld(), Delayed: e.GetDelayed(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
+			Held: e.GetHeld(), Delayed: e.GetDelayed(), Retrying: e.GetRetrying(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
 			AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: viewSeconds(e.GetDoneIn()),
 			Workers: demandView{w.GetPresent(), w.GetWanted(), w.GetRatePerWorker(), w.ToKeepUp, w.ToFinishInHour, queueCauseName(w.GetCappedBy())},
 		}
@@ -138,7 +139,10 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		t.field("Held", count(e.GetHeld())+", by their keys or by other tasks")
 	}
 	if e.GetDelayed() > 0 {
-		t.field("Delayed", count(e.GetDelayed())+", including retries")
+		t.field("Delayed", count(e.GetDelayed()))
+	}
+	if e.GetRetrying() > 0 {
+		t.field("Retrying", count(e.GetRetrying()))
 	}
 	if e.GetDead() > 0 {
 		t.field("Dead", count(e.GetDead()))

@@ -19,9 +19,6 @@ import (
 // pageSize is how much of a list is fetched at once.
 const pageSize = 1000
 
-// delayedColumn heads QueueCounts.delayed, which counts two of the states that "task list" tells apart.
-const delayedColumn = "DELAYED/RETRYING"
-
 func newQueueCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "queue",
@@ -78,11 +75,11 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 				continue
 			}
 			if rows == 0 {
-				t.row("NAME", "READY", delayedColumn, "LEASED", "DEAD", "HELD", "STATE")
+				t.row("NAME", "READY", "DELAYED", "RETRYING", "LEASED", "DEAD", "HELD", "STATE")
 			}
 			rows++
 			hint.add(e.GetQueue().GetName(), e.GetCounts())
-			t.row(e.GetQueue().GetName(), count(counts.Ready), count(counts.Delayed), count(counts.Leased), count(counts.Dead), count(counts.Held), queueState(e.GetQueue()))
+			t.row(e.GetQueue().GetName(), count(counts.Ready), count(counts.Delayed), count(counts.Retrying), count(counts.Leased), count(counts.Dead), count(counts.Held), queueState(e.GetQueue()))
 		}
 		if token = resp.GetNextPageToken(); token == "" {
 			break
@@ -146,7 +143,8 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	scalingField(t, q, d.GetScaling())
 	scalingSettingsFields(t, d.GetSettings().GetScaling())
 	t.field("Ready", count(n.GetReady()))
-	t.field("Delayed or retrying", count(n.GetDelayed()))
+	t.field("Delayed", count(n.GetDelayed()))
+	t.field("Retrying", count(n.GetRetrying()))
 	t.field("Held", count(n.GetHeld()))
 	t.field("Leased", count(n.GetLeased()))
 	t.field("Dead", count(n.GetDead()))
@@ -219,7 +217,7 @@ func ageText(d *durationpb.Duration) string {
 // printPartitions prints the tree of a queue's partitions, each below its parent.
 func (a *app) printPartitions(all []*v1.PartitionDescription) error {
 	fmt.Fprintln(a.stdout)
-	t := a.newTable("PARTITION", "READY", delayedColumn, "LEASED", "DEAD", "HELD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS")
+	t := a.newTable("PARTITION", "READY", "DELAYED", "RETRYING", "LEASED", "DEAD", "HELD", "OLDEST", "ADDED", "DELIVERED", "SYNC", "IN MEMORY", "WAITING POLLS")
 	children := map[int32][]*v1.PartitionDescription{}
 	for _, p := range all {
 		parent := int32(-1)
@@ -232,7 +230,7 @@ func (a *app) printPartitions(all []*v1.PartitionDescription) error {
 	show = func(parent int32, indent string) {
 		for _, p := range children[parent] {
 			n, s := p.GetCounts(), p.GetStats()
-			row := []string{indent + count(p.GetPartition()), count(n.GetReady()), count(n.GetDelayed()), count(n.GetLeased()), count(n.GetDead()), count(n.GetHeld())}
+			row := []string{indent + count(p.GetPartition()), count(n.GetReady()), count(n.GetDelayed()), count(n.GetRetrying()), count(n.GetLeased()), count(n.GetDead()), count(n.GetHeld())}
 			if p.GetLoaded() {
 				row = append(row, ageText(s.GetBacklogAge()), perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
 			} else {

@@ -18,8 +18,8 @@ const (
 	hintGroupedTasks = 1000
 )
 
-// failureHint leads from the counts of queues to their errors. The counts alone do not show a failing handler: between
-// its attempts, a task counts as delayed or ready like any other.
+// failureHint leads from the counts of queues to their errors. The counts alone do not always show a failing handler:
+// once its pause is over, a task counts as ready or held like any other.
 type failureHint struct {
 	failed []string // queues that have failed tasks
 	unsure []string // queues that may have some
@@ -27,9 +27,9 @@ type failureHint struct {
 
 func (h *failureHint) add(queue string, n *v1.QueueCounts) {
 	switch {
-	case n.GetDead() > 0:
+	case n.GetDead()+n.GetRetrying() > 0:
 		h.failed = append(h.failed, queue)
-	case n.GetDelayed()+n.GetReady()+n.GetHeld() > 0 && len(h.unsure) < hintProbes:
+	case n.GetReady()+n.GetHeld() > 0 && len(h.unsure) < hintProbes:
 		h.unsure = append(h.unsure, queue)
 	}
 }
@@ -48,7 +48,7 @@ func (h *failureHint) print(ctx context.Context, a *app, conn *conn) {
 			retrying = append(retrying, queue)
 		}
 	}
-	// Dead tasks show in the counts, so the queues where nothing else tells come first.
+	// Dead and retrying tasks show in the counts, so the queues where nothing else tells come first.
 	var failed []string
 	for _, queue := range append(retrying, h.failed...) {
 		// One more than is named shows that there are others.

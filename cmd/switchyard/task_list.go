@@ -128,7 +128,7 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 	return err
 }
 
-// hintRetrying explains why a filter for delayed tasks can select nothing although the queue counts some.
+// hintRetrying explains why a filter for delayed tasks can select nothing although some wait for a time.
 func (a *app) hintRetrying(f *v1.TaskFilter) {
 	if states := f.GetStates(); slices.Contains(states, v1.TaskState_TASK_STATE_DELAYED) && !slices.Contains(states, v1.TaskState_TASK_STATE_RETRYING) {
 		fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not delayed but retrying; --state delayed,retrying selects both.")

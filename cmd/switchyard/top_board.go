@@ -152,11 +152,11 @@ func (b board) numbers(queues []*v1.ListQueueHistoriesResponse_Entry) []string {
 	if b.width > 0 {
 		nameWidth = max(b.width/5, 12)
 	}
-	cells := [][]string{{"  QUEUE", "OLDEST", "READY", "HELD", "DELAYED", "DEAD", "ADDED/S", "DONE/S", "WORKERS"}}
+	cells := [][]string{{"  QUEUE", "OLDEST", "READY", "HELD", "DELAYED", "RETRYING", "DEAD", "ADDED/S", "DONE/S", "WORKERS"}}
 	for _, q := range queues {
 		e, name := q.GetExplanation(), printable(q.GetQueue(), nameWidth)
 		if e == nil {
-			cells = append(cells, []string{"? " + name, "?", "?", "?", "?", "?", "?", "?", "?"})
+			cells = append(cells, []string{"? " + name, "?", "?", "?", "?", "?", "?", "?", "?", "?"})
 			continue
 		}
 		mark, age, workers := "  ", "-", count(e.GetWorkers().GetPresent())
@@ -170,14 +170,14 @@ func (b board) numbers(queues []*v1.ListQueueHistoriesResponse_Entry) []string {
 			workers += ">" + count(w.GetWanted())
 		}
 		cells = append(cells, []string{
-			mark + name, age, count(e.GetReady()), count(e.GetHeld()), count(e.GetDelayed()), count(e.GetDead()),
+			mark + name, age, count(e.GetReady()), count(e.GetHeld()), count(e.GetDelayed()), count(e.GetRetrying()), count(e.GetDead()),
 			shortRate(e.GetAddRate()), shortRate(e.GetCompleteRate()), workers,
 		})
 	}
 	rows := make([]string, len(cells))
 	for column := range cells[0] {
 		// Room is scarce, so the rarer states have a column only while some queue has such tasks.
-		rare := slices.Contains([]string{"HELD", "DELAYED", "DEAD"}, cells[0][column])
+		rare := slices.Contains([]string{"HELD", "DELAYED", "RETRYING", "DEAD"}, cells[0][column])
 		if rare && !slices.ContainsFunc(cells[1:], func(row []string) bool { return row[column] != "0" && row[column] != "?" }) {
 			continue
 		}

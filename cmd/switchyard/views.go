@@ -16,11 +16,12 @@ import (
 // what is not known is left out.
 
 type countsView struct {
-	Ready   int64 `json:"ready"`
-	Delayed int64 `json:"delayed"`
-	Leased  int64 `json:"leased"`
-	Dead    int64 `json:"dead"`
-	Held    int64 `json:"held"`
+	Ready    int64 `json:"ready"`
+	Delayed  int64 `json:"delayed"`
+	Retrying int64 `json:"retrying"`
+	Leased   int64 `json:"leased"`
+	Dead     int64 `json:"dead"`
+	Held     int64 `json:"held"`
 }
 
 type retryView struct {
@@ -155,7 +156,7 @@ func viewSeconds(d *durationpb.Duration) *float64 {
 }
 
 func viewCounts(c *v1.QueueCounts) countsView {
-	return countsView{Ready: c.GetReady(), Delayed: c.GetDelayed(), Leased: c.GetLeased(), Dead: c.GetDead(), Held: c.GetHeld()}
+	return countsView{Ready: c.GetReady(), Delayed: c.GetDelayed(), Retrying: c.GetRetrying(), Leased: c.GetLeased(), Dead: c.GetDead(), Held: c.GetHeld()}
 }
 
 func viewQueue(q *v1.Queue) queueView {

@@ -214,6 +214,7 @@ type workSummaryView struct {
 	Dead      int64   `json:"dead"`
 	Stopped   int64   `json:"stopped"`
 	Delayed   int64   `json:"delayed,omitempty"`
+	Retrying  int64   `json:"retrying,omitempty"`
 	Held      int64   `json:"held,omitempty"`
 	Seconds   float64 `json:"seconds"`
 	Rate      float64 `json:"rate"`
@@ -229,7 +230,7 @@ func (h *commandHandler) summary(a *app, queue string, left *v1.QueueCounts) err
 	}
 	v := workSummaryView{
 		Queue: queue, Completed: done, Failed: h.failed.Load(), Dead: h.dead.Load(), Stopped: h.stopped.Load(),
-		Delayed: left.GetDelayed(), Held: left.GetHeld(), Seconds: took.Seconds(), Rate: rate,
+		Delayed: left.GetDelayed(), Retrying: left.GetRetrying(), Held: left.GetHeld(), Seconds: took.Seconds(), Rate: rate,
 	}
 	if h.json {
 		return writeJSONLine(a.stdout, map[string]workSummaryView{"summary": v})
@@ -245,7 +246,10 @@ func (h *commandHandler) summary(a *app, queue string, left *v1.QueueCounts) err
 		text += fmt.Sprintf("; %s released", plural(v.Stopped, "task"))
 	}
 	if v.Delayed > 0 {
-		text += fmt.Sprintf("; %s delayed or waiting for a retry", plural(v.Delayed, "task"))
+		text += fmt.Sprintf("; %s delayed", plural(v.Delayed, "task"))
+	}
+	if v.Retrying > 0 {
+		text += fmt.Sprintf("; %s waiting for a retry", plural(v.Retrying, "task"))
 	}
 	if v.Held > 0 {
 		text += fmt.Sprintf("; %s waiting for a key or for other tasks", plural(v.Held, "task"))

@@ -95,7 +95,7 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 			case codeOf(reason.From(err).Code()) != exitUnavailable, reason.Of(err) == reason.StorageFailed, time.Since(answered) > awayLimit:
 				return nil, err
 			}
-			idle := err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed() == 0)
+			idle := err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed()+n.GetRetrying() == 0)
 			if !idle || n.GetHeld() != held {
 				active, held = time.Now(), n.GetHeld()
 			}

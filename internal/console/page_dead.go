@@ -97,7 +97,7 @@ func (l *errorList) plan(s scope, filtered bool) (calls []groupCall) {
 		weight, total := func(q scopedQueue) int64 { return q.counts.GetDead() }, &l.Dead
 		if retrying {
 			weight, total = func(q scopedQueue) int64 {
-				return q.counts.GetDelayed() + min(waiting(q.counts)+q.counts.GetLeased(), 1)
+				return q.counts.GetRetrying() + min(waiting(q.counts)+q.counts.GetLeased(), 1)
 			}, &l.Retried
 		}
 		total.AtLeast = s.Partial

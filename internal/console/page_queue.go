@@ -60,7 +60,8 @@ func queuePage(r *request) (*view, error) {
 	q.Tally = []stateCount{
 		{"Ready", "ready", "wait", tasks("ready"), counts.GetReady()},
 		{"Leased", "leased", "hand", tasks("leased"), counts.GetLeased()},
-		{"Delayed or retrying", "delayed", "clock", tasks("delayed", "retrying"), counts.GetDelayed()},
+		{"Delayed", "delayed", "clock", tasks("delayed"), counts.GetDelayed()},
+		{"Retrying", "retrying", "again", tasks("retrying"), counts.GetRetrying()},
 	}
 	if counts.GetHeld() > 0 {
 		q.Tally = append(q.Tally, stateCount{"Held", "delayed", "pause", tasks("held"), counts.GetHeld()})

@@ -25,8 +25,8 @@ type queueList struct {
 	Columns []column
 	// Sum has the totals of the rows.
 	Sum struct {
-		Ready, Delayed, Leased, Dead int64
-		Added, Completed             float64
+		Ready, Delayed, Retrying, Leased, Dead int64
+		Added, Completed                       float64
 	}
 	// More says that the rows were chosen from more queues, by how much attention they need.
 	More bool
@@ -69,6 +69,7 @@ var queueColumns = []struct {
 	{"-", "Last hour", "sp c2", nil},
 	{"ready", "Ready", "num c1", func(q queueRow) float64 { return float64(q.Counts.GetReady()) }},
 	{"delayed", "Delayed", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetDelayed()) }},
+	{"retrying", "Retrying", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetRetrying()) }},
 	{"leased", "Leased", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetLeased()) }},
 	{"dead", "Dead", "num", func(q queueRow) float64 { return float64(q.Counts.GetDead()) }},
 	{"added", "Added/s", "num c2", func(q queueRow) float64 { return q.Explanation.GetAddRate() }},
@@ -122,6 +123,7 @@ func queuesPage(r *request) (*view, error) {
 	for _, q := range list.Rows {
 		list.Sum.Ready += q.Counts.GetReady()
 		list.Sum.Delayed += q.Counts.GetDelayed()
+		list.Sum.Retrying += q.Counts.GetRetrying()
 		list.Sum.Leased += q.Counts.GetLeased()
 		list.Sum.Dead += q.Counts.GetDead()
 		list.Sum.Added += q.Explanation.GetAddRate()

@@ -17,14 +17,16 @@ func (r *request) managedQueue() (*v1.DescribeQueueResponse, error) {
 func (r *request) queueURL() string { return r.URL("queue", "queue", r.Query.Get("queue")) }
 
 func countFacts(c *v1.QueueCounts) []fact {
-	facts := []fact{{"Ready", show.Count(c.GetReady())}, {"Delayed, retrying", show.Count(c.GetDelayed())}}
+	facts := []fact{{"Ready", show.Count(c.GetReady())}, {"Delayed", show.Count(c.GetDelayed())}, {"Retrying", show.Count(c.GetRetrying())}}
 	if c.GetHeld() > 0 {
 		facts = append(facts, fact{"Held", show.Count(c.GetHeld())})
 	}
 	return append(facts, fact{"Leased", show.Count(c.GetLeased())}, fact{"Dead", show.Count(c.GetDead())})
 }
 
-func waiting(c *v1.QueueCounts) int64 { return c.GetReady() + c.GetDelayed() + c.GetHeld() }
+func waiting(c *v1.QueueCounts) int64 {
+	return c.GetReady() + c.GetDelayed() + c.GetRetrying() + c.GetHeld()
+}
 
 // The questions before a pause and its end need no counts, so that a queue can be stopped while a part of it is out of reach.
 

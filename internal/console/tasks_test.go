@@ -135,7 +135,7 @@ func TestDead_redrivesOnlyTheTasksOfOneError(t *testing.T) {
 	answerEntry(b, awaitText(t, b, linkTo(t, p, "Redrive all"), "Redrive 30 tasks of hooks?"))
 	awaitText(t, b, "queues", "Redrove 30 tasks of hooks")
 	counts := describeQueue(t, n, "hooks").GetCounts()
-	require.Equal(t, []int64{40, 5}, []int64{counts.GetReady() + counts.GetDelayed(), counts.GetDead()})
+	require.Equal(t, []int64{40, 5}, []int64{counts.GetReady(), counts.GetDead()})
 
 	require.Contains(t, b.Submit(p.Find(`action="/console/(dead/mark[^"]*)"`), "mark", "ignore").Text(), "The error is hidden")
 	b.Submit("dead/mark?queue=hooks&id="+taskview.Group("status 410 Gone"), "mark", "resolve")

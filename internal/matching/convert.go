@@ -190,5 +190,5 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 }
 
 func stateCountsProto(c partition.StateCounts) *v1.QueueCounts {
-	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Leased: c.Leased, Dead: c.Dead, Held: c.Held}
+	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Retrying: c.Retrying, Leased: c.Leased, Dead: c.Dead, Held: c.Held}
 }

@@ -74,8 +74,8 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 // expiryWait is how long a description waits for a partition to be loaded and to drop its expired tasks.
 const expiryWait = 2 * time.Second
 
-// describeStored describes a partition that is not in memory. It is loaded only if tasks have expired, since the rows do
-// not tell cheaply how many. If that fails or takes long, their estimate has to do.
+// describeStored describes a partition that is not in memory. It is loaded only if the rows do not tell cheaply how many
+// tasks have expired or come due. If that fails or takes long, their estimate has to do.
 func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.DescribePartitionResponse, error) {
 	type stored struct {
 		rows.Tally
@@ -101,7 +101,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 			return resp, nil
 		}
 	}
-	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Leased: found.Leased, Dead: found.Dead, Held: found.Held}
+	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Retrying: found.Retrying, Leased: found.Leased, Dead: found.Dead, Held: found.Held}
 	stats := &v1.QueueStats{}
 	if found.Oldest != 0 {
 		stats.BacklogAge = durationpb.New(max(0, timeSince(now, found.Oldest)))

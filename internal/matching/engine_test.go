@@ -260,7 +260,7 @@ func TestCancel_removes_a_task_in_every_state(t *testing.T) {
 }
 
 func countsOf(c *v1.QueueCounts) partition.StateCounts {
-	return partition.StateCounts{Ready: c.GetReady(), Delayed: c.GetDelayed(), Leased: c.GetLeased(), Dead: c.GetDead()}
+	return partition.StateCounts{Ready: c.GetReady(), Delayed: c.GetDelayed(), Retrying: c.GetRetrying(), Leased: c.GetLeased(), Dead: c.GetDead()}
 }
 
 func TestPurge_removes_what_waits_and_leaves_what_is_leased(t *testing.T) {

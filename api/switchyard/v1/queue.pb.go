@@ -1164,16 +1164,19 @@ func (x *ListQueuesResponse) GetNextPageToken() string {
 	return ""
 }
 
-// QueueCounts has the number of tasks in each state.
+// QueueCounts has the number of tasks in each state. No task is in two of the numbers.
 type QueueCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Ready int64                  `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
-	// Tasks in the states DELAYED and RETRYING.
+	// Includes delayed and retrying tasks from the moment that their time has come.
+	Ready int64 `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
+	// Tasks that wait for their start time and have had no attempt that counts.
 	Delayed int64 `protobuf:"varint,2,opt,name=delayed,proto3" json:"delayed,omitempty"`
 	Leased  int64 `protobuf:"varint,3,opt,name=leased,proto3" json:"leased,omitempty"`
 	Dead    int64 `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
 	// Tasks that wait for their key or for other tasks.
-	Held          int64 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
+	Held int64 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
+	// Tasks that wait for the time of another attempt.
+	Retrying      int64 `protobuf:"varint,6,opt,name=retrying,proto3" json:"retrying,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1239,6 +1242,13 @@ func (x *QueueCounts) GetDead() int64 {
 func (x *QueueCounts) GetHeld() int64 {
 	if x != nil {
 		return x.Held
+	}
+	return 0
+}
+
+func (x *QueueCounts) GetRetrying() int64 {
+	if x != nil {
+		return x.Retrying
 	}
 	return 0
 }
@@ -2692,13 +2702,14 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x1ag\n" +
 	"\x05Entry\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
-	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\"}\n" +
+	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\"\x99\x01\n" +
 	"\vQueueCounts\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\x03R\x05ready\x12\x18\n" +
 	"\adelayed\x18\x02 \x01(\x03R\adelayed\x12\x16\n" +
 	"\x06leased\x18\x03 \x01(\x03R\x06leased\x12\x12\n" +
 	"\x04dead\x18\x04 \x01(\x03R\x04dead\x12\x12\n" +
-	"\x04held\x18\x05 \x01(\x03R\x04held\"\x92\x01\n" +
+	"\x04held\x18\x05 \x01(\x03R\x04held\x12\x1a\n" +
+	"\bretrying\x18\x06 \x01(\x03R\bretrying\"\x92\x01\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +

@@ -279,10 +279,11 @@ type QueueExplanation struct {
 	// does not fall.
 	DoneIn  *durationpb.Duration `protobuf:"bytes,12,opt,name=done_in,json=doneIn,proto3" json:"done_in,omitempty"`
 	Workers *WorkerDemand        `protobuf:"bytes,13,opt,name=workers,proto3" json:"workers,omitempty"`
-	// As in QueueCounts: delayed includes the tasks that wait for a retry.
-	Held    int64 `protobuf:"varint,14,opt,name=held,proto3" json:"held,omitempty"`
-	Delayed int64 `protobuf:"varint,15,opt,name=delayed,proto3" json:"delayed,omitempty"`
-	Dead    int64 `protobuf:"varint,16,opt,name=dead,proto3" json:"dead,omitempty"`
+	// As in QueueCounts.
+	Held     int64 `protobuf:"varint,14,opt,name=held,proto3" json:"held,omitempty"`
+	Delayed  int64 `protobuf:"varint,15,opt,name=delayed,proto3" json:"delayed,omitempty"`
+	Retrying int64 `protobuf:"varint,20,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	Dead     int64 `protobuf:"varint,16,opt,name=dead,proto3" json:"dead,omitempty"`
 	// A command line that removes the cause or shows more about it, if there is one.
 	NextStep      string `protobuf:"bytes,17,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -420,6 +421,13 @@ func (x *QueueExplanation) GetHeld() int64 {
 func (x *QueueExplanation) GetDelayed() int64 {
 	if x != nil {
 		return x.Delayed
+	}
+	return 0
+}
+
+func (x *QueueExplanation) GetRetrying() int64 {
+	if x != nil {
+		return x.Retrying
 	}
 	return 0
 }
@@ -951,7 +959,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x14ExplainQueueResponse\x12A\n" +
 	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
 	"\bforecast\x18\n" +
-	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xb8\a\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xd4\a\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -969,7 +977,8 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\adone_in\x18\f \x01(\v2\x19.google.protobuf.DurationR\x06doneIn\x125\n" +
 	"\aworkers\x18\r \x01(\v2\x1b.switchyard.v1.WorkerDemandR\aworkers\x12\x12\n" +
 	"\x04held\x18\x0e \x01(\x03R\x04held\x12\x18\n" +
-	"\adelayed\x18\x0f \x01(\x03R\adelayed\x12\x12\n" +
+	"\adelayed\x18\x0f \x01(\x03R\adelayed\x12\x1a\n" +
+	"\bretrying\x18\x14 \x01(\x03R\bretrying\x12\x12\n" +
 	"\x04dead\x18\x10 \x01(\x03R\x04dead\x12\x1b\n" +
 	"\tnext_step\x18\x11 \x01(\tR\bnextStep\"\xc7\x02\n" +
 	"\x05Cause\x12\x15\n" +

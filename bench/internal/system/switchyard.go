@@ -96,7 +96,7 @@ func (q *switchyardQueue) Remaining(ctx context.Context) (int64, error) {
 	if d.Counts.Dead > 0 {
 		return 0, fmt.Errorf("switchyard: %d tasks are dead", d.Counts.Dead)
 	}
-	return d.Counts.Ready + d.Counts.Delayed + d.Counts.Leased, nil
+	return d.Counts.Ready + d.Counts.Delayed + d.Counts.Retrying + d.Counts.Leased, nil
 }
 
 func (q *switchyardQueue) Close(ctx context.Context) error {

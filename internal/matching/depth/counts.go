@@ -12,7 +12,8 @@ import (
 
 // Count is what a measurement has found of one queue.
 type Count struct {
-	Namespace, Queue                   string
+	Namespace, Queue string
+	// Delayed includes the tasks that wait for a retry.
 	Ready, Leased, Held, Delayed, Dead int64
 	// Age is how long the oldest ready task had waited when the measurement began.
 	Age    time.Duration
@@ -43,7 +44,7 @@ func readLimits(r *rows.Reader) Limits { return Limits{math.Float64frombits(r.U6
 func (c *census) counts(began time.Time) iter.Seq[Count] {
 	return func(yield func(Count) bool) {
 		for _, q := range c.queues {
-			n := Count{Namespace: q.namespace, Queue: q.name, Ready: q.ready, Leased: q.leased, Held: q.held, Delayed: q.delayed, Dead: q.dead, Paused: q.paused, Limits: q.limits}
+			n := Count{Namespace: q.namespace, Queue: q.name, Ready: q.ready, Leased: q.leased, Held: q.held, Delayed: q.delayed + q.retrying, Dead: q.dead, Paused: q.paused, Limits: q.limits}
 			if q.oldest != 0 {
 				n.Age = time.Duration(max(began.UnixNano()-q.oldest, 0))
 			}

@@ -8,7 +8,7 @@ import (
 
 var (
 	labels    = []string{"namespace", "queue"}
-	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, held, leased, dead. States without tasks have no series. Exported by only one node per cluster.", append(labels, "state"), nil)
+	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, retrying, held, leased, dead. States without tasks have no series. Exported by only one node per cluster.", append(labels, "state"), nil)
 	ageOf     = prometheus.NewDesc("switchyard_matching_backlog_age_seconds", "How long the oldest ready task of a queue has been ready; 0 if there is none.", labels, nil)
 	pausedOf  = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if a queue with tasks is paused; no series otherwise.", labels, nil)
 	leftOut   = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues with tasks that are summed up as "+OtherQueues+", because there are more than matching.metric_backlogs.", nil, nil)
@@ -37,7 +37,7 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 		for _, s := range [...]struct {
 			name string
 			n    int64
-		}{{"ready", q.ready}, {"delayed", q.delayed}, {"held", q.held}, {"leased", q.leased}, {"dead", q.dead}} {
+		}{{"ready", q.ready}, {"delayed", q.delayed}, {"retrying", q.retrying}, {"held", q.held}, {"leased", q.leased}, {"dead", q.dead}} {
 			if s.n > 0 {
 				gauge(tasksOf, float64(s.n), q.namespace, q.name, s.name)
 			}

@@ -14,7 +14,7 @@ import (
 //	arguments   version 1 | wall clock in unix nanoseconds 8 | highest cost 4 | start
 //	result      version 1 | cost 4 | length of next 2 | next | items
 //	item        length of key 2 | key | flags 1 | polled partitions 2 | known partitions 2 | rate limit 8 | concurrency 4, for a queue
-//	            length of key 2 | key | flags 1 | ready 8 | delayed 8 | leased 8 | dead 8 | oldest 8, for a partition
+//	            length of key 2 | key | flags 1 | ready 8 | delayed 8 | retrying 8 | leased 8 | dead 8 | held 8 | oldest 8, for a partition
 //
 // start is where the page begins: a space and a key, or nothing for the beginning of the bucket. next is where the next
 // page does, or nothing if this is the last one. The cost is about how many rows were read. Partitions without tasks or
@@ -25,7 +25,7 @@ const fnRead = "matching.depth"
 
 // readVersion is that of arguments and result. Nodes of another version are refused; they are there only during an
 // upgrade.
-const readVersion = 5
+const readVersion = 6
 
 const (
 	flagPaused     = 1 // of a queue
@@ -180,7 +180,7 @@ func (p *pager) partition(key []byte, t rows.Tally) {
 		flags = flagNeedsOwner
 	}
 	p.items = append(appendKey(p.items, key), flags)
-	for _, n := range [...]int64{t.Ready, t.Delayed, t.Leased, t.Dead, t.Held, t.Oldest} {
+	for _, n := range [...]int64{t.Ready, t.Delayed, t.Retrying, t.Leased, t.Dead, t.Held, t.Oldest} {
 		p.items = binary.BigEndian.AppendUint64(p.items, uint64(n))
 	}
 }

@@ -17,20 +17,21 @@ const OtherQueues = "_other"
 type queue struct {
 	namespace, name string
 	// exists says that the queue has a row. While it is being deleted, partitions can be left without one.
-	exists, paused                     bool
-	ready, delayed, leased, dead, held int64
-	oldest                             int64 // when the oldest ready task became ready, in unix nanoseconds; 0 if there is none
+	exists, paused                               bool
+	ready, delayed, retrying, leased, dead, held int64
+	oldest                                       int64 // when the oldest ready task became ready, in unix nanoseconds; 0 if there is none
 	// polled and known are how many partitions may have tasks and ids according to the row. withTasks and withIDs are how
 	// many do, counted up to the last one.
 	polled, known, withTasks, withIDs int32
 	limits                            Limits
 }
 
-func (q *queue) tasks() int64 { return q.ready + q.delayed + q.leased + q.dead + q.held }
+func (q *queue) tasks() int64 { return q.ready + q.delayed + q.retrying + q.leased + q.dead + q.held }
 
 func (q *queue) add(o *queue) {
 	q.ready += o.ready
 	q.delayed += o.delayed
+	q.retrying += o.retrying
 	q.leased += o.leased
 	q.dead += o.dead
 	q.held += o.held
@@ -68,7 +69,8 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 			continue
 		}
 		needsOwner := r.Byte()&flagNeedsOwner != 0
-		part := queue{ready: int64(r.U64()), delayed: int64(r.U64()), leased: int64(r.U64()), dead: int64(r.U64()), held: int64(r.U64()), oldest: int64(r.U64())}
+		part := queue{ready: int64(r.U64()), delayed: int64(r.U64()), retrying: int64(r.U64()),
+			leased: int64(r.U64()), dead: int64(r.U64()), held: int64(r.U64()), oldest: int64(r.U64())}
 		id, ok := routing.ParseKey(string(key))
 		if !ok {
 			return 0, nil, rows.Corrupt("key of a partition")

@@ -20,6 +20,8 @@ type State struct {
 
 	// Held tasks wait for their keys or for other tasks, and Delayed ones for their time or a retry.
 	Ready, Leased, Held, Delayed, Dead int64
+	// Retrying are those of Delayed that wait for a retry.
+	Retrying int64
 	// LongestRun is for how long the oldest lease has been held. Quiet is the time since the last completion in Recent.
 	LongestRun, Quiet time.Duration
 	// Age is how long the oldest ready task has waited.

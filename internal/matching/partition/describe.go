@@ -31,6 +31,8 @@ type Describe struct {
 	// Priorities is indexed by priority; element 0 is unused.
 	Priorities [rows.MaxPriority + 1]PriorityInfo
 	Pollers    []PollerInfo // in no order
+
+	asked [len(rows.Clocks)]int64 // when it arrived; see timerTimes
 }
 
 // PollerInfo describes a worker that has polled within the last minutes.
@@ -43,39 +45,38 @@ type PollerInfo struct {
 
 // PriorityInfo describes one priority.
 type PriorityInfo struct {
-	Ready  int64
+	Ready  int64                     // of the tasks that came due, only those in memory: the others' rows do not have the priority
 	Oldest int64                     // like Describe.Oldest
 	Rates  [numPriorityStats]float64 // like Describe.Rates, for the first stats
 }
 
-// StateCounts are numbers of tasks by what they wait for. Ready and Delayed differ from rows.Counts: a scheduled task
-// whose time has come counts as ready.
-type StateCounts struct{ Ready, Delayed, Leased, Dead, Held int64 }
+// StateCounts are numbers of tasks by what they wait for. They differ from rows.Counts: a scheduled task is ready if its
+// time has come, and otherwise retrying if it has had an attempt, or else delayed.
+type StateCounts struct{ Ready, Delayed, Retrying, Leased, Dead, Held int64 }
 
-// queueCounts counts as ready what is known to be due: the tasks whose bodies are here or being read.
-func (c *Partition) queueCounts() StateCounts {
-	due := int64(c.ready.dueCount() + len(c.fetching))
-	return StateCounts{Ready: c.m.Counts.Fresh + due, Delayed: c.m.Counts.Scheduled - due, Leased: c.m.Counts.Leased, Dead: c.m.Counts.Dead, Held: c.m.Counts.Held}
+// stateCounts returns the counts, given how many scheduled tasks are ready and how many retrying.
+func (c *Partition) stateCounts(due, retrying int64) StateCounts {
+	n := &c.m.Counts
+	return StateCounts{Ready: n.Fresh + due, Delayed: n.Scheduled - due - retrying, Retrying: retrying, Leased: n.Leased, Dead: n.Dead, Held: n.Held}
+}
+
+// describeWaiting answers those that have waited for a read, or lets them wait for another one.
+func (c *Partition) describeWaiting() {
+	waiting := c.describes
+	c.describes = nil
+	for _, d := range waiting {
+		c.describe(d)
+	}
 }
 
 func (c *Partition) describe(d *Describe) {
-	// Right after loading, it is not known which scheduled tasks are due, and all of them would count as delayed.
-	// gotTimers calls this again.
-	if c.delays.unread() || c.pauses.unread() {
+	// Right after loading, or when many tasks have come due, it is not known how many are ready.
+	due, known := c.dueTasks(d.asked)
+	if !known || c.delays.unread() || c.pauses.unread() {
 		c.describes = append(c.describes, d)
 		return
 	}
-	d.Counts = c.queueCounts()
-	// Some tasks may be due and still in the timer index, because there is no room for them in memory.
-	for _, s := range [...]*timerIndex{&c.delays, &c.pauses} {
-		now := c.timerNow(s)
-		for _, u := range s.heap {
-			if !u.gone && u.at <= now {
-				d.Counts.Ready++
-				d.Counts.Delayed--
-			}
-		}
-	}
+	d.Counts = c.stateCounts(due.Tasks, c.m.Timers.Retries-due.Retries)
 	d.RangeID = c.m.RangeID
 	d.Loaded = c.ready.len()
 	d.Waiting = c.pollers.n
@@ -128,6 +129,8 @@ func (d *Describe) trimPollers() {
 
 // Observation is what the runner and its metrics want to know after each turn.
 type Observation struct {
+	// Counts has as ready what is known to be due without looking. All other scheduled tasks are in Delayed, retrying
+	// ones too.
 	Counts StateCounts
 	Polls  int // polls that wait here
 	Away   int // polls that are at other partitions
@@ -145,8 +148,10 @@ type Observation struct {
 // Observe returns the present condition. It is cheap, and unlike a Describe it does not wait until the counts are
 // durable.
 func (c *Partition) Observe() Observation {
+	marks := &c.m.Timers.Marks
+	due := max(int64(c.ready.dueCount()+len(c.fetching)), marks[0].Tasks+marks[1].Tasks)
 	return Observation{
-		Counts: c.queueCounts(), Polls: c.pollers.n, Away: c.fwd.away.n,
+		Counts: c.stateCounts(due, 0), Polls: c.pollers.n, Away: c.fwd.away.n,
 		Working: c.m.Counts.Tasks() > c.m.Counts.Dead,
 		Events:  &c.stats.total, Measures: &c.measures, RateLimited: c.rateLimited(),
 	}

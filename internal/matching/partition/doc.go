@@ -116,7 +116,7 @@
 //	remove.go, reschedule.go         requests about tasks that a lookup has found; also move.go
 //	update_tasks.go, priority.go     operations, which change many tasks
 //	batches.go, reads.go             what goes to the store
-//	timers*.go                       scheduled tasks: delays and retry pauses
+//	timers*.go                       scheduled tasks: delays and retry pauses, and how many of them are due
 //	schedules.go                     schedules, which add tasks by a cron expression or an interval
 //	fairness_*.go                    fairness keys: their turns, weights and rate limits
 //	keys.go, key_*.go                task keys: concurrency per key and ordered groups

@@ -169,7 +169,7 @@ func (c *Partition) dismiss(ev any) {
 		for _, r := range ev.Batch.Requests {
 			c.answerNow(r, ev.Err)
 		}
-	case ReadFailed, freshTasks, timerRows, fetchedBodies, foundLines, sweptIDs, foundValues, rows.Expired, OfferReturned, SchedulesFired, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
+	case ReadFailed, freshTasks, timerRows, countedDue, fetchedBodies, foundLines, sweptIDs, foundValues, rows.Expired, OfferReturned, SchedulesFired, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
 		c.underWay--
 	case PollReturned:
 		c.underWay--

@@ -87,7 +87,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 		c.unschedule(t.At, t.Seq)
 		c.hideScheduled(t.At, t.Seq, b)
 		b.DeleteTimer(c.m.UID, t.At, t.Seq)
-		c.m.Counts.Scheduled--
+		c.countTimer(t.At, t.Seq, t.Attempt, -1)
 	case rows.StoredLeased:
 		// All leases are in memory. If this one is not, memory and store disagree, and only loading the partition
 		// again can help.
@@ -119,7 +119,7 @@ func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled)
 	row.Loc = rows.Location{Deferred: true}
 	u := &upcomingTask{at: at, seq: seq, batch: b.number, Scheduled: row}
 	b.PutTimer(c.m.UID, at, seq, &u.Scheduled)
-	c.m.Counts.Scheduled++
+	c.countTimer(at, seq, row.Attempt, 1)
 	c.timersOf(at).add(u)
 	return u
 }

@@ -200,7 +200,7 @@ func (c *Partition) unready(b *Batch, t *task) {
 			c.hideScheduled(t.dueAt, t.seq, b)
 		}
 		b.DeleteTimer(c.m.UID, t.dueAt, t.seq)
-		c.m.Counts.Scheduled--
+		c.countTimer(t.dueAt, t.seq, t.attempt, -1)
 		return
 	}
 	// A fresh task has no row that would have to go. The lease beside its body shows that it is no longer ready.

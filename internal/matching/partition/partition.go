@@ -60,6 +60,7 @@ type Partition struct {
 	fetches        int             // reads of bodies under way
 	fetchBytes     int             // what they will bring, as far as that is known
 	unfetched      []*upcomingTask // those of fetching that wait for room, and some that are gone
+	due            dueCount
 
 	grantedBytes int // of the bodies whose leases are not durable yet
 
@@ -106,7 +107,7 @@ type Partition struct {
 	measures  Measures
 	history   pollerHistory
 	meter     forecast.Meter
-	describes []*Describe // wait until the timer index has been read
+	describes []*Describe // wait until the timer index has been read, and the due tasks counted
 	answers   []*Request  // of this turn
 
 	fwd forwarding
@@ -142,6 +143,9 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.configure(q, 1)
 	c.delays.init(0, c.limits.TimerWindow, from.NoTimers)
 	c.pauses.init(rows.OwnTime, c.limits.TimerWindow, from.NoTimers)
+	if from.Upgraded {
+		c.due.unstored = c.m.Counts.Scheduled
+	}
 	c.ids.init(c.limits.RecentIDs, from.LastID)
 	c.schedules.load(from.Schedules)
 	c.leases.init()

@@ -20,6 +20,8 @@ func Read(v rows.View, uid uint64, request any) (any, error) {
 		return viewGaps(v, uid, r)
 	case readTimers:
 		return viewTimers(v, uid, r)
+	case countDue:
+		return viewDue(v, uid, r)
 	case FetchBodies:
 		return viewBodies(v, uid, r)
 	case readValues:

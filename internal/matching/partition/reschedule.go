@@ -47,6 +47,6 @@ func (c *Partition) startAt(b *Batch, t *rows.StoredTask, at int64, row rows.Sch
 		return
 	}
 	// leaveState has freed its slot, so that a postponed task does not use up its key's limit.
-	t.State, t.At, t.Held, t.Admitted = rows.StoredScheduled, at, rows.Held{}, false
+	t.State, t.At, t.Attempt, t.Held, t.Admitted = rows.StoredScheduled, at, row.Attempt, rows.Held{}, false
 	c.schedule(b, t.Seq, at, row)
 }

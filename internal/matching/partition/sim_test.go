@@ -179,6 +179,9 @@ func (s *sim) checkStore() {
 		if m.Counts != want {
 			s.fatalf("partition %d: counts are %+v, the rows say %+v", r.ID.Number, m.Counts, want)
 		}
+		if want := timerCountsOf(s.t, s.Store, &m); m.Timers != want {
+			s.fatalf("partition %d: the counts of timers are %+v, the rows say %+v", r.ID.Number, m.Timers, want)
+		}
 		// This covers the count of bytes, and shows that a repair leaves alone whatever a healthy partition writes.
 		page, err := rows.Check{UID: r.UID, Rows: 1 << 30}.Read(s.Store)
 		if _, wrong := page.Next.Census.Correct(r.ID.Key(), m.Append(nil), 0); err != nil || len(page.Findings)+len(wrong) > 0 {

@@ -36,6 +36,9 @@ func (c *Partition) Step(ev any) {
 	case timerRows:
 		c.gotTimers(ev)
 		return
+	case countedDue:
+		c.gotCount(ev)
+		return
 	case fetchedBodies:
 		c.gotBodies(ev)
 		return
@@ -173,6 +176,7 @@ func (c *Partition) handle(ev any) {
 	case *Drop:
 		c.drop(ev)
 	case *Describe:
+		ev.asked = c.timerTimes()
 		c.describe(ev)
 	case *Survey:
 		c.survey(ev)
@@ -229,6 +233,7 @@ func (c *Partition) tick() {
 	c.startExpiry()
 	c.expireLeases()
 	c.promote()
+	c.storeMarks()
 	c.noteReturned()
 	if c.now >= c.nextSweep {
 		c.nextSweep = c.now + sweepEvery
@@ -248,6 +253,7 @@ func (c *Partition) plan() {
 	c.planValues()
 	c.planLines()
 	c.planExpiry()
+	c.planCount()
 	for _, s := range [...]*timerIndex{&c.delays, &c.pauses} {
 		if s.wantsRead(c.inFlight+len(c.pending) == 0) {
 			s.reading, s.readFrom = true, c.durable
@@ -272,7 +278,7 @@ func (c *Partition) wake() time.Duration {
 	if c.failure != nil {
 		return time.Duration(sweepEvery)
 	}
-	w := min(c.nextSweep-c.now, c.alarmWake(), c.scheduleWake())
+	w := min(c.nextSweep-c.now, c.alarmWake(), c.scheduleWake(), c.countWake())
 	if at := c.deadDueAt(); at != rows.Never {
 		w = min(w, at-c.early())
 	}

@@ -154,12 +154,7 @@ func (c *Partition) gotTimers(r timerRows) {
 		return u != nil && u.at == k.at
 	})
 	c.trimHidden()
-	// describe puts them back if the other index has not been read yet.
-	waiting := c.describes
-	c.describes = nil
-	for _, d := range waiting {
-		c.describe(d)
-	}
+	c.describeWaiting()
 }
 
 // timersOf returns the index for the clock that a time is on; see rows.OwnTime.

@@ -138,6 +138,7 @@ func addCounts(sum *v1.QueueCounts, d *v1.DescribePartitionResponse) {
 	c := d.GetPartition().GetCounts()
 	sum.Ready += c.GetReady()
 	sum.Delayed += c.GetDelayed()
+	sum.Retrying += c.GetRetrying()
 	sum.Held += c.GetHeld()
 	sum.Leased += c.GetLeased()
 	sum.Dead += c.GetDead()

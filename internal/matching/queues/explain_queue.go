@@ -214,7 +214,8 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 			counts, a := d.GetPartition().GetCounts(), d.GetActivity()
 			s.Ready += counts.GetReady()
 			s.Leased += counts.GetLeased()
-			s.Held, s.Delayed, s.Dead = s.Held+counts.GetHeld(), s.Delayed+counts.GetDelayed(), s.Dead+counts.GetDead()
+			s.Held, s.Delayed, s.Dead = s.Held+counts.GetHeld(), s.Delayed+counts.GetDelayed()+counts.GetRetrying(), s.Dead+counts.GetDead()
+			s.Retrying += counts.GetRetrying()
 			s.Age = max(s.Age, d.GetStats().GetBacklogAge().AsDuration())
 			s.Recent.Added += d.GetStats().GetAddRate() * rateSeconds
 			s.Recent.Completed += d.GetStats().GetCompleteRate() * rateSeconds
@@ -232,7 +233,7 @@ func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1
 	out := &v1.QueueExplanation{
 		Behind: e.Behind, Cause: v1.QueueExplanation_Cause(e.Cause), Summary: e.Summary, SinceOrEarlier: e.OrEarlier,
 		BacklogAge: durationpb.New(s.Age), Ready: s.Ready, Leased: s.Leased, AddRate: e.AddRate, CompleteRate: e.CompleteRate, FailRate: e.FailRate,
-		Held: s.Held, Delayed: s.Delayed, Dead: s.Dead, NextStep: nextStep(row, s, e),
+		Held: s.Held, Delayed: s.Delayed - s.Retrying, Retrying: s.Retrying, Dead: s.Dead, NextStep: nextStep(row, s, e),
 		Workers: &v1.WorkerDemand{Present: int32(s.Workers), Wanted: int32(e.Wanted), RatePerWorker: e.PerWorker, CappedBy: v1.QueueExplanation_Cause(e.CappedBy)},
 	}
 	if e.Behind {

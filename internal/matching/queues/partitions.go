@@ -266,8 +266,8 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 		if err != nil {
 			return nil, err
 		}
-		if c := counts[0]; c.GetReady()+c.GetDelayed()+c.GetLeased()+c.GetDead()+c.GetHeld() > 0 {
-			return nil, queueNotEmpty(req.GetQueue(), c.GetReady()+c.GetDelayed()+c.GetLeased()+c.GetDead()+c.GetHeld())
+		if c := counts[0]; c.GetReady()+c.GetDelayed()+c.GetRetrying()+c.GetLeased()+c.GetDead()+c.GetHeld() > 0 {
+			return nil, queueNotEmpty(req.GetQueue(), c.GetReady()+c.GetDelayed()+c.GetRetrying()+c.GetLeased()+c.GetDead()+c.GetHeld())
 		}
 	}
 	mark := func(on bool) (err error) {

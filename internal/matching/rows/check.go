@@ -246,6 +246,7 @@ func (r oneRow) Scan(_ keyspace.Space, _, _ []byte, _ bool, fn func(key, value [
 type Census struct {
 	Rows    int64
 	Counts  Counts
+	Retries int64 // as in TimerCounts
 	Bytes   int64
 	LastSeq uint64
 	// Backlog has the fresh tasks of each priority, with their lowest and highest pass.
@@ -263,7 +264,7 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	}
 	if m.Decode(stored) != nil {
 		report("the row cannot be read")
-		m = Meta{NextSeq: c.LastSeq + 1, LastAdded: now, Counts: c.Counts, Bytes: c.Bytes}
+		m = Meta{NextSeq: c.LastSeq + 1, LastAdded: now, Counts: c.Counts, Timers: TimerCounts{Retries: c.Retries}, Bytes: c.Bytes}
 		// The identity cannot be recomputed: the uid leads to the other rows, and the range id fences former owners.
 		// It has a fixed place at the front, so it survives damage further on.
 		m.UID, m.RangeID, m.Batch, _ = MetaIdentity(stored)
@@ -278,6 +279,8 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 		report("it counts %v, but the rows have %v", m.Counts, c.Counts)
 	} else if m.Bytes != c.Bytes {
 		report("it counts %d bytes, but the rows have %d", m.Bytes, c.Bytes)
+	} else if !m.Timers.Unknown && !m.Timers.plausible(c.Counts.Scheduled, c.Retries) {
+		report("its counts of due and retrying tasks do not fit the %d scheduled ones, of which %d have had an attempt", c.Counts.Scheduled, c.Retries)
 	}
 	// A number that is given out again would mix the rows of two tasks.
 	if m.NextSeq <= c.LastSeq || m.NextSeq >= seqLimit {
@@ -299,6 +302,7 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 			p.Low = b.Low
 		}
 	}
-	m.Counts, m.Bytes = c.Counts, c.Bytes
+	// The marks start from the beginning, and the next owner counts the due tasks again.
+	m.Counts, m.Timers, m.Bytes = c.Counts, TimerCounts{Retries: c.Retries}, c.Bytes
 	return m, findings
 }

@@ -165,6 +165,9 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 	}
 	var s Scheduled
 	if _, row := c.scheduled(seq); s.Decode(row) == nil && s.Loc == loc {
+		if s.Attempt > 0 {
+			c.Census.Retries++
+		}
 		return keep(SpaceWhen, "scheduled", &counts.Scheduled, s.LastError)
 	}
 	return false

@@ -4,7 +4,7 @@
 //
 //	space     key                         value
 //	queues    namespace NUL queue         configuration of a queue (in the bucket of the namespace)
-//	meta      partition key               uid, range id, next sequence number, watermarks, counts
+//	meta      partition key               uid, range id, next sequence number, watermarks, counts; see also TimerCounts
 //	backlog   uid priority pass seq       body of a task that is ready and has never been leased
 //	deferred  uid seq                     body of a task that was delayed or held, or that outlived its first lease
 //	leases    uid seq                     lease: attempt, deadline, nonce, worker

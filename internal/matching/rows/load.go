@@ -26,6 +26,8 @@ type Loaded struct {
 	FirstExpiry int64
 	// NoTimers says that no task waits for a time, which saves the partition its first read of the timer index.
 	NoTimers bool
+	// Upgraded says that Meta has counts which the stored row lacks; see TimerCounts.Unknown.
+	Upgraded bool
 }
 
 // StoredLease is a row of the space leases with the sequence number of its task.
@@ -89,6 +91,11 @@ func Load(v View, m Meta) (Loaded, error) {
 	}
 	if l.FirstExpiry, err = firstExpiry(v, uid); err != nil {
 		return l, err
+	}
+	if l.Upgraded = m.Timers.Unknown; l.Upgraded {
+		if l.Meta.Timers, err = countRetries(v, uid); err != nil {
+			return l, err
+		}
 	}
 	// One row is enough to know that the timer index has to be read. Its rows may be as many as the backlog's.
 	return l, v.Scan(SpaceTimers, start[:8], end, false, func(_, _ []byte) bool {

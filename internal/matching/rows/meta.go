@@ -22,6 +22,8 @@ type Meta struct {
 	// when another owner, with another clock, takes over.
 	LastAdded int64
 	Counts    Counts
+	// Timers is stored only while there are scheduled tasks. Without any, its counts are 0 wherever the marks are.
+	Timers TimerCounts
 	// Bytes is the size of the bodies and last errors of all tasks, of schedules and of unique windows.
 	// What earlier versions have stored may be missing.
 	Bytes      int64
@@ -66,7 +68,9 @@ func (c Counts) String() string {
 
 const (
 	// MetaVersion is the first byte of a meta row.
-	MetaVersion = 5
+	MetaVersion = 6
+	// metaWithoutTimers is the version of a row without TimerCounts.
+	metaWithoutTimers = 5
 	// metaWithoutHeld is the version of a row that counts no held tasks.
 	metaWithoutHeld = 4
 	// metaWithoutBytes is the version of a row whose Bytes are 0, such as the one that matching.take creates.
@@ -78,8 +82,10 @@ const (
 // Append appends the stored form of m.
 func (m *Meta) Append(b []byte) []byte {
 	version := byte(metaWithoutHeld)
-	if m.Counts.Held != 0 {
+	if m.Counts.Scheduled != 0 && !m.Timers.Unknown {
 		version = MetaVersion
+	} else if m.Counts.Held != 0 {
+		version = metaWithoutTimers
 	} else if m.Bytes == 0 {
 		version = metaWithoutBytes
 	}
@@ -95,8 +101,11 @@ func (m *Meta) Append(b []byte) []byte {
 	b = binary.AppendVarint(b, m.Counts.Scheduled)
 	b = binary.AppendVarint(b, m.Counts.Leased)
 	b = binary.AppendVarint(b, m.Counts.Dead)
-	if version == MetaVersion {
+	if version >= metaWithoutTimers {
 		b = binary.AppendVarint(b, m.Counts.Held)
+	}
+	if version == MetaVersion {
+		b = m.Timers.append(b)
 	}
 	if version >= metaWithoutHeld {
 		b = binary.AppendVarint(b, m.Bytes)
@@ -138,8 +147,15 @@ func (m *Meta) Decode(b []byte) error {
 	m.UID, m.RangeID, m.Batch = r.U64(), r.U64(), r.U64()
 	m.NextSeq, m.LastAdded = r.uvarint(), r.varint()
 	m.Counts.Scheduled, m.Counts.Leased, m.Counts.Dead = r.varint(), r.varint(), r.varint()
-	if b[0] == MetaVersion {
+	if b[0] >= metaWithoutTimers {
 		m.Counts.Held = r.varint()
+	}
+	if b[0] == MetaVersion {
+		if m.Timers.read(&r); m.Counts.Scheduled == 0 {
+			return Corrupt("partition meta")
+		}
+	} else {
+		m.Timers.Unknown = m.Counts.Scheduled != 0
 	}
 	if b[0] >= metaWithoutHeld {
 		m.Bytes = r.varint()

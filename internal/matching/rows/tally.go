@@ -3,19 +3,20 @@ package rows
 import (
 	"cmp"
 	"encoding/binary"
+	"math"
 )
 
 // Tally says how many tasks a partition has, as far as its rows tell, whether it has an owner or not.
 type Tally struct {
 	// Ready includes scheduled tasks whose time has come. Tasks that have outlived their time to live are in none of the
 	// numbers.
-	Ready, Delayed, Leased, Dead, Held int64
+	Ready, Delayed, Retrying, Leased, Dead, Held int64
 	// Oldest is when the task that has been ready for longest became ready, in unix nanoseconds, or 0 if none is ready.
 	Oldest int64
 	// NeedsOwner says that the partition has leases and seems to have no owner. They do not expire until it has one.
 	NeedsOwner bool
-	// Overdue says that a time to live has ended and no owner has dealt with it yet. Until one does, Ready is an
-	// estimate, because only the tasks at the ends of the backlog are read.
+	// Overdue says that the numbers are estimates until an owner has caught up with the time. Either a time to live has
+	// ended, and only the tasks at the ends of the backlog are read. Or more tasks have come due than can be counted here.
 	Overdue bool
 	// Cost is about how many rows a scan could have read with the same effort.
 	Cost int
@@ -24,8 +25,8 @@ type Tally struct {
 // A partition may have millions of tasks. So the numbers come from its meta row, which counts tasks by the rows that
 // they have. Only what time alone has changed since is looked up, and only so much of it:
 const (
-	// tallyRows is how many rows of the timer index are read. To people, more than that is simply "many".
-	tallyRows = 10_000
+	// TallyRows is how many rows of the timer index are read in one scan.
+	TallyRows = 10_000
 	// tallyBodies and tallyBytes bound the tasks that are read to find the oldest one, and those that have outlived
 	// their time to live.
 	tallyBodies = 1000
@@ -41,7 +42,7 @@ const (
 // nanoseconds.
 func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 	c := m.Counts
-	t := tally{Tally: Tally{Ready: c.Fresh, Delayed: c.Scheduled, Leased: c.Leased, Dead: c.Dead, Held: c.Held}, v: v, m: m, wall: wall}
+	t := tally{Tally: Tally{Ready: c.Fresh, Leased: c.Leased, Dead: c.Dead, Held: c.Held}, v: v, m: m, wall: wall}
 	var err error
 	if c.Leased+c.Scheduled > 0 {
 		var note TimeNote
@@ -85,37 +86,74 @@ func (t *tally) since(at int64) {
 	}
 }
 
-// schedule turns tasks whose time has come into ready ones.
+// schedule counts the scheduled tasks as ready, delayed or retrying.
 func (t *tally) schedule() error {
-	// The timer index has one range of keys for each of the two clocks; see OwnTime.
-	for _, r := range [...]struct{ from, now int64 }{{0, t.wall}, {OwnTime, t.wall - t.drift + OwnTime}} {
-		from, to := AppendTimerKey(nil, t.m.UID, r.from, 0), AppendTimerKey(nil, t.m.UID, r.now+1, 0)
-		var first int64
-		due := 0
-		err := t.v.Scan(SpaceTimers, from, to, false, func(key, _ []byte) bool {
-			if due++; due == 1 {
-				first = WallTime(scheduledAt(key), t.drift)
+	now := [...]int64{t.wall, t.wall - t.drift + OwnTime}
+	var due [len(Clocks)]Mark
+	complete := !t.m.Timers.Unknown
+	for i, from := range t.m.Timers.Marks {
+		if from.Ahead(now[i]) {
+			from = Mark{}
+		}
+		to, next, err := t.advance(from, now[i])
+		if err != nil {
+			return err
+		}
+		due[i], complete = to, complete && next > now[i]&^OwnTime
+	}
+	waiting := Mark{Tasks: t.m.Counts.Scheduled - due[0].Tasks - due[1].Tasks, Retries: max(t.m.Timers.Retries-due[0].Retries-due[1].Retries, 0)}
+	if !complete {
+		// When many tasks have come due at once, there are often few that have not.
+		later, all, err := t.notDue(now)
+		if err != nil {
+			return err
+		}
+		if t.Overdue = t.Overdue || !all; all {
+			// It is not known on which clock the others are. That matters only for the estimate of expired tasks.
+			most := &due[0]
+			if due[1].Tasks > most.Tasks {
+				most = &due[1]
 			}
-			return due < tallyRows
+			most.Tasks += waiting.Tasks - later.Tasks
+			waiting = later
+		}
+	}
+	t.Retrying = min(waiting.Retries, waiting.Tasks)
+	t.Ready, t.Delayed = t.Ready+due[0].Tasks+due[1].Tasks, waiting.Tasks-t.Retrying
+	if due[1].Tasks > 0 {
+		// The time to live ends with the first lease, so a task that waits for a retry has none.
+		t.Cost += seekCost
+		err := ScanTimerKeys(t.v, t.m.UID, OwnTime, func(at int64, _ uint64) bool {
+			t.since(WallTime(at, t.drift))
+			return false
 		})
 		if err != nil {
 			return err
 		}
-		t.Cost += seekCost + due
-		t.Ready, t.Delayed = t.Ready+int64(due), t.Delayed-int64(due)
-		if due == 0 {
-			continue
-		}
-		// The time to live ends with the first lease, so a task that waits for a retry has none.
-		if r.from == OwnTime {
-			t.since(first)
-			continue
-		}
-		if err := t.ready(int64(due), func(reverse bool, fn func([]byte, int64) bool) error { return t.eachDue(from, to, reverse, fn) }); err != nil {
-			return err
+	}
+	if due[0].Tasks == 0 {
+		return nil
+	}
+	from, to := AppendTimerKey(nil, t.m.UID, 0, 0), AppendTimerKey(nil, t.m.UID, max(t.wall, due[0].Time)+1, 0)
+	return t.ready(due[0].Tasks, func(reverse bool, fn func([]byte, int64) bool) error { return t.eachDue(from, to, reverse, fn) })
+}
+
+func (t *tally) advance(from Mark, now int64) (to Mark, next int64, err error) {
+	to, next, err = from.Advance(t.v, t.m.UID, now, TallyRows)
+	t.Cost += seekCost + int(to.Tasks-from.Tasks)
+	return to, next, err
+}
+
+// notDue counts the scheduled tasks whose time has not come. all is false if they are too many.
+func (t *tally) notDue(now [len(Clocks)]int64) (sum Mark, all bool, err error) {
+	for i, clock := range Clocks {
+		sum.Time, sum.Seq = now[i]&^OwnTime, math.MaxUint64
+		var next int64
+		if sum, next, err = t.advance(sum, clock|(Never-1)); err != nil || next != Never {
+			return sum, false, err
 		}
 	}
-	return nil
+	return sum, true, nil
 }
 
 func scheduledAt(key []byte) int64 { return int64(binary.BigEndian.Uint64(key[8:])) }

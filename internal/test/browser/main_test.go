@@ -96,18 +96,18 @@ func (s *scene) kill(queue string, task Object, n int, text string) (id string) 
 	return id
 }
 
-// counts has the tasks of a queue. Ready includes the delayed, because redriven tasks count as such until their timers are read.
+// counts has the tasks of a queue.
 type counts struct{ Ready, Dead int }
 
 func (s *scene) counts(queue string) counts {
 	s.t.Helper()
 	var resp struct {
 		Counts struct {
-			Ready, Delayed, Dead int `json:",string"`
+			Ready, Dead int `json:",string"`
 		}
 	}
 	s.must(s.Call(s.t.Context(), "/queues/"+queue, nil, &resp))
-	return counts{resp.Counts.Ready + resp.Counts.Delayed, resp.Counts.Dead}
+	return counts{resp.Counts.Ready, resp.Counts.Dead}
 }
 
 func (s *scene) expect(queue string, want counts) {

@@ -160,7 +160,7 @@ func TestFullDisk_refusesAddsAndNothingElse(t *testing.T) {
 			return err
 		}
 		counts, err := worker.Counts(t.Context())
-		if err == nil && counts.Ready+counts.Leased+counts.Delayed != 0 {
+		if err == nil && counts.Ready+counts.Leased+counts.Delayed+counts.Retrying != 0 {
 			err = fmt.Errorf("the queue has %v", counts)
 		}
 		return err

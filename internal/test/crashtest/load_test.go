@@ -146,7 +146,7 @@ func (l *load) drain() {
 	asker := l.clients[0]
 	for {
 		counts, err := asker.Counts(ctx)
-		if err == nil && counts.GetReady()+counts.GetDelayed()+counts.GetLeased() == 0 {
+		if err == nil && counts.GetReady()+counts.GetDelayed()+counts.GetRetrying()+counts.GetLeased() == 0 {
 			break
 		}
 		if !recorded.Pause(ctx, 50*time.Millisecond) {

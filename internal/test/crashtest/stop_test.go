@@ -151,7 +151,7 @@ func TestStop_endsPollsAndHandsBack(t *testing.T) {
 		t.Error(err)
 	}
 	counts, err := recorded.New(dial(t, n.addr), recorder, "stop", "asker").Counts(t.Context())
-	if err != nil || counts.Leased != int64(len(before)) || counts.Ready+counts.Delayed != 0 {
+	if err != nil || counts.Leased != int64(len(before)) || counts.Ready+counts.Delayed+counts.Retrying != 0 {
 		t.Errorf("%d tasks are in workers' hands, the queue counts %v (error: %v)", len(before), counts, err)
 	}
 	judge(t, recorder)
@@ -260,7 +260,7 @@ func TestFrozenWorker_losesItsTaskAndGoesOn(t *testing.T) {
 	}
 	await.NoError(t, "the thawed worker to work", func() error {
 		counts, err := c.Counts(t.Context())
-		if err == nil && counts.Ready+counts.Leased+counts.Delayed != 0 {
+		if err == nil && counts.Ready+counts.Leased+counts.Delayed+counts.Retrying != 0 {
 			err = fmt.Errorf("the queue has %v", counts)
 		}
 		return err

@@ -63,7 +63,7 @@ func TestKill_anOperationGoesOnAndChangesEachDeadTaskOnce(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, described.GetCounts().GetDead())
 	// Due tasks count as delayed until their timers have been read.
-	require.EqualValues(t, size, described.GetCounts().GetReady()+described.GetCounts().GetDelayed())
+	require.EqualValues(t, size, described.GetCounts().GetReady())
 	n.kill()
 	t.Logf("since its restart, the server has used %v of processor time", n.cmd.ProcessState.UserTime()+n.cmd.ProcessState.SystemTime())
 }

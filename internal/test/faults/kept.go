@@ -79,7 +79,7 @@ func (r *run) drainKept() []history.Violation {
 				return err
 			}
 			counts, err := c.Counts(r.ctx)
-			if err == nil && counts.GetReady()+counts.GetLeased()+counts.GetDelayed() != 0 {
+			if err == nil && counts.GetReady()+counts.GetLeased()+counts.GetDelayed()+counts.GetRetrying() != 0 {
 				err = fmt.Errorf("it counts %v", counts)
 			}
 			return err

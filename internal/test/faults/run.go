@@ -302,7 +302,7 @@ func (r *run) empty() error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", n.name, err)
 		}
-		if counts.GetReady() != 0 || counts.GetDelayed() != 0 || counts.GetLeased() != 0 {
+		if counts.GetReady() != 0 || counts.GetDelayed()+counts.GetRetrying() != 0 || counts.GetLeased() != 0 {
 			return fmt.Errorf("%s counts %v", n.name, counts)
 		}
 	}

@@ -287,7 +287,7 @@ func (t *tied) asker(q *tiedQueue) *recorded.Client {
 func (t *tied) empty() error {
 	for _, q := range t.queues {
 		n, err := t.asker(q).Counts(t.ctx)
-		if err != nil || n.GetReady()+n.GetDelayed()+n.GetLeased()+n.GetHeld() > 0 {
+		if err != nil || n.GetReady()+n.GetDelayed()+n.GetRetrying()+n.GetLeased()+n.GetHeld() > 0 {
 			return fmt.Errorf("queue %s counts %v, error %v", q.name, n, err)
 		}
 	}

@@ -133,7 +133,7 @@ func (c *cluster) drainFires(ctx context.Context, trial *fires.Trial, queue stri
 			}
 			if len(polled.GetTasks()) == 0 {
 				d, err := v1.NewQueueServiceClient(conn).DescribeQueue(ctx, &v1.DescribeQueueRequest{Queue: queue})
-				empty = err == nil && d.GetCounts().GetReady()+d.GetCounts().GetLeased()+d.GetCounts().GetDelayed() == 0
+				empty = err == nil && d.GetCounts().GetReady()+d.GetCounts().GetLeased()+d.GetCounts().GetDelayed()+d.GetCounts().GetRetrying() == 0
 				return err
 			}
 			done := &v1.CompleteTasksRequest{Queue: queue}

@@ -264,7 +264,12 @@ func (r *run) delete(force bool) error {
 func (r *run) count() error {
 	now := time.Now()
 	want := &v1.QueueCounts{Leased: int64(len(r.q.in(leased))), Dead: int64(len(r.q.in(dead))), Ready: int64(len(r.q.ready(now)))}
-	want.Delayed = int64(len(r.q.in(waiting))) - want.Ready
+	for _, t := range r.q.in(waiting) {
+		if t.attempt > 0 && t.due.After(now) {
+			want.Retrying++
+		}
+	}
+	want.Delayed = int64(len(r.q.in(waiting))) - want.Ready - want.Retrying
 	resp, err := call(r, r.node().DescribeQueue, &v1.DescribeQueueRequest{Queue: r.name})
 	if err != nil {
 		return err

@@ -253,7 +253,7 @@ func (t *trial) checkRows() {
 		t.require(err == nil, "the rows of %s: %v", s.name, err)
 		resp, err := ask(t, (*node).DescribeQueue, &v1.DescribeQueueRequest{Queue: s.name})
 		c := resp.GetCounts()
-		for st, n := range []int64{waiting: c.GetReady() + c.GetDelayed() + c.GetHeld(), leased: c.GetLeased(), dead: c.GetDead()} {
+		for st, n := range []int64{waiting: c.GetReady() + c.GetDelayed() + c.GetRetrying() + c.GetHeld(), leased: c.GetLeased(), dead: c.GetDead()} {
 			want := t.in(s, state(st))
 			t.require(err == nil && int(n) == len(want), "%s counts %v (%v), but these are %v: %v", s.name, c, err, state(st), want)
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// tallyAfter is what the store tells of the root when its owner has been gone for d. age is that of the oldest ready
-// task.
+// tallyAfter is what the store tells of the root when its owner has been gone for d. delayed includes retrying tasks,
+// and age is that of the oldest ready one.
 func (q *Queue) tallyAfter(t *testing.T, d time.Duration) (ready, delayed, leased, dead int64, age time.Duration) {
 	t.Helper()
 	m, err := q.Store.Meta(q.At(0).ID)
@@ -23,7 +23,7 @@ func (q *Queue) tallyAfter(t *testing.T, d time.Duration) (ready, delayed, lease
 	if got.Oldest != 0 {
 		age = time.Duration(wall - got.Oldest)
 	}
-	return got.Ready, got.Delayed, got.Leased, got.Dead, age
+	return got.Ready, got.Delayed + got.Retrying, got.Leased, got.Dead, age
 }
 
 func TestTally_without_an_owner_time_goes_on(t *testing.T) {
@@ -132,6 +132,7 @@ func TestTally_agrees_with_the_owner(t *testing.T) {
 		q.Rest()
 		require.NoError(t, d.Err)
 		ready, delayed, leased, dead, age := q.tallyAfter(t, 0)
+		d.Counts.Delayed, d.Counts.Retrying = d.Counts.Delayed+d.Counts.Retrying, 0
 		require.Equal(t, d.Counts, partition.StateCounts{Ready: ready, Delayed: delayed, Leased: leased, Dead: dead}, "step %d", step)
 		var want time.Duration
 		if d.Oldest != 0 {
