@@ -86,6 +86,10 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		}
 	}
 	stale := p.Stale
+	var waited time.Duration
+	if n := len(p.Granted); n > 0 {
+		waited = timeSince(e.now(), p.Granted[n-1].ReadyAt)
+	}
 	reuse(p)
 	if err := ctx.Err(); err != nil {
 		tasks := resp.GetTasks()
@@ -101,7 +105,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		}
 		return nil, err
 	}
-	return &v1.PartitionPollTasksResponse{Response: resp, Counts: counts, Stale: stale}, nil
+	return &v1.PartitionPollTasksResponse{Response: resp, Counts: counts, Stale: stale, TaskWaited: int64(waited)}, nil
 }
 
 // originOf is the partition's word for the way that a poll came; checkOrigin has refused unknown ones.

@@ -151,7 +151,7 @@ func TestExplainQueue_callsNoQueueIdleOrCaughtUpWhoseTasksCannotStart(t *testing
 			require.NoError(f, err)
 			e, caughtUp := resp.GetExplanation(), resp.GetForecast().GetChanged().GetCaughtUp()
 			require.Equal(f, summary, e.GetSummary())
-			require.Equal(f, c.counts, []int64{e.GetHeld(), e.GetDelayed(), e.GetDead()}, summary)
+			require.Equal(f, c.counts, []int64{e.GetHeld(), e.GetDelayed() + e.GetRetrying(), e.GetDead()}, summary)
 			require.Equal(f, c.next, e.GetNextStep())
 			require.Equal(f, c.never, caughtUp.GetNeverBecause(), summary)
 			require.Equal(f, c.never == 0, caughtUp.GetAtLeast(), summary)

@@ -441,7 +441,9 @@ type PartitionPollTasksResponse struct {
 	Counts   *PartitionCounts       `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
 	// A lease of the worker has expired since it sent the poll. It may be frozen, so the poll must
 	// not go on waiting elsewhere.
-	Stale         bool `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`
+	Stale bool `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`
+	// How long the last of the tasks had been ready, in nanoseconds. 0 if they are of another partition.
+	TaskWaited    int64 `protobuf:"varint,4,opt,name=task_waited,json=taskWaited,proto3" json:"task_waited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -495,6 +497,13 @@ func (x *PartitionPollTasksResponse) GetStale() bool {
 		return x.Stale
 	}
 	return false
+}
+
+func (x *PartitionPollTasksResponse) GetTaskWaited() int64 {
+	if x != nil {
+		return x.TaskWaited
+	}
+	return 0
 }
 
 type PartitionCompleteTasksRequest struct {
@@ -6494,11 +6503,13 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x129\n" +
 	"\arequest\x18\x02 \x01(\v2\x1f.switchyard.v1.PollTasksRequestR\arequest\x12\x17\n" +
 	"\apoll_id\x18\x03 \x01(\tR\x06pollId\x12\x16\n" +
-	"\x06waited\x18\x04 \x01(\x03R\x06waited\"\xa8\x01\n" +
+	"\x06waited\x18\x04 \x01(\x03R\x06waited\"\xc9\x01\n" +
 	"\x1aPartitionPollTasksResponse\x12<\n" +
 	"\bresponse\x18\x01 \x01(\v2 .switchyard.v1.PollTasksResponseR\bresponse\x126\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\x12\x14\n" +
-	"\x05stale\x18\x03 \x01(\bR\x05stale\"\x96\x01\n" +
+	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x1f\n" +
+	"\vtask_waited\x18\x04 \x01(\x03R\n" +
+	"taskWaited\"\x96\x01\n" +
 	"\x1dPartitionCompleteTasksRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12=\n" +
 	"\arequest\x18\x02 \x01(\v2#.switchyard.v1.CompleteTasksRequestR\arequest\"b\n" +

@@ -38,7 +38,7 @@ func (q *Queues) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (*v1.P
 	wait := newPollWait(req.GetWait().AsDuration())
 	err := q.withCounts(ctx, req.GetNamespace(), req.GetQueue(), !req.GetQueueMustExist(), func(e *queueEntry, k *known) error {
 		n := e.callPolls.begin(k.counts.GetRead())
-		defer e.callPolls.end(n)
+		defer e.callPolls.end(n, routing.Head{})
 		id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: n}
 		return q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {
 			if left, again := wait.next(); again {

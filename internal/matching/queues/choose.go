@@ -45,6 +45,7 @@ type pollTurns struct {
 	wasEmpty       bool          // the last one
 	waited         time.Duration // before this turn
 	stale          bool          // see PartitionPollTasksResponse
+	head           routing.Head  // of the partition that was chosen last
 }
 
 // pollCounts are the outstanding polls of this process by partition.
@@ -53,21 +54,31 @@ type pollCounts struct {
 	n     []int32
 	begun bool
 	next  int32 // of those with as few polls, the one whose turn it is
+	// heads has what the last poll of each partition has seen, and old is how many of them have waited long.
+	heads    []routing.Head
+	old      int
+	favoured bool // the last poll went to the partition that is behind
 }
 
 // begin chooses the partition, of n, with the fewest polls and counts a poll there until
 // end. Those with as few take turns, so that all partitions are polled as often: with
-// chance instead, the ages of their backlogs would drift apart.
+// chance instead, the ages of their backlogs would drift apart. That keeps a difference
+// of ages as it is, though, so every other poll goes to a partition that is far behind.
 func (c *pollCounts) begin(n int32) int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.begun {
 		c.begun, c.next = true, rand.Int32N(n) // processes start at different places
 	}
-	for len(c.n) < int(n) {
-		c.n = append(c.n, 0)
-	}
+	c.grow(n)
 	best := routing.Fewest(c.n[:n], c.next%n)
+	if c.favoured = c.old > 0 && !c.favoured; c.favoured {
+		// Polls that pile up there show that it has run out of tasks, or that a limit holds them back.
+		if p, ok := routing.Behind(c.heads[:n]); ok && c.n[p] <= 2*c.n[best] {
+			c.n[p]++
+			return p
+		}
+	}
 	c.n[best]++
 	c.next = (best + 1) % n
 	return best
@@ -77,14 +88,25 @@ func (c *pollCounts) begin(n int32) int32 {
 func (c *pollCounts) beginAt(p int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for len(c.n) <= int(p) {
-		c.n = append(c.n, 0)
-	}
+	c.grow(p + 1)
 	c.n[p]++
 }
 
-func (c *pollCounts) end(p int32) {
+func (c *pollCounts) grow(n int32) {
+	for len(c.n) < int(n) {
+		c.n, c.heads = append(c.n, 0), append(c.heads, routing.Head{})
+	}
+}
+
+// end takes the end of a poll, and what it has seen.
+func (c *pollCounts) end(p int32, head routing.Head) {
 	c.mu.Lock()
 	c.n[p]--
+	if c.heads[p].Old() {
+		c.old--
+	}
+	if c.heads[p] = head; head.Old() {
+		c.old++
+	}
 	c.mu.Unlock()
 }

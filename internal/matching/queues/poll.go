@@ -97,7 +97,8 @@ func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *
 		}
 		turns.waited = max(turns.waited, wait-left)
 		at, turn := e.choosePoll(k, turns, left)
-		defer e.polls.end(at)
+		turns.head = routing.Head{}
+		defer func() { e.polls.end(at, turns.head) }()
 		part := req
 		if turn < wait {
 			part = &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Identity: req.GetIdentity(),
@@ -113,6 +114,7 @@ func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *
 		n := k.counts.GetRead()
 		for i := int32(1); i < n && len(resp.GetTasks()) == 0 && err == nil; i++ {
 			resp, err = q.pollFrom(ctx, e, k, id.Sibling((at+i)%n), req, turns)
+			turns.head = routing.Head{} // The chosen partition had nothing.
 		}
 		return err
 	})
@@ -139,6 +141,9 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 			return err
 		}
 		resp, turns.stale = r.GetResponse(), r.GetStale()
+		if tasks := resp.GetTasks(); len(tasks) > 0 {
+			turns.head = routing.Head{Waited: time.Duration(r.GetTaskWaited()), Priority: tasks[len(tasks)-1].GetPriority()}
+		}
 		if e != nil {
 			e.learn(r.GetCounts())
 		}
