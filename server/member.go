@@ -303,6 +303,8 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer, spans
 	}
 	n.peers, err = peers.New(peers.Options{Members: n.members, DialOptions: append([]grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(storagerpc.MaxMessage), grpc.MaxCallSendMsgSize(storagerpc.MaxMessage)),
+		// Without windows of a fixed size, gRPC sends a ping after nearly every answer.
+		grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connWindow),
 	}, security.dial...), BatchSize: batch, Logger: n.logger})
 	if err != nil {
 		return err

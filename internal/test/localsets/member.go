@@ -83,7 +83,9 @@ func (m *Member) Start(ctx context.Context) (err error) {
 		return err
 	}
 	link.Attach(m.Router)
-	m.grpc = grpc.NewServer(grpc.MaxRecvMsgSize(raftrpc.DefaultMaxRequestBytes+1<<20), grpc.MaxSendMsgSize(storagerpc.MaxMessage))
+	// The windows are those of a real node, because moves are measured with these members.
+	m.grpc = grpc.NewServer(grpc.StaticStreamWindowSize(4<<20), grpc.StaticConnWindowSize(32<<20),
+		grpc.MaxRecvMsgSize(raftrpc.DefaultMaxRequestBytes+1<<20), grpc.MaxSendMsgSize(storagerpc.MaxMessage))
 	m.Server.Register(m.grpc)
 	tr.Register(m.grpc)
 	transferrpc.Register(m.grpc, m.Storage, m.c.opts.Logger)
