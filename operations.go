@@ -41,7 +41,8 @@ const (
 	// ActionMove moves waiting and dead tasks to another queue, where they have
 	// all their attempts. Tasks that wait for their dependencies stay.
 	ActionMove = Action(v1.TaskAction_TASK_ACTION_MOVE)
-	// ActionDrop removes waiting and dead tasks, like Queues.Purge.
+	// ActionDrop removes waiting and dead tasks. Their dependents stay unless
+	// they are selected too, and are treated as after a cancellation.
 	ActionDrop = Action(v1.TaskAction_TASK_ACTION_DROP)
 )
 
@@ -111,6 +112,9 @@ type Operation struct {
 	Changed, Skipped int64
 	// EndedAt is zero until it is done, stopped or failed.
 	StartedAt, EndedAt time.Time
+	// StartedBy is the name of the API key, certificate or token that started
+	// it. It is empty if the server needed none.
+	StartedBy string
 	// Problem says what holds it up at the moment, or why it has failed.
 	Problem string
 }
@@ -119,7 +123,7 @@ func operationOf(op *v1.Operation) Operation {
 	return Operation{
 		ID: op.GetId(), Queue: op.GetQueue(), Action: Action(op.GetRequest().GetAction()), DryRun: op.GetRequest().GetDryRun(),
 		State: OperationState(op.GetState()), Total: op.GetTotal(), Examined: op.GetExamined(), Changed: op.GetChanged(), Skipped: op.GetSkipped(),
-		StartedAt: timeOf(op.GetStartedAt()), EndedAt: timeOf(op.GetEndedAt()), Problem: op.GetProblem(),
+		StartedAt: timeOf(op.GetStartedAt()), StartedBy: op.GetStartedBy(), EndedAt: timeOf(op.GetEndedAt()), Problem: op.GetProblem(),
 	}
 }
 

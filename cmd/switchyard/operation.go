@@ -71,9 +71,9 @@ func (a *app) listOperations(ctx context.Context, conn *conn, req *v1.ListOperat
 				continue
 			}
 			if shown++; shown == 1 {
-				t.row("QUEUE", "ID", "ACTION", "STATE", "CHANGED", "SKIPPED", "STARTED")
+				t.row("QUEUE", "ID", "ACTION", "STATE", "CHANGED", "SKIPPED", "STARTED", "BY")
 			}
-			t.row(v.Queue, v.ID, actionText(v), v.State, count(v.Changed), count(v.Skipped), viewTimeText(v.StartedAt))
+			t.row(v.Queue, v.ID, actionText(v), v.State, count(v.Changed), count(v.Skipped), viewTimeText(v.StartedAt), cmp.Or(printable(v.StartedBy, 40), "-"))
 		}
 		req.PageToken = resp.GetNextPageToken()
 	}
@@ -158,6 +158,7 @@ type operationView struct {
 	Changed   int64           `json:"changed"`
 	Skipped   int64           `json:"skipped"`
 	StartedAt *time.Time      `json:"started_at"`
+	StartedBy string          `json:"started_by,omitempty"`
 	EndedAt   *time.Time      `json:"ended_at,omitempty"`
 	Problem   string          `json:"problem,omitempty"`
 }
@@ -169,7 +170,7 @@ func viewOperation(op *v1.Operation) operationView {
 		RunAt: viewTime(req.GetRunAt()), Priority: req.GetPriority(), ToQueue: req.GetToQueue(), IDCount: op.GetIdCount(),
 		DryRun: req.GetDryRun(), RateLimit: req.GetRateLimit(), State: switchyard.OperationState(op.GetState()).String(),
 		Total: op.GetTotal(), Examined: op.GetExamined(), Changed: op.GetChanged(), Skipped: op.GetSkipped(),
-		StartedAt: viewTime(op.GetStartedAt()), EndedAt: viewTime(op.GetEndedAt()), Problem: op.GetProblem(),
+		StartedAt: viewTime(op.GetStartedAt()), StartedBy: op.GetStartedBy(), EndedAt: viewTime(op.GetEndedAt()), Problem: op.GetProblem(),
 	}
 	if at := op.GetStartedAt().AsTime().Add(req.GetDelay().AsDuration()); req.GetDelay() != nil && (v.RunAt == nil || at.After(*v.RunAt)) {
 		v.RunAt = &at
@@ -231,6 +232,7 @@ func (a *app) printOperation(op *v1.Operation) error {
 	t.field("Changed", count(v.Changed))
 	t.field("Skipped", count(v.Skipped))
 	t.field("Started", viewTimeText(v.StartedAt))
+	t.field("Started by", printable(v.StartedBy, unlimited))
 	t.field("Ended", viewTimeText(v.EndedAt))
 	return t.flush()
 }

@@ -58,7 +58,7 @@ and --ignore until it is reopened. Neither changes any task: for that, give
 			if err != nil {
 				return usageOf(c, err)
 			}
-			return a.listErrorGroups(c.Context(), req, len(args) == 2)
+			return a.listErrorGroups(c.Context(), req, f.filter.words(), len(args) == 2)
 		},
 	}
 	f.filter.add(c)
@@ -139,7 +139,7 @@ func noErrorGroup(queue, id string) error {
 	return &exitError{code: exitNotFound, err: fmt.Errorf("no task of queue %q is in error group %s", queue, id)}
 }
 
-func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest, one bool) error {
+func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest, words []string, one bool) error {
 	var resp *v1.ListErrorGroupsResponse
 	start := time.Now()
 	p := a.startProgress(false, time.Second, time.Second, func() string {
@@ -153,6 +153,17 @@ func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReques
 		return err
 	}
 	view := viewErrorGroups(resp)
+	defer a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
+		group := req.GetFilter().GetErrorGroup()
+		if !one {
+			a.hintDeadLetters(ctx, conn, req.GetQueue(), "queue errors", words...)
+			return
+		}
+		a.hintDeadLetters(ctx, conn, req.GetQueue(), "queue errors", append([]string{group}, words...)...)
+		if len(view.Groups) > 0 && view.Groups[0].Dead > 0 && !a.json() {
+			a.hintWayBack(ctx, conn, selection{queue: req.GetQueue(), filter: req.GetFilter(), words: append(words, "--error-group", group)})
+		}
+	})
 	if view.StoppedEarly {
 		defer fmt.Fprintf(a.stderr, "The count stopped after %s, so the numbers are lower bounds; --max-tasks 0 and a longer --timeout count more.\n", plural(view.Tasks, "failed task"))
 	}

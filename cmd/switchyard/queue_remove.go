@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -179,21 +178,14 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 	switch {
 	case shown == 0:
 		fmt.Fprintf(a.stderr, "Queue %s has no dead tasks.\n", queue)
-		a.hintDeadLetters(ctx, conn, queue)
+		a.hintDeadLetters(ctx, conn, queue, "task list")
+		if len(a.originsOf(ctx, conn, selection{queue: queue})) > 0 {
+			fmt.Fprintln(a.stderr, "It has dead letters, which have died in other queues; see:", a.command("task list", queue, "--state", "dead"))
+		}
 	case token != "":
 		fmt.Fprintf(a.stderr, "There are more; --limit 0 lists all.\n")
 	}
 	return nil
-}
-
-// hintDeadLetters says where the dead tasks of a queue go, if they go anywhere. An error only costs the hint.
-func (a *app) hintDeadLetters(ctx context.Context, conn *conn, queue string) {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
-	if to := d.GetQueue().GetConfig().GetDeadLetterQueue(); to != "" {
-		fmt.Fprintf(a.stderr, "Dead tasks of %s move to its dead-letter queue %s; see: %s\n", queue, to, a.command("task list", to, "--header", api.HeaderOriginQueue+"="+queue))
-	}
 }
 
 func newQueueRedriveCommand(a *app) *cobra.Command {
@@ -208,7 +200,8 @@ not that of a dead task, none is redriven. With --limit, the tasks
 that have been dead longest are redriven.
 
 With --to, the dead letters that wait in a dead-letter queue are moved too, in
-the order of their arrival. Its other waiting tasks stay.
+the order of their arrival. Its other waiting tasks stay, and so do tasks that
+wait for others or that others wait for.
 
 Without IDs and without --all, nothing is redriven, so a script can pass a list
 that may be empty.
@@ -232,9 +225,8 @@ filter the tasks and limit the rate.`,
 			if err != nil {
 				return err
 			}
-			if all && to == "" && redriven == 0 {
-				fmt.Fprintln(a.stderr, "If this is a dead-letter queue, send its tasks back with --to QUEUE.")
-				fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not dead; to run them now:", a.command("task update", args[0], "--state", "retrying", "--run-now"))
+			if all {
+				defer a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) { a.hintNotRedriven(ctx, conn, args[0], to, redriven, limit) })
 			}
 			if a.json() {
 				return a.printJSON(map[string]int64{"redriven": redriven})
@@ -251,6 +243,20 @@ filter the tasks and limit the rate.`,
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
+}
+
+// hintNotRedriven says what "queue redrive --all" has left.
+func (a *app) hintNotRedriven(ctx context.Context, conn *conn, queue, to string, redriven, limit int64) {
+	if to == "" || to == queue {
+		if !a.hintWayBack(ctx, conn, selection{queue: queue}) && redriven == 0 && !a.hintDeadLetters(ctx, conn, queue, "task list") {
+			fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not dead; to run them now:", a.command("task update", queue, "--state", "retrying", "--run-now"))
+		}
+		return
+	}
+	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
+	if n := d.GetCounts().GetDead(); n > 0 && (limit == 0 || redriven < limit) {
+		fmt.Fprintf(a.stderr, "Queue %s still has %s. Those that wait for others, or that others wait for, can only be redriven without --to.\n", queue, plural(n, "dead task"))
+	}
 }
 
 // redrive returns the number of tasks that it has redriven.

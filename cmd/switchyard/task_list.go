@@ -125,6 +125,14 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 	if err == nil && l.matched.Load() == 0 {
 		a.hintRetrying(req.GetFilter())
 	}
+	// Whoever asks for dead tasks or for a failure may be in the queue that they have left, or in the one that has them now.
+	f := req.GetFilter()
+	if err == nil && !l.quiet && !a.json() && (slices.Equal(f.GetStates(), []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}) || f.GetErrorGroup() != "" && len(f.GetStates()) == 0) {
+		a.hintDeadLetters(ctx, conn, req.GetQueue(), "task list", l.filter.words()...)
+		if l.matched.Load() > 0 {
+			a.hintWayBack(ctx, conn, selection{queue: req.GetQueue(), filter: f, words: l.filter.words()})
+		}
+	}
 	return err
 }
 

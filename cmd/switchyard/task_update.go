@@ -87,7 +87,7 @@ them, the command asks for confirmation; scripts need --yes.`,
 	c.Flags().TimeVar(&at, "run-at", time.Time{}, []string{time.RFC3339}, "let waiting tasks start no earlier than this `TIME` (RFC 3339)")
 	c.Flags().Int32Var(&req.Priority, "priority", 0, "give the tasks priority `N`, 1 (first) to 5")
 	c.Flags().StringVar(&req.ToQueue, "move-to", "", "move the tasks to this `QUEUE`")
-	c.Flags().Bool("drop", false, "remove waiting and dead tasks, with their dependents in this queue")
+	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, it spares leased ones")
 	flags.add(c)
 	return c
 }
@@ -158,8 +158,8 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 	if err := a.printOutcome(op); err != nil {
 		return err
 	}
-	if err == nil && op.GetChanged() == 0 {
-		a.hintUnchanged(req)
+	if err == nil {
+		a.hintUnchanged(c.Context(), f, req, op)
 	}
 	if missing := int64(op.GetIdCount()) - op.GetExamined(); err == nil && missing > 0 {
 		return &exitError{code: exitPartly, err: fmt.Errorf("found no task for %s; it may have ended", plural(missing, "ID"))}
@@ -167,8 +167,28 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 	return err
 }
 
-// hintUnchanged names the usual mistakes after which an operation changes nothing.
-func (a *app) hintUnchanged(req *v1.UpdateTasksRequest) {
+// hintUnchanged names the usual mistakes after which an operation leaves tasks as they were.
+func (a *app) hintUnchanged(ctx context.Context, f *updateFlags, req *v1.UpdateTasksRequest, op *v1.Operation) {
+	told, dead := false, slices.Contains(req.GetFilter().GetStates(), v1.TaskState_TASK_STATE_DEAD)
+	redrive := req.GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE
+	if (redrive || req.GetAction() == v1.TaskAction_TASK_ACTION_RUN_NOW) && op.GetSkipped() > 0 {
+		s := selection{queue: req.GetQueue(), filter: req.GetFilter(), ids: req.GetIds(), words: f.filter.words()}
+		if f.rate > 0 {
+			s.words = append(s.words, "--rate", fmt.Sprint(f.rate))
+		}
+		if f.dryRun {
+			s.words = append(s.words, "--dry-run")
+		}
+		a.lookForHint(ctx, func(ctx context.Context, conn *conn) { told = a.hintWayBack(ctx, conn, s) })
+	}
+	if told || op.GetChanged() > 0 {
+		return
+	}
+	if redrive || dead {
+		a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
+			a.hintDeadLetters(ctx, conn, req.GetQueue(), "task list", f.filter.words()...)
+		})
+	}
 	switch req.GetAction() {
 	case v1.TaskAction_TASK_ACTION_REDRIVE:
 		fmt.Fprintln(a.stderr, "--redrive applies only to dead tasks. For those that wait for a retry, use --run-now.")
@@ -202,6 +222,12 @@ func (a *app) printOutcome(op *v1.Operation) error {
 	text := fmt.Sprintf("%s %s of queue %s", verb, plural(op.GetChanged(), "task"), op.GetQueue())
 	if to := req.GetToQueue(); to != "" {
 		text += " to queue " + to
+	}
+	if op.GetState() == v1.Operation_STATE_FAILED && req.GetToQueue() != "" && !req.GetDryRun() {
+		// The count is of tasks that have left. None of them is in the destination, which no longer exists.
+		text = fmt.Sprintf("the move failed: %s had left queue %s; any that reached queue %s were deleted with it, and the others come back as dead",
+			plural(op.GetChanged(), "task"), op.GetQueue(), req.GetToQueue())
+		defer fmt.Fprintln(a.stderr, "Those that are back:", a.command("task list", op.GetQueue(), "--state", "dead", "--error", "was deleted while the task was being moved"))
 	}
 	if n := op.GetSkipped(); n > 0 {
 		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))

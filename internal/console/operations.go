@@ -83,7 +83,15 @@ func (o operation) Verb() string {
 	if o.Running() {
 		return a.doing
 	}
+	if o.Failed() && a.action == v1.TaskAction_TASK_ACTION_MOVE {
+		return "Tried to move" // Its tasks have come back, or were deleted with their destination.
+	}
 	return a.did
+}
+
+// LeftLetters reports whether it is a redrive that has met dead letters. Without IDs, it skips nothing else.
+func (o operation) LeftLetters() bool {
+	return o.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE && o.GetIdCount() == 0 && o.GetSkipped() > 0
 }
 
 // Which describes its filter.

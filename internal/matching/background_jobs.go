@@ -33,6 +33,7 @@ var errLater = errors.New("matching: not yet")
 
 func (o *runner) startJob(job partition.Job) {
 	var next round
+	ended := func() {}
 	switch job.Kind {
 	case partition.SendMessages:
 		next = (&outboxRelay{runner: o, lane: job.Lane}).round
@@ -45,11 +46,15 @@ func (o *runner) startJob(job partition.Job) {
 	case partition.MoveDead:
 		next = o.moveDead
 	case partition.FollowUp:
-		next = o.followUp
+		next = (&follower{runner: o}).round
 	case partition.RunOperation:
-		next = (&operationRun{runner: o, operation: job.Operation}).round
+		run := &operationRun{runner: o, operation: job.Operation}
+		next, ended = run.round, run.close
 	}
-	o.engine.background(func(context.Context) { o.runJob(o.offers, job, next) })
+	o.engine.background(func(context.Context) {
+		defer ended()
+		o.runJob(o.offers, job, next)
+	})
 }
 
 // runJob runs rounds until there is nothing left to do, or the partition leaves memory.

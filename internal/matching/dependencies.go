@@ -58,20 +58,6 @@ func (o *runner) plan(ctx context.Context, fn func(depend.Site) (depend.Plan, er
 	return o.request(&partition.ApplyPlan{Look: look.Number, Plan: plan})
 }
 
-// followUp is a round of the job that acts on outcomes.
-func (o *runner) followUp(ctx context.Context, from *uint64) (idle bool, err error) {
-	var next uint64
-	err = o.plan(ctx, func(s depend.Site) (plan depend.Plan, err error) {
-		plan, next, err = depend.FollowUp(s, min(*from, rows.SeqEnd-1), pageRows)
-		idle = len(plan) == 0
-		return plan, err
-	})
-	if err == nil {
-		*from = next
-	}
-	return idle, err
-}
-
 // receiveNotes applies notes from an outbox. Those that come too early, or whose task changes meanwhile, get no receipt.
 func (o *runner) receiveNotes(ctx context.Context, all []incoming) error {
 	var notes []depend.Note

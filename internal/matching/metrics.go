@@ -26,6 +26,7 @@ type metrics struct {
 	noRoom     prometheus.Counter
 	messages   *prometheus.CounterVec
 	stuck      prometheus.Gauge
+	operations operationMetrics
 }
 
 var statNames = [partition.NumStats]string{
@@ -65,11 +66,13 @@ func newMetrics(r prometheus.Registerer, queues int, monotonic func() int64) (*m
 		noRoom: prometheus.NewCounter(prometheus.CounterOpts{Name: "switchyard_matching_adds_without_room_total",
 			Help: "Requests to add tasks that were rejected because the disks of the store are nearly full."}),
 	}
+	m.operations = newOperationMetrics()
 	m.queues = activity.New(activity.Options{Queues: queues, Events: statNames, Now: monotonic, Hidden: m.remove})
 	if r == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.queues, m.batchOps, m.batchBytes, m.fireDelay, m.partitions, m.loads, m.forwards, m.forces, m.scale, m.noRoom, m.messages, m.stuck} {
+	for _, c := range []prometheus.Collector{m.queues, m.batchOps, m.batchBytes, m.fireDelay, m.partitions, m.loads, m.forwards, m.forces, m.scale, m.noRoom, m.messages, m.stuck,
+		m.operations.running, m.operations.ended, m.operations.changed, m.operations.problems} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}

@@ -32,7 +32,7 @@ import (
 const moveTime = 10 * time.Second
 
 // movePage moves the first of some tasks, as many as fit into a page, except those that rows.FindAgain rules out, and
-// dead letters that still have dependencies or dependents.
+// those that still have dependencies or dependents.
 // It returns how many it has dealt with, which can be none, and how many of those it has moved.
 func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue string, deadLetters bool) (done, moved int, err error) {
 	if err := o.awaitOutbox(ctx, queue, moveTime); err == errLater {
@@ -46,7 +46,7 @@ func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue st
 		done int
 	}
 	look := func(v *storage.View) (*page, error) {
-		p := &page{Move: partition.Move{Queue: queue, DeadLetters: deadLetters}}
+		p := &page{Move: partition.Move{Queue: queue}}
 		ahead := rows.ReadAhead(v, len(tasks), func(v rows.View, i int) { _, _, _ = rows.FindAgain(v, o.uid, &tasks[i]) })
 		links := depend.Links{View: v, UID: o.uid}
 		for size := 0; p.done < len(tasks) && size < pageBytes; p.done++ {
@@ -57,12 +57,10 @@ func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue st
 			if !ok {
 				continue
 			}
-			if deadLetters {
-				if linked, err := links.Has(&f.StoredTask); err != nil {
-					return nil, err
-				} else if linked {
-					continue
-				}
+			if linked, err := links.Has(&f.StoredTask); err != nil {
+				return nil, err
+			} else if linked {
+				continue
 			}
 			spec, err := proto.Marshal(movedSpec(&f, o.id.Queue, deadLetters))
 			if err != nil {

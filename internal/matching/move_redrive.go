@@ -5,8 +5,12 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -20,6 +24,21 @@ func (o *runner) isDeadLetter(b *rows.Body) bool {
 	// Earlier versions left the header on a task that was turned back on its way to a dead-letter queue.
 	return slices.Contains(b.Headers, rows.Header{Key: api.HeaderDeadLetter, Value: "true"}) &&
 		!slices.Contains(b.Headers, rows.Header{Key: api.HeaderOriginQueue, Value: o.id.Queue})
+}
+
+// movableByID is deadByID for a redrive into another queue.
+func movableByID(v rows.View, o *runner, ids []routing.TaskID) (chunk, error) {
+	c, err := deadByID(v, o, ids, true)
+	links := depend.Links{View: v, UID: o.uid}
+	for i := 0; i < len(c.tasks) && err == nil; i++ {
+		var linked bool
+		if linked, err = links.Has(&c.tasks[i]); linked && err == nil {
+			id := c.tasks[i].ID.String()
+			err = reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"task": id},
+				"task %s waits for others or others wait for it, and a move would cut that link; redrive it in its own queue", id)
+		}
+	}
+	return c, err
 }
 
 // redriveTo is RedrivePartition for a request that names another queue and no ids.

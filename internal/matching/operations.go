@@ -361,7 +361,12 @@ func (e *Engine) RedrivePartition(ctx context.Context, preq *v1.RedrivePartition
 		return nil, err
 	}
 	to := req.GetToQueue()
-	byID := func(v *storage.View, o *runner) (chunk, error) { return deadByID(v, o, ids, to != "") }
+	byID := func(v *storage.View, o *runner) (chunk, error) {
+		if to != "" {
+			return movableByID(v, o, ids)
+		}
+		return deadByID(v, o, ids, false)
+	}
 	switch {
 	case to != "" && len(ids) == 0 && req.GetAll():
 		return e.redriveTo(ctx, id, req, preq.GetLook())

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -127,7 +129,17 @@ func TestDeadLetters_haveTheErrorOfTheirDeathUntilTheyFailAgain(t *testing.T) {
 		for _, g := range f.errorGroups(&v1.ListErrorGroupsRequest{}).GetGroups() {
 			counts[g.GetText()], ids[g.GetText()] = g.GetDead(), g.GetId()
 		}
-		require.Equal(f, map[string]int64{"db timeout": 4, "broken": 1}, counts)
+		require.Equal(f, map[string]int64{"db timeout": 3, "broken": 1}, counts, "the one that a worker has is not dead")
+		dead, _, _ := f.listAll(&v1.ListTasksRequest{PageSize: 100, Filter: inStates(v1.TaskState_TASK_STATE_DEAD)})
+		require.Len(f, dead, 4)
+		for _, filter := range []*v1.TaskFilter{nil, inStates(v1.TaskState_TASK_STATE_DEAD), {ErrorGroup: ids["db timeout"]}} {
+			require.EqualValues(f, 3, f.endOf(f.startUpdate(&taskUpdate{Action: doRedrive, Filter: filter, DryRun: true})).GetSkipped())
+		}
+		// They stay dead whatever they wait for.
+		f.endOf(f.startUpdate(&taskUpdate{Action: doDelay, Delay: durationpb.New(time.Hour)}))
+		groups := f.errorGroups(&v1.ListErrorGroupsRequest{Filter: inStates(v1.TaskState_TASK_STATE_DEAD)})
+		require.EqualValues(f, 4, groups.GetTasks())
+		require.EqualValues(f, 4, f.endOf(f.startUpdate(&taskUpdate{Action: doDrop, Filter: inStates(v1.TaskState_TASK_STATE_DEAD), DryRun: true})).GetChanged())
 		for _, filter := range []*v1.TaskFilter{{ErrorContains: "TIMEOUT"}, {ErrorGroup: ids["db timeout"]}} {
 			found, _, _ := f.listAll(&v1.ListTasksRequest{PageSize: 100, Filter: filter})
 			require.Len(f, found, 4)
@@ -136,5 +148,105 @@ func TestDeadLetters_haveTheErrorOfTheirDeathUntilTheyFailAgain(t *testing.T) {
 		op := f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "origin", Filter: &v1.TaskFilter{ErrorContains: "timeout"}}))
 		require.Equal(f, []int64{3, 1}, []int64{op.GetChanged(), op.GetSkipped()})
 		f.requireSound("q")
+	})
+}
+
+func TestUpdateTasks_removesTheSameDependentsAsItsDryRun(t *testing.T) {
+	held := inStates(v1.TaskState_TASK_STATE_HELD)
+	for _, action := range []v1.TaskAction{doCancel, doDrop} {
+		// A dependent can get away by dying, by going to a dead-letter queue, or by starting.
+		for _, ignore := range []bool{false, true} {
+			withUpdates(t, &v1.QueueConfig{Partitions: 4, DeadLetterQueue: "other"}, func(f *fixture) {
+				var last []*v1.TaskSpec
+				for range 8 {
+					last = f.addSpecs(2, func(i int, s *v1.TaskSpec) {
+						if s.Id = uuid.NewString(); last != nil {
+							s.After, s.IgnoreFailedDependencies = []*v1.TaskRef{{Id: last[i].GetId()}}, ignore
+						}
+					})
+				}
+				time.Sleep(time.Second)
+				for _, dry := range []bool{true, false} {
+					op := f.endOf(f.startUpdate(&taskUpdate{Action: action, Filter: held, RateLimit: 2, DryRun: dry}))
+					require.EqualValues(f, 14, op.GetChanged(), "%v, ignoring failures: %v, dry run: %v", action, ignore, dry)
+				}
+				time.Sleep(time.Second)
+				left, _, _ := f.listAll(&v1.ListTasksRequest{PageSize: 100})
+				require.Len(f, left, 2)
+				require.Zero(f, f.describe("other").GetCounts().GetReady())
+				f.requireSound("q")
+			})
+		}
+	}
+}
+
+func TestUpdateTasks_dropsOnlyWhatItCountsAndTellsTheDependentsAtItsEnd(t *testing.T) {
+	withUpdates(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.addChains(600) // more than a page of outcomes
+		time.Sleep(time.Second)
+		id := f.startUpdate(&taskUpdate{Action: doDrop, Filter: inStates(v1.TaskState_TASK_STATE_READY), RateLimit: 100})
+		time.Sleep(5500 * time.Millisecond)
+		require.EqualValues(f, 1200, f.describe("q").GetCounts().GetHeld())
+
+		// Other outcomes do not wait behind the postponed ones.
+		parent := f.addSpecs(1, func(_ int, s *v1.TaskSpec) { s.Id = uuid.NewString() })[0]
+		f.addSpecs(1, func(_ int, s *v1.TaskSpec) { s.After = []*v1.TaskRef{{Id: parent.GetId()}} })
+		_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: parent.GetId()})
+		require.NoError(f, err)
+		time.Sleep(200 * time.Millisecond)
+		require.EqualValues(f, 1, f.describe("q").GetCounts().GetDead())
+
+		require.EqualValues(f, 600, f.endOf(id).GetChanged())
+		time.Sleep(time.Second)
+		require.EqualValues(f, 1201, f.describe("q").GetCounts().GetDead())
+		f.requireSound("q")
+	})
+}
+
+func TestRedrive_intoAnotherQueueLeavesTasksWithTheirParentsAndDependents(t *testing.T) {
+	withUpdates(t, &v1.QueueConfig{Partitions: 2}, func(f *fixture) {
+		f.addChains(3)
+		f.killReady(map[string]int{})
+		time.Sleep(time.Second)
+		linked, _, _ := f.listAll(&v1.ListTasksRequest{PageSize: 100})
+		f.addSpecs(4, nil)
+		f.killReady(map[string]int{})
+		redrive := func(req *v1.RedriveDeadTasksRequest) (int64, error) {
+			req.Namespace, req.Queue, req.ToQueue = "default", "q", "other"
+			resp, err := f.RedriveDeadTasks(f.ctx, req)
+			return resp.GetRedriven(), err
+		}
+		for _, task := range linked {
+			_, err := redrive(&v1.RedriveDeadTasksRequest{Ids: []string{task.GetId()}})
+			require.ErrorContains(f, err, "would cut that link")
+		}
+		// The linked ones have been dead longest, and must not use up the limit.
+		for _, limit := range []int64{2, 0} {
+			n, err := redrive(&v1.RedriveDeadTasksRequest{All: true, Limit: limit})
+			require.NoError(f, err)
+			require.EqualValues(f, 2, n)
+		}
+		require.EqualValues(f, 9, f.describe("q").GetCounts().GetDead())
+	})
+}
+
+func TestUpdateTasks_hasMetrics(t *testing.T) {
+	withUpdates(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		m := f.metrics.operations
+		f.createWith("small", &v1.QueueConfig{Partitions: 1, MaxLength: 3})
+		f.addSpecs(20, nil)
+		f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small", DryRun: true}))
+		id := f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small"})
+		time.Sleep(5 * time.Second)
+		require.EqualValues(f, 1, testutil.ToFloat64(m.running.WithLabelValues("move")))
+		require.Positive(f, testutil.ToFloat64(m.problems.WithLabelValues("move")))
+		_, err := f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "small", Force: true})
+		require.NoError(f, err)
+		f.endOf(id)
+		time.Sleep(time.Second)
+		require.Zero(f, testutil.ToFloat64(m.running.WithLabelValues("move")))
+		require.EqualValues(f, 20, testutil.ToFloat64(m.changed.WithLabelValues("move")))
+		require.EqualValues(f, 1, testutil.ToFloat64(m.ended.WithLabelValues("move", "failed")))
+		require.Zero(f, testutil.ToFloat64(m.ended.WithLabelValues("move", "done")))
 	})
 }

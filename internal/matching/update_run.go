@@ -36,6 +36,15 @@ type operationRun struct {
 	notBefore int64 // when the rate limit allows the next step, on the monotonic clock
 	// destination is when the queue of a move was created. It tells that queue from a later one with its name.
 	destination time.Time
+	leave       func() // takes it out of the gauge of running operations; nil unless it is counted
+}
+
+// close runs when the operation or its job has ended. In the second case, the next owner of the root counts it.
+func (r *operationRun) close() {
+	if r.leave != nil {
+		r.leave()
+	}
+	r.leave = nil
 }
 
 func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err error) {
@@ -48,6 +57,9 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	seen, err := queues.DecodeOperation(row)
 	if err != nil {
 		return false, err
+	}
+	if r.leave == nil {
+		r.leave = r.engine.metrics.operations.enter(seen.GetOperation())
 	}
 	step := &v1.StepOperationRequest{Operation: seen.GetOperation(), Number: row.Number}
 	failure, problem := r.checkDestination(ctx, step)
@@ -74,9 +86,13 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 		}
 		sumUp(s, r.engine.now())
 	})
+	if err == nil {
+		r.engine.metrics.operations.stored(stored.GetOperation())
+	}
 	if op := stored.GetOperation(); err == nil && op.GetEndedAt() != nil {
+		r.close()
 		r.engine.log.Info("an operation has ended", "queue", r.id.String(), "operation", op.GetId(), "action", op.GetRequest().GetAction(),
-			"dry_run", op.GetRequest().GetDryRun(), "state", op.GetState(), "changed", op.GetChanged(), "skipped", op.GetSkipped())
+			"started_by", op.GetStartedBy(), "dry_run", op.GetRequest().GetDryRun(), "state", op.GetState(), "changed", op.GetChanged(), "skipped", op.GetSkipped())
 		return true, nil
 	}
 	return false, cmp.Or(err, problem)

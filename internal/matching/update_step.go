@@ -107,9 +107,10 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		err = e.withPage(ctx, func() error {
 			var u *partition.UpdateTasks
 			var refusal error
+			var counted int64 // before this page; a dry run has counted its tasks already
 			_, err := lookAndDo(ctx, e, o, look, func(l lookup, look uint64) partition.AnyRequest {
 				u = &partition.UpdateTasks{Look: look, Plan: &plan, Page: l.Page, Queue: to}
-				if l.stored == nil {
+				if counted = l.Part.Changed; l.stored == nil {
 					u.Forget, refusal = e.beginPart(ctx, o.id.Sibling(0), l.Part.Number, l.others)
 				}
 				if plan.Action == bulk.Move && refusal == nil {
@@ -122,6 +123,7 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 			})
 			if err = cmp.Or(err, refusal); err == nil {
 				part, stale = u.Part, u.Stale
+				e.metrics.operations.changed.WithLabelValues(actionLabel(op.GetRequest().GetAction())).Add(float64(part.Changed - counted))
 			}
 			return err
 		})

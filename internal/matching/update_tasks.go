@@ -33,7 +33,7 @@ func (e *Engine) ChangeOperation(ctx context.Context, req *v1.ChangeOperationReq
 	if stop := req.GetStop(); stop != nil {
 		stored, err = e.stopOperation(ctx, stop)
 	} else {
-		stored, err = e.startOperation(ctx, req.GetStart())
+		stored, err = e.startOperation(ctx, req.GetStart(), req.GetStartedBy())
 	}
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (e *Engine) ChangeOperation(ctx context.Context, req *v1.ChangeOperationReq
 	return &v1.ChangeOperationResponse{Operation: queues.ShowOperation(stored)}, nil
 }
 
-func (e *Engine) startOperation(ctx context.Context, req *v1.UpdateTasksRequest) (stored *v1.StoredOperation, err error) {
+func (e *Engine) startOperation(ctx context.Context, req *v1.UpdateTasksRequest, by string) (stored *v1.StoredOperation, err error) {
 	root := routing.Root(req.GetNamespace(), req.GetQueue())
 	wire, err := proto.MarshalOptions{Deterministic: true}.Marshal(req)
 	if err != nil {
@@ -54,7 +54,7 @@ func (e *Engine) startOperation(ctx context.Context, req *v1.UpdateTasksRequest)
 		if fresh, err = e.newOperation(ctx, root, req); err != nil {
 			return nil, err
 		}
-		fresh.Fingerprint = fingerprint[:]
+		fresh.Fingerprint, fresh.Operation.StartedBy = fingerprint[:], by
 		err = e.retryUnloaded(ctx, root, false, func(o *runner) (err error) {
 			stored, err = o.insertOperation(ctx, fresh)
 			return err

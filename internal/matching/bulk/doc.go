@@ -19,4 +19,7 @@
 //   - the partition refuses a step if another one has written or deleted the part since its lookup began;
 //   - a part is created only while the root says that the operation runs, and deleted only when it says that it has
 //     ended. So a late request of a former root cannot start it again.
+//
+// The dependents of a task that an operation removes are told only when it has ended (rows.EndingSelected). Until then
+// they stay as they are, so it selects the same ones as its dry run, in whatever order it reaches them.
 package bulk

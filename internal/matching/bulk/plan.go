@@ -64,6 +64,12 @@ func (p *Plan) Adapt(m *rows.Meta) {
 
 // selects reports whether the operation is meant for a task.
 func (p *Plan) selects(f *rows.Found) (bool, error) {
+	// A redrive meets dead letters only to count them as skipped, which tells its caller that they need a move.
+	if p.Action == Redrive && len(p.IDs) == 0 && f.State != rows.StoredDead {
+		if _, letter := search.LetterError(f); !letter || f.State == rows.StoredLeased {
+			return false, nil
+		}
+	}
 	ok, err := p.Filter.Matches(f, p.Clock)
 	// A move that takes the held tasks of a group must also take the one that it has released, or the others overtake it.
 	keepsOrder := p.Action == Move && p.Ordered && f.Ties.GetKey() != ""
@@ -139,7 +145,7 @@ const (
 // index returns the rows that a phase goes through. ok is false if it has none.
 func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
 	x = rows.IndexIDs
-	if p.Filter.OnlyDead() || p.Action == Redrive {
+	if p.Filter.OnlyDead() || p.Action == Redrive && !p.Filter.DeadLetters {
 		x = rows.IndexDead
 	} else if p.Filter.OnlyDeferred() && (p.Action != Move || !p.Ordered) {
 		// A move that releases the next task of a group sends it to the backlog, where it must still find it.
@@ -156,7 +162,7 @@ func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
 		// Ids need not be in the order of their group.
 		return rows.IndexGroups, p.Ordered && x == rows.IndexIDs
 	}
-	// Removing the tasks that they wait for would release the held ones to the workers.
+	// Removing the tasks before them in their groups would release the held ones to the workers.
 	return rows.IndexHeld, p.Action == Cancel || p.Action == Drop
 }
 

@@ -2,7 +2,7 @@ package depend
 
 import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 
-// Links finds the tasks that still wait for others, or that others wait for. They do not go to a dead-letter queue: a move
+// Links finds the tasks that still wait for others, or that others wait for. They stay in their queue: a move
 // cuts these links, and after a redrive the dependent would run before its parent.
 type Links struct {
 	View rows.View

@@ -89,7 +89,7 @@ func failure(parent rows.Address, fate rows.Fate) string {
 		what = "is dead"
 	case rows.FateDeleted:
 		what = "was deleted"
-	case rows.EndingCancelled.Fate(), rows.EndingPurged.Fate():
+	case rows.EndingCancelled.Fate(), rows.EndingPurged.Fate(), rows.EndingSelected.Fate():
 		what = "was cancelled"
 	case rows.EndingExpired.Fate():
 		what = "has expired"

@@ -13,13 +13,20 @@ func (s *Site) reportTo(w *rows.Watch, fate rows.Fate) Note {
 }
 
 // FollowUp plans what follows from the outcomes with numbers from a given one on, for about limit rows. next is where
-// the following call has to begin. The plan is empty if there are no outcomes.
+// the following call has to begin. The plan is empty if there are no outcomes, or only postponed ones.
 func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error) {
 	p, next := newPlanner(s), from
 	p.check(rows.Each(s.View, s.UID, &rows.Outcome{Number: from}, &rows.Outcome{Number: rows.SeqEnd}, func(o *rows.Outcome) bool {
 		// Any effect may be skipped, so only what came before this page is certain to be done.
 		if len(p.plan) == 0 {
 			next = o.Number
+		}
+		if o.Fate == rows.EndingSelected.Fate() && s.Postpone != nil && s.Postpone(o.Number) {
+			if len(p.plan) == 0 {
+				next++
+			}
+			limit--
+			return limit > 0
 		}
 		e := p.effect(o.Seq)
 		if o.Fate == rows.FateRedriven || o.Fate == rows.FateDamaged {

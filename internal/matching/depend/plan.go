@@ -16,6 +16,8 @@ type Site struct {
 	NextSeq uint64 // as of the view
 	Ordered bool
 	Crowded bool // it has no room for further watches
+	// Postpone, if set, is asked whether FollowUp has to pass over the outcome of a removal by an operation.
+	Postpone func(number uint64) bool
 }
 
 func (s *Site) address(id routing.TaskID) rows.Address {

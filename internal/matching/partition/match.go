@@ -233,7 +233,7 @@ func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location,
 	// The sweep finds the id in this list later and deletes it.
 	b.ended = append(b.ended, id[:]...)
 	b.ended = binary.BigEndian.AppendUint64(b.ended, seq)
-	if how == rows.EndingPurged {
+	if how == rows.EndingPurged || how == rows.EndingSelected {
 		how = rows.EndingCancelled
 	}
 	// An id without a body stands for a completed task, so the most frequent ending needs no write here.

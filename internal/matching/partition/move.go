@@ -9,16 +9,14 @@ type Move struct {
 	Tasks []rows.StoredTask // found by the lookup; result: Changed
 	Specs [][]byte          // for each task, the body of its message
 	Queue string
-	// DeadLetters says that nobody has asked for this move, so it must not take a task away from its dependents.
-	DeadLetters bool
-	Moved       int // result: so many of the first tasks have left
+	Moved int // result: so many of the first tasks have left
 }
 
 func (c *Partition) move(m *Move) {
 	for i := range m.Tasks {
 		t := &m.Tasks[i]
 		// The lookup has found no dependent, but one may have been added since.
-		if t.Changed = c.changedSince(m.Look, t.Seq) || m.DeadLetters && c.watches.bySeq[t.Seq] > 0; t.Changed {
+		if t.Changed = c.changedSince(m.Look, t.Seq) || c.watches.bySeq[t.Seq] > 0; t.Changed {
 			break // The others must not overtake it.
 		}
 		c.moveOut(c.open(), t, m.Queue, m.Specs[i])

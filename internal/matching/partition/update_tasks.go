@@ -98,10 +98,8 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 			continue
 		}
 		switch u.Plan.Action {
-		case bulk.Cancel:
-			c.endStoredIn(b, &t.StoredTask, rows.EndingCancelled)
-		case bulk.Drop:
-			c.endStoredIn(b, &t.StoredTask, rows.EndingPurged)
+		case bulk.Cancel, bulk.Drop:
+			c.endStoredIn(b, &t.StoredTask, rows.EndingSelected)
 		case bulk.Redrive:
 			c.revive(b, &t.StoredTask)
 		case bulk.RunNow, bulk.Delay:

@@ -173,12 +173,13 @@ func (q *Queues) countFailures(ctx context.Context, tally *errorgroup.Tally[fail
 }
 
 // deathsOf returns the failures that have brought dead letters here. The time of their arrival stands for that of their death.
+// As in a filter, one that a worker has is not dead.
 func deathsOf(id routing.Partition, tasks []rows.Found) (failures []errorgroup.Failure[failedTask]) {
 	for i := range tasks {
 		f := &tasks[i]
 		if text, ok := search.LetterError(f); ok {
 			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask}, Kind: f.Body.Kind,
-				Error: text, Dead: true, AddedAt: f.AddedAt, At: f.AddedAt})
+				Error: text, Dead: f.State != rows.StoredLeased, AddedAt: f.AddedAt, At: f.AddedAt})
 		}
 	}
 	return failures

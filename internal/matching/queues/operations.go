@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -45,7 +46,9 @@ func ShowOperation(s *v1.StoredOperation) *v1.Operation {
 
 // UpdateTasks starts an operation; see QueueService.
 func (q *Queues) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) (*v1.UpdateTasksResponse, error) {
-	op, err := q.changeOperation(ctx, routing.Root(req.GetNamespace(), req.GetQueue()), &v1.ChangeOperationRequest{Change: &v1.ChangeOperationRequest_Start{Start: req}})
+	op, err := q.changeOperation(ctx, routing.Root(req.GetNamespace(), req.GetQueue()), &v1.ChangeOperationRequest{
+		Change: &v1.ChangeOperationRequest_Start{Start: req}, StartedBy: validText(access.Viewer(ctx).Name),
+	})
 	if err != nil {
 		return nil, err
 	}

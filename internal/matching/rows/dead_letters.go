@@ -54,12 +54,7 @@ func (r MovableRead) Read(v View, m *Meta) ([]Movable, error) {
 	// A body does not say whether its task is leased, so the leases have to be read first.
 	err := cmp.Or(
 		v.Scan(SpaceLeases, from, to, false, func(key, _ []byte) bool { leased[LastSeq(key)] = true; return true }),
-		v.Scan(SpaceDead, from, to, false, func(key, value []byte) bool {
-			var d DeadRow
-			bad = d.decode(value)
-			keep(Movable{DeadSince: DeadSince{d.DeadAt, LastSeq(key)}})
-			return bad == nil
-		}),
+		r.eachDead(v, m.UID, keep),
 	)
 	if err == nil && m.Counts.Waiting() > 0 {
 		err = cmp.Or(
@@ -68,6 +63,48 @@ func (r MovableRead) Read(v View, m *Meta) ([]Movable, error) {
 		)
 	}
 	return r.first(all), cmp.Or(err, bad)
+}
+
+// eachDead finds the dead tasks that neither wait for others nor are waited for. The others cannot move, and must not use
+// up the limit.
+func (r MovableRead) eachDead(v View, uid uint64, found func(Movable)) error {
+	const pageRows = 4096
+	for from := r.From; ; {
+		var page []DeadSince
+		var bad error
+		err := v.Scan(SpaceDead, appendSeqKey(nil, uid, from), appendSeqKey(nil, uid, r.Before), false, func(key, value []byte) bool {
+			var d DeadRow
+			bad = d.decode(value)
+			page = append(page, DeadSince{d.DeadAt, LastSeq(key)})
+			return bad == nil && len(page) < pageRows
+		})
+		if err = cmp.Or(err, bad); err != nil || len(page) == 0 {
+			return err
+		}
+		free := make(map[uint64]bool, len(page))
+		for _, d := range page {
+			free[d.Seq] = true
+		}
+		first := page[0].Seq
+		from = page[len(page)-1].Seq + 1
+		err = cmp.Or(
+			Each(v, uid, &Watch{Seq: first}, &Watch{Seq: from}, func(w *Watch) bool { delete(free, w.Seq); return true }),
+			Each(v, uid, &Wait{Seq: first}, &Wait{Seq: from}, func(w *Wait) bool {
+				if w.Left() != 0 {
+					delete(free, w.Seq)
+				}
+				return true
+			}),
+		)
+		if err != nil {
+			return err
+		}
+		for _, d := range page {
+			if free[d.Seq] {
+				found(Movable{DeadSince: d})
+			}
+		}
+	}
 }
 
 // first sorts tasks and drops those beyond the limit.

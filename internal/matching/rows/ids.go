@@ -27,6 +27,9 @@ const (
 	EndingMoved
 	// EndingPurged matters only to dependents. The row of the id has EndingCancelled instead.
 	EndingPurged
+	// EndingSelected is the removal by an operation, of which dependents learn when that has ended. The row of the id has
+	// EndingCancelled too.
+	EndingSelected
 )
 
 // EndingMerged marks the id of an add that never became a task, because another one had its unique value.

@@ -29,12 +29,16 @@ type Filter struct {
 	// BeforeSeq leaves out tasks from this sequence number on, that is, those added after a search began. 0 is no bound.
 	BeforeSeq uint64
 	// DeadLetters is no condition. It says that the partition may have dead letters, whose errors are in their headers.
+	// One that waits and has not failed here matches the state Dead as well as its own.
 	DeadLetters bool
 }
 
 func (f *Filter) states() States { return cmp.Or(f.States, Present) }
 
 func (f *Filter) needsError() bool { return f.Error != "" || f.ErrorGroup != "" }
+
+// lettersAsDead reports whether waiting tasks can match because they have died elsewhere.
+func (f *Filter) lettersAsDead() bool { return f.DeadLetters && f.states().Has(Dead) }
 
 // needsPast reports whether only a task that has had an attempt or an error in this queue can match.
 func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.needsError() && !f.DeadLetters }
@@ -47,6 +51,9 @@ func (f *Filter) needsTask() bool {
 // sources returns where matches can be. This is what lets a search for failing tasks ignore a backlog of millions.
 func (f *Filter) sources() rows.Sources {
 	s := f.states()
+	if f.lettersAsDead() {
+		s |= 1<<Ready | 1<<Held
+	}
 	return rows.Sources{
 		Fresh:     s.Has(Ready) && !f.needsPast(),
 		Scheduled: s.Has(Ready) || s.Has(Delayed) || s.Has(Retrying),
@@ -70,7 +77,7 @@ func (f *Filter) match(e *rows.Entry, c Clock) (bool, error) {
 	stateFirst := e.State != rows.StoredFresh
 	if e.State == rows.StoredScheduled {
 		state := StateOf(&e.Found, c) // Retrying looks like Delayed until the attempts are read.
-		if !f.states().Has(state) && !(state == Delayed && e.Started() && f.states().Has(Retrying)) {
+		if !f.states().Has(state) && !f.lettersAsDead() && !(state == Delayed && e.Started() && f.states().Has(Retrying)) {
 			return false, nil
 		}
 		// No worker has had a task that waits on the wall clock, so millions of delayed tasks cost no lookups.
@@ -98,17 +105,21 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 		return false, err
 	}
 	attempts := int64(e.Attempt)
-	if !f.states().Has(StateOf(&e.Found, c)) || attempts < f.AttemptsFrom || f.AttemptsBelow != 0 && attempts >= f.AttemptsBelow {
+	text, failed := e.LastError, e.Failed()
+	inState := f.states().Has(StateOf(&e.Found, c))
+	asDead := !inState && f.lettersAsDead() && !failed && e.State != rows.StoredLeased
+	if !inState && !asDead || attempts < f.AttemptsFrom || f.AttemptsBelow != 0 && attempts >= f.AttemptsBelow {
 		return false, nil
 	}
-	text, failed := e.LastError, e.Failed()
-	if !failed && f.DeadLetters && f.needsError() {
+	if asDead || !failed && f.DeadLetters && f.needsError() {
 		if err := e.ReadHead(); err != nil {
 			return false, err
 		}
 		if mark, _ := e.Head.Header(api.HeaderDeadLetter); string(mark) == "true" {
 			last, _ := e.Head.Header(api.HeaderLastError)
 			text, failed = string(last), true
+		} else if asDead {
+			return false, nil
 		}
 	}
 	return (f.Error == "" || strings.Contains(strings.ToLower(text), f.Error)) &&

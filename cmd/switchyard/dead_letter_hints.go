@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// Hints that lead from a queue to its dead letters, and from those to the command that sends them back. An error only
+// costs the hint.
+
+// lookForHint runs a look-up for a hint on a connection of its own.
+func (a *app) lookForHint(ctx context.Context, look func(context.Context, *conn)) {
+	_ = a.call(ctx, func(ctx context.Context, conn *conn) error {
+		look(ctx, conn)
+		return nil
+	})
+}
+
+// hintDeadLetters says where the dead tasks of a queue go, and reports whether they go anywhere. The hint ends with a
+// command for them in that queue.
+func (a *app) hintDeadLetters(ctx context.Context, conn *conn, queue, command string, args ...string) bool {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
+	to := d.GetQueue().GetConfig().GetDeadLetterQueue()
+	if to != "" {
+		args = slices.Concat([]string{to}, args, []string{"--header", api.HeaderOriginQueue + "=" + queue})
+		fmt.Fprintf(a.stderr, "Dead tasks of %s move to its dead-letter queue %s; see: %s\n", queue, to, a.command(command, args...))
+	}
+	return to != ""
+}
+
+// selection is the tasks that a command was asked about.
+type selection struct {
+	queue  string
+	filter *v1.TaskFilter
+	ids    []string
+	words  []string // the flags that say the same as filter, and others to keep
+}
+
+// words returns the flags that are set, as they can be given again. It leaves out the origin of dead letters.
+func (f *filterFlags) words() (words []string) {
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		values := []string{flag.Value.String()}
+		if list, ok := flag.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			if name, _, _ := strings.Cut(value, "="); flag.Changed && (flag.Name != "header" || name != api.HeaderOriginQueue) {
+				words = append(words, "--"+flag.Name, value)
+			}
+		}
+	})
+	return words
+}
+
+// hintWayBack says how to send the dead letters among some tasks back, and reports whether there are any.
+func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
+	ctx, cancel := context.WithTimeout(ctx, hintTime)
+	defer cancel()
+	origins := a.originsOf(ctx, conn, s)
+	if len(origins) == 0 {
+		return false
+	}
+	fmt.Fprintf(a.stderr, "Dead letters count as dead, but wait in %s like other tasks. To run them again, move them back to where they died:\n", s.queue)
+	words := slices.Concat([]string{s.queue}, s.ids, s.words)
+	if len(s.filter.GetStates()) == 0 {
+		words = append(words, "--state", "dead")
+	}
+	for _, origin := range origins[:min(len(origins), hintQueues)] {
+		if origin == "" { // The caller may not see headers.
+			origin = "QUEUE"
+		}
+		fmt.Fprintf(a.stderr, "  %s\n", a.command("task update", slices.Concat(words, []string{"--header", api.HeaderOriginQueue + "=" + origin, "--move-to", origin})...))
+	}
+	return true
+}
+
+// originsOf returns the queues in which the first dead letters of a selection have died.
+func (a *app) originsOf(ctx context.Context, conn *conn, s selection) (origins []string) {
+	var tasks []*v1.Task
+	for _, id := range s.ids[:min(len(s.ids), hintProbes)] {
+		resp, _ := conn.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.namespace, Queue: s.queue, Id: id})
+		if t := resp.GetTask(); t.GetHeaders()[api.HeaderDeadLetter] != "" {
+			tasks = append(tasks, t)
+		}
+	}
+	if len(s.ids) == 0 {
+		filter := &v1.TaskFilter{}
+		proto.Merge(filter, s.filter)
+		filter.States = []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}
+		page, _ := conn.tasks.ListTasks(ctx, &v1.ListTasksRequest{Namespace: a.namespace, Queue: s.queue, Filter: filter, PageSize: pageSize, ScanLimit: hintScanLimit})
+		tasks = page.GetTasks()
+	}
+	for _, t := range tasks {
+		if origin := t.GetHeaders()[api.HeaderOriginQueue]; t.GetState() != v1.TaskState_TASK_STATE_DEAD && !slices.Contains(origins, origin) {
+			origins = append(origins, origin)
+		}
+	}
+	slices.Sort(origins)
+	return origins
+}
