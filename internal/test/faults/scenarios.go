@@ -74,6 +74,7 @@ var scenarios = []scenario{
 	{name: "queues", what: "a queue grows from 1 to 16 partitions and back, changes its settings, is paused and resumed, tasks expire and are redriven, while nodes are killed", mortal: true, do: changes},
 	{name: "remove", what: "tasks are purged, cancelled and redriven, some expire, and the queue is deleted and recreated, while nodes are killed", mortal: true, do: removals},
 	{name: "ties", what: "concurrency limits, ordered groups, unique values, schedules, dependencies and dead letters, through 4, 16 and 2 partitions, while nodes are killed", rate: 30, do: ties},
+	{name: "operations", what: "operations redrive, move, reprioritise and cancel thousands of tasks, while masters and owners are killed", rate: 30, do: operations},
 	{name: "reload", what: "the master is lost while partitions with many leases are loaded", do: reloads},
 	{name: "lease", what: "the owner of a partition is killed again and again, and an abandoned task must be redelivered", do: abandoned},
 	{name: "roll", what: "rolling restarts, during which no call may fail", do: rolls},
