@@ -293,7 +293,13 @@ func (t *trial) change(kind string, j *job) {
 		j.state, j.attempt, j.due, j.expires, j.started, j.redriven = waiting, 0, time.Time{}, time.Time{}, true, true
 	case "move":
 		to := t.sites[1-slices.Index(t.sites[:], j.site)]
-		send(t, (*node).RedriveDeadTasks, &v1.RedriveDeadTasksRequest{Queue: queue, Ids: []string{j.Id}, ToQueue: to.name})
+		req := &v1.RedriveDeadTasksRequest{Queue: queue, Ids: []string{j.Id}, ToQueue: to.name}
+		if t.linked(j) {
+			_, err := ask(t, (*node).RedriveDeadTasks, req)
+			t.require(err != nil, "task %s was moved away from its parents or dependents", j.Id)
+			return
+		}
+		send(t, (*node).RedriveDeadTasks, req)
 		t.move(j, to)
 	}
 }
