@@ -2,6 +2,7 @@ package matching
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
 func (f *fixture) explain(id string, change *v1.WhatIf) *v1.ExplainTaskResponse {
@@ -163,6 +165,32 @@ func TestExplain_aTaskThatCameDueKeepsItsPlaceByTime(t *testing.T) {
 	})
 }
 
+func TestExplain_followsEveryKeyOfAShortBacklog(t *testing.T) {
+	for name, config := range map[string]*v1.QueueConfig{"groups": {Ordered: true}, "limited keys": {KeyConcurrency: new(int32(1))}} {
+		toExplain(t, config, func(f *fixture) {
+			running := f.workFor(1, 10*time.Second)
+			r := rand.New(rand.NewPCG(1, 2))
+			tasks := make([]*v1.TaskSpec, 30)
+			for i := range tasks {
+				tasks[i] = spec("")
+				tasks[i].Key, tasks[i].FairnessKey, tasks[i].Priority = fmt.Sprint(r.IntN(4)), fmt.Sprint(r.IntN(3)), int32(1+r.IntN(3))
+			}
+			f.add("q", tasks...)
+			time.Sleep(time.Millisecond)
+			predicted := map[string]float64{}
+			for _, task := range tasks {
+				predicted[task.Id] = f.explain(task.Id, nil).GetStart().GetWait().AsDuration().Seconds()
+			}
+			for i := range tasks {
+				f.complete("q", running...)
+				time.Sleep(time.Millisecond) // The next task of the key gets its slot.
+				running = f.poll("q", 1, time.Second, time.Hour)
+				require.InDelta(f, 10*(i+1), predicted[running[0].GetId()], 1, name)
+			}
+		})
+	}
+}
+
 func TestExplain_anOpenBatchHasOnlyALowerBound(t *testing.T) {
 	toExplain(t, nil, func(f *fixture) {
 		final := spec("")
@@ -172,6 +200,46 @@ func TestExplain_anOpenBatchHasOnlyALowerBound(t *testing.T) {
 		e := f.explain(final.Id, nil)
 		require.True(t, e.GetStart().GetAtLeast())
 		require.Equal(t, "its batch is still open", e.GetReasons()[0].GetText())
+	})
+}
+
+func TestExplain_saysNeverIfAParentInAnotherQueueIsDead(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		child := spec("")
+		for range 5 {
+			child.After = append(child.After, &v1.TaskRef{Queue: "other", Id: f.add("other", spec(""))[0].GetId()})
+		}
+		f.add("q", child)
+		f.poll("q", 1, 0, 0)
+		require.Contains(f, f.explain(child.Id, nil).GetReasons()[0].GetText(), `of queue "other", which will not start`)
+
+		// Each of the five has its turn, since not all are surveyed.
+		for _, parent := range f.poll("other", 5, 0, time.Hour) {
+			f.fail("other", &v1.FailTasksRequest_Failure{LeaseToken: parent.GetLeaseToken(), NotRetryable: true})
+			// The child dies with its parent. Once it is redriven, it waits for that again.
+			time.Sleep(time.Second)
+			_, err := f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", Ids: []string{child.Id}})
+			require.NoError(f, err)
+			time.Sleep(time.Second)
+			f.poll("q", 1, 0, 0)
+			e := f.explain(child.Id, nil)
+			require.Equal(f, v1.WaitCause_WAIT_CAUSE_DEPENDENCY, e.GetStart().GetNeverBecause())
+			require.Equal(f, "it depends on task "+parent.GetId()+` of queue "other", which is dead`, e.GetReasons()[0].GetText())
+			require.Equal(f, "switchyard queue redrive other "+parent.GetId(), e.GetReasons()[0].GetRemedies()[0].GetCommand())
+
+			stranger := access.WithViewer(f.ctx, &access.Identity{})
+			e, err = f.ExplainTask(stranger, &v1.ExplainTaskRequest{Namespace: "default", Queue: "q", Id: child.Id})
+			require.NoError(f, err)
+			require.True(f, e.GetStart().GetAtLeast())
+			require.NotContains(f, e.String(), parent.GetId(), "the caller may not read the other queue")
+
+			_, err = f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "other", Ids: []string{parent.GetId()}})
+			require.NoError(f, err)
+			require.Len(f, f.poll("other", 1, time.Second, time.Hour), 1)
+			f.poll("q", 1, 0, 0)
+			e = f.explain(child.Id, nil)
+			require.NotNil(f, e.GetStart().GetWait(), "%v", e)
+		}
 	})
 }
 

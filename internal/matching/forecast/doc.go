@@ -9,7 +9,8 @@
 //
 // The summary has a Stream for each priority and fairness key, with runs of tasks that are alike. The simulation hands
 // them out by the rules of package partition. If that takes too many steps, it starts again and hands out batches, so a
-// backlog of millions costs little more than one of thousands.
+// backlog of millions costs little more than one of thousands. A partition with keys and few tasks also lists them, and
+// they are followed one by one (*_few.go). Short simulations are repeated with varying run times, and the median counts.
 //
 // Reasons are found by experiment (reasons.go). The simulation is repeated without each thing that may hold the task,
 // and the one whose absence gains the most comes first.

@@ -45,6 +45,8 @@ type Arrival struct {
 	Mixed    bool
 	Weight   float64
 	Rate     float64
+	// Held is the rate of further tasks, which have to wait for their keys.
+	Held float64 `json:",omitempty"`
 }
 
 // Worker is a worker as one partition knows it.
@@ -215,7 +217,8 @@ func (m *Meter) Report(now int64, a *Activity) {
 	// so changes quickly when keys fall behind, so only the latest periods count.
 	free := 1 - (float64(m.blocked[0])+float64(m.blocked[1]))/max(float64(total[0])+float64(total[1]), 1)
 	m.each(func(arrival Arrival, c counts) {
-		if arrival.Rate = free * c.steady(total); arrival.Rate > 0 {
+		if rate := c.steady(total); rate > 0 {
+			arrival.Rate, arrival.Held = free*rate, (1-free)*rate
 			a.Arrivals = append(a.Arrivals, arrival)
 		}
 	})

@@ -58,6 +58,10 @@ type reader struct {
 	readyAt int64
 	marked  bool  // it has its place in its stream
 	own     int64 // tasks with its key that were found to have a slot
+
+	// listing says that all tasks so far are in listed; see read_few.go.
+	listing bool
+	listed  []listed
 }
 
 type streamID struct {
@@ -81,8 +85,9 @@ func Read(src Source) (*Survey, error) {
 	if src.Rows == 0 {
 		return &r.survey, nil
 	}
+	r.listing = r.wantsList()
 	// The task comes first, since all later steps look out for it and for the tasks of its key.
-	for _, step := range []func() error{r.readTask, r.readKeys, r.readHeld, r.readLeases, r.readBacklog, r.readTimers} {
+	for _, step := range []func() error{r.readTask, r.readKeys, r.readHeld, r.readLeases, r.readBacklog, r.readTimers, r.listLines} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -193,6 +198,9 @@ func (r *reader) readLeases() error {
 	var own, others []Lease
 	for _, l := range r.Activity.Leases {
 		r.leased[l.Seq] = true
+		if r.listing {
+			r.list(Single{Seq: l.Seq, Leased: true, Age: l.Age}, r.stream(l.Priority, nil, 1), l.Key)
+		}
 		if t := r.survey.Task; t != nil && l.Seq == r.Task.Seq {
 			t.Age = l.Age
 		}
@@ -283,6 +291,8 @@ func (r *reader) readTimers() error {
 
 // addTimed adds scheduled tasks. early says that their time is before that of the task in question.
 func (r *reader) addTimed(b *builder, run Run, in float64, early bool) {
+	// Tasks that came due have no positions, so a list could not say where they stand.
+	r.listing = r.listing && in > 0
 	switch {
 	case in > 0:
 		b.Timed = append(b.Timed, Timed{run, in})
@@ -343,10 +353,11 @@ func (r *reader) placeTask() {
 func (r *reader) addArrivals() {
 	for _, a := range r.Activity.Arrivals {
 		if a.Mixed {
-			r.order = append(r.order, &builder{Stream: Stream{Priority: a.Priority, Mixed: true, Weight: a.Weight, Arrivals: a.Rate}})
+			r.order = append(r.order, &builder{Stream: Stream{Priority: a.Priority, Mixed: true, Weight: a.Weight, Arrivals: a.Rate, HeldArrivals: a.Held}})
 			continue
 		}
-		r.stream(a.Priority, []byte(a.Key), float32(a.Weight)).Arrivals = a.Rate
+		b := r.stream(a.Priority, []byte(a.Key), float32(a.Weight))
+		b.Arrivals, b.HeldArrivals = a.Rate, a.Held
 	}
 }
 
@@ -367,6 +378,10 @@ func (r *reader) keepStreams() {
 	}
 	mixed := map[class]*builder{}
 	kept := slices.Clone(r.order[:min(len(r.order), keptStreams+1)])
+	if t := r.survey.Task; r.listing && len(r.order) <= fewStreams && (t == nil || !t.Ready || r.anchor != nil) {
+		r.keepList()
+		kept = r.order
+	}
 	for _, b := range r.order[len(kept):] {
 		c := class{b.Priority, b.Rate != nil, b.Rate != nil && *b.Rate == 0}
 		if mixed[c] == nil {
@@ -382,7 +397,7 @@ func (r *reader) keepStreams() {
 			b.Lead = min(b.Lead, r.lead(*r.anchor)-b.ahead/b.Weight)
 		}
 		// Conversely, tasks with the pass of the task itself may be behind it.
-		if t := r.survey.Task; r.anchor != nil && t.Ready && b != r.mine && b.Priority == r.mine.Priority && b.due == 0 {
+		if t := r.survey.Task; r.anchor != nil && t.Ready && r.survey.Few == nil && b != r.mine && b.Priority == r.mine.Priority && b.due == 0 {
 			b.Lead = max(b.Lead, r.lead(*r.anchor)-(b.ahead-0.01)/b.Weight)
 		}
 		r.survey.Streams = append(r.survey.Streams, b.Stream)

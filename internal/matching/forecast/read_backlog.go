@@ -25,6 +25,7 @@ type sampled struct {
 	addedAt   int64
 	followers float64
 	own       bool
+	key       string // only if the tasks are being listed
 }
 
 func (r *reader) readBacklog() error {
@@ -42,7 +43,9 @@ func (r *reader) readBacklog() error {
 		}
 		for _, t := range front {
 			r.addFresh(t, 1)
+			r.list(Single{Seq: t.at.Seq}, t.stream, t.key)
 		}
+		r.listing = r.listing && more == nil
 		if rest := r.Meta.Priorities[priority].Fresh - int64(len(front)); more != nil && rest > 0 {
 			if err := r.readRest(*more, float64(rest)); err != nil {
 				return err
@@ -70,7 +73,10 @@ func (r *reader) sample(from, to rows.Position, budget int) (tasks []sampled, mo
 			key := rows.BodyKey(body)
 			// Outside of groups, a ready task keeps no slot from one of a higher priority.
 			own := r.isOwn(key) && (r.Limits.Ordered || p.Priority <= r.mine.Priority)
-			tasks = append(tasks, sampled{p, r.stream(p.Priority, fairnessKey, weight), rows.BodyAddedAt(body), r.followersOf(key), own})
+			tasks = append(tasks, sampled{p, r.stream(p.Priority, fairnessKey, weight), rows.BodyAddedAt(body), r.followersOf(key), own, ""})
+			if r.listing {
+				tasks[len(tasks)-1].key = string(key)
+			}
 		}
 		return true
 	})

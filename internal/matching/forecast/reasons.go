@@ -209,7 +209,7 @@ func (sc *Scene) workOff(whatIf WhatIf) Outcome {
 	w := sc.under(c)
 	o := Outcome{Workers: w.workerCount}
 	// A queue without work has caught up even if it is paused.
-	if newSimulation(w, 0, 1).pending == 0 && sc.addRate == 0 {
+	if newSimulation(w, 0, 1, 0).pending == 0 && sc.addRate == 0 {
 		return o
 	}
 	o.CaughtUp = sc.estimate(c)

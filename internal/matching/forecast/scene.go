@@ -73,9 +73,9 @@ type Scene struct {
 	Limits Limits
 	// Namespace, Queue and Kind are for texts and commands. Namespace is empty for the default one.
 	Namespace, Queue, Kind string
-	// Parents are scenes for some of the tasks that the task depends on. Blocked is the ID of one that is dead.
+	// Parents are scenes for some of the tasks that the task depends on. Blocked is one that is dead.
 	Parents []*Scene
-	Blocked string
+	Blocked *Parent
 
 	surveys []*Survey
 	task    *Task // of the first survey
@@ -302,7 +302,7 @@ func (w *world) blocks() (all []Cause) {
 		add(FairnessRateLimit, w.streamRate(w.mine()) <= 0)
 		add(KeyConcurrency, t.Line != nil && t.Line.Slots <= 0)
 		add(Group, t.Line != nil && t.Line.HeadState == HeadDead && !w.headReady)
-		add(Dependency, w.Blocked != "")
+		add(Dependency, w.Blocked != nil)
 		// Workers that are only imagined have all handlers, if there are no real ones to compare with.
 		add(NoWorkerOfKind, w.Basis().Workers > 0 && w.workerCount > 0 && !w.handled())
 	}
@@ -386,9 +386,12 @@ func (w *world) due() (due Estimate) {
 		return due
 	}
 	due.AtLeast = due.AtLeast || t.Open != int64(len(w.Parents))
-	// Changes of the queue help the parents too, but changes of the task do not.
-	shared := change{WhatIf: w.WhatIf, without: w.without & causeSet(0).with(Paused, RateLimit, Concurrency, WorkersBusy)}
 	for _, p := range w.Parents {
+		// Changes of the queue help the parents in it too, but changes of the task do not.
+		var shared change
+		if p.Queue == w.Queue {
+			shared = change{WhatIf: w.WhatIf, without: w.without & causeSet(0).with(Paused, RateLimit, Concurrency, WorkersBusy)}
+		}
 		end := p.end(shared)
 		if end.Never != NoCause {
 			return Estimate{Never: Dependency}

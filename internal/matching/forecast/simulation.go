@@ -21,8 +21,8 @@ const (
 // simulate returns when the task starts if it is due at some time, or when the queue has caught up.
 func (w *world) simulate(due float64) Estimate {
 	for batch := 1.0; ; batch *= growth {
-		s := newSimulation(w, due, batch)
-		ended := s.run()
+		s := newSimulation(w, due, batch, 1)
+		ended := s.run(maxSteps)
 		switch {
 		case math.IsInf(s.now, 1):
 			// Nothing was left to happen. Of the things that stop tasks for good, blocks does not know only the limits of
@@ -31,6 +31,8 @@ func (w *world) simulate(due float64) Estimate {
 		case ended && batch > 1 && s.now-due < due/(detail*growth):
 			// Such a short wait after such a long time comes from the batches.
 			return Estimate{Wait: due}
+		case ended && batch == 1 && s.chancy && s.steps <= shortSteps:
+			return Estimate{Wait: w.median(due, s.now), AtLeast: s.guessed}
 		case ended:
 			return Estimate{Wait: s.now, AtLeast: s.guessed}
 		case s.now >= due && w.outrun():
@@ -56,6 +58,9 @@ type simulation struct {
 	serial int
 	// guessed says that the result depends on a run time that is not known.
 	guessed bool
+	// chancy says that another trial would have another result.
+	chancy              bool
+	trial, draws, steps int
 
 	// pending counts the runs that are ready, and those that will follow a running task.
 	pending int
@@ -67,6 +72,9 @@ type simulation struct {
 	// pattern has the flows of the first tasks in line. Later ones repeat it; admitted is how far it has been used.
 	pattern  []*flow
 	admitted int
+	// single is the task if its partition lists its tasks. inLine says that it has a place in the line of its key.
+	single *single
+	inLine bool
 }
 
 // part is a partition. Polls visit the partitions in turn, and take what goes first there.
@@ -75,6 +83,9 @@ type part struct {
 	base  [8]float64
 	// A partition that stands for many gets as many turns.
 	turns, next float64
+	// gates are the keys that have lines, if the tasks are listed, and arrivals counts the tasks that have joined them.
+	gates    []*gate
+	arrivals int
 }
 
 // flow is a stream in a simulation.
@@ -87,6 +98,8 @@ type flow struct {
 	ready    []item
 	// Tasks arrive at the rate arrivals. Those up to the time arrived have been added.
 	arrivals, arrived float64
+	// heldArrivals is the rate of those that go to the gates. owed is their share of the arrivals since the last of them.
+	heldArrivals, owed float64
 	// held is its share of the tasks that wait for their keys, and followed how many of these it has got.
 	held, followed float64
 }
@@ -95,6 +108,7 @@ type flow struct {
 type item struct {
 	Run
 	depth float64
+	one   *single // if it is a listed task
 }
 
 // bucket is a rate limit. A batch may overdraw it.
@@ -122,6 +136,7 @@ type event struct {
 	slots  float64 // of the task's key
 	flow   *flow
 	then   Run
+	one    *single // a listed task that ends
 	// guessed says that it may happen much later.
 	guessed bool
 }
@@ -157,7 +172,7 @@ func (s *simulation) push(f *flow, it item) {
 	if n := len(f.ready); n == 0 {
 		// A key gains nothing from having been idle.
 		f.pass = max(f.pass, f.part.base[f.priority]+1/f.weight)
-	} else if last := &f.ready[n-1]; !it.Task && !last.Task && last.Own == it.Own && last.Followers == it.Followers && last.depth == it.depth {
+	} else if last := &f.ready[n-1]; !it.Task && !last.Task && it.one == nil && last.one == nil && last.Own == it.Own && last.Followers == it.Followers && last.depth == it.depth {
 		last.Count += it.Count
 		return
 	}
@@ -166,8 +181,8 @@ func (s *simulation) push(f *flow, it item) {
 }
 
 // run reports whether the simulation has come to its end within its steps.
-func (s *simulation) run() bool {
-	for range maxSteps {
+func (s *simulation) run(steps int) bool {
+	for ; s.steps < steps; s.steps++ {
 		s.admit()
 		if s.mine == nil && s.pending == 0 {
 			return true
@@ -181,6 +196,7 @@ func (s *simulation) run() bool {
 			if s.advance(); math.IsInf(s.now, 1) {
 				return true
 			}
+		case s.sentBack(f):
 		case f.ready[0].Task:
 			return true
 		default:
@@ -199,9 +215,16 @@ func (s *simulation) admit() {
 			n = min(n, max(math.Floor(s.slots/detail), 1))
 			to, s.admitted = s.pattern[s.admitted%len(s.pattern)], s.admitted+1
 		}
-		s.push(to, item{Run{Count: n, Own: true}, depth})
+		s.push(to, item{Run: Run{Count: n, Own: true}, depth: depth})
 		if s.used, s.line = s.used+n, s.line-n*depth; s.line < tiny {
 			s.line = 0
+		}
+	}
+	if s.single != nil && s.due <= s.now {
+		if s.due = math.Inf(1); s.inLine {
+			s.open(s.single.gate)
+		} else {
+			s.join(s.single)
 		}
 	}
 	if s.due <= s.now && s.line == 0 && s.slots-s.used > 1-tiny {
@@ -233,13 +256,21 @@ func (s *simulation) pick() (best *flow) {
 			if f.limit.next() > s.now {
 				// A key does not save up the turns that it cannot take.
 				f.pass = max(f.pass, p.base[f.priority]+1/f.weight)
-			} else if first == nil || f.pass < first.pass {
+			} else if first == nil || f.before(first) {
 				first = f
 			}
 		}
 		best = cmp.Or(first, best)
 	}
 	return best
+}
+
+// before reports whether the first task of a flow goes before that of another one of its priority.
+func (f *flow) before(other *flow) bool {
+	if a, b := f.ready[0].one, other.ready[0].one; a != nil && b != nil && math.Abs(f.pass-other.pass) < tiny {
+		return a.seq < b.seq
+	}
+	return f.pass < other.pass
 }
 
 // start hands out a batch from the front of a flow.
@@ -264,7 +295,10 @@ func (s *simulation) start(f *flow) {
 	width = min(width, places*max(math.Floor(s.batch*detail/s.w.places/depth), 1))
 	size := width * depth
 
-	end := &event{at: s.now + size*s.w.runTime/places, places: places, flow: f, guessed: s.w.guessed}
+	end := &event{at: s.now + size*s.runTime()/places, places: places, flow: f, one: it.one, guessed: s.w.guessed}
+	if it.one != nil {
+		it.one.count(0, 1)
+	}
 	if it.Own {
 		end.slots = width
 	} else {
@@ -319,7 +353,12 @@ func (s *simulation) advance() {
 	for _, p := range s.parts {
 		for _, f := range p.flows {
 			if f.nextArrival(s.batch) <= s.now {
-				s.push(f, item{Run: Run{Count: s.batch}})
+				if f.owed += f.heldArrivals / (f.arrivals + f.heldArrivals); f.owed >= 1 && len(p.gates) > 0 {
+					f.owed--
+					s.arriveHeld(f)
+				} else {
+					s.push(f, item{Run: Run{Count: s.batch}})
+				}
 				f.arrived = s.now
 			}
 		}
@@ -329,13 +368,18 @@ func (s *simulation) advance() {
 		// An end matters only if something waits for it.
 		s.guessed = s.guessed || e.guessed && (s.free <= tiny && s.pending > 0 || e.slots > 0 || s.mine == nil && e.then.Count > 0)
 		s.free, s.used = s.free+e.places, s.used-e.slots
+		if one := e.one; one != nil && one.gate != nil {
+			s.guessed = s.guessed || e.guessed && one.gate.own
+			one.count(-1, -1)
+			s.open(one.gate)
+		}
 		if e.places > 0 && e.then.Count > 0 {
 			s.pending--
 		}
 		if e.then.Count > 0 && e.places > 0 {
-			s.push(e.flow.follower(e.then.Count), item{e.then, 1})
+			s.push(e.flow.follower(e.then.Count), item{Run: e.then, depth: 1})
 		} else if e.then.Count > 0 {
-			s.push(e.flow, item{e.then, 1})
+			s.push(e.flow, item{Run: e.then, depth: 1})
 		}
 	}
 }
@@ -355,10 +399,10 @@ func (f *flow) follower(n float64) *flow {
 
 // nextArrival returns when another batch of new tasks is complete.
 func (f *flow) nextArrival(batch float64) float64 {
-	if f.arrivals == 0 {
+	if f.arrivals+f.heldArrivals == 0 {
 		return math.Inf(1)
 	}
-	return f.arrived + batch/f.arrivals
+	return f.arrived + batch/(f.arrivals+f.heldArrivals)
 }
 
 // arrive adds the tasks that have arrived at a flow since its last batch.

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // newSimulation returns a simulation at the moment of the surveys. The task, if there is one, is due at some time.
-func newSimulation(w *world, due, batch float64) *simulation {
-	s := &simulation{w: w, batch: batch, free: w.places, due: math.Inf(1), slots: math.Inf(1), limit: bucket{rate: w.rate, tokens: 1}}
+// Trials above 0 differ in what is left to chance.
+func newSimulation(w *world, due, batch float64, trial int) *simulation {
+	s := &simulation{w: w, trial: trial, batch: batch, free: w.places, due: math.Inf(1), slots: math.Inf(1), limit: bucket{rate: w.rate, tokens: 1}}
 	if w.tokens != nil {
 		s.limit.tokens = *w.tokens
 	}
@@ -16,6 +19,12 @@ func newSimulation(w *world, due, batch float64) *simulation {
 	for n, survey := range w.surveys {
 		p := &part{turns: w.standsFor(n)}
 		s.parts = append(s.parts, p)
+		listed := survey.Few != nil && w.task != nil && batch == 1 && p.turns == 1
+		if trial > 0 {
+			// Nobody knows which partition the next poll visits.
+			p.next, p.arrivals = float64((n+trial)%len(w.surveys))*tiny, trial
+			s.chancy = s.chancy || n > 0
+		}
 		limits := map[string]*bucket{} // The priorities of a fairness key share its limit.
 		for i := range survey.Streams {
 			st := &survey.Streams[i]
@@ -26,13 +35,33 @@ func newSimulation(w *world, due, batch float64) *simulation {
 			if !st.Mixed {
 				limits[st.Key] = f.limit
 			}
+			if listed {
+				// The partition rounds passes, which decides between tasks that would otherwise be level.
+				f.weight, f.heldArrivals = rows.UnitPass/float64(rows.PassIncrement(f.weight)), st.HeldArrivals
+			}
+			// If each flow began with a full gap, all of them together would bring too few tasks.
+			if rate := f.arrivals + f.heldArrivals; rate > 0 && batch == 1 {
+				f.arrived, f.owed, s.chancy = -s.chance()/rate, s.chance(), true
+			}
 			p.flows = append(p.flows, f)
 		}
 		if n == 0 && w.task != nil {
 			s.placeTask(p, due)
 		}
-		for i := range survey.Streams {
-			running = append(running, s.fill(p.flows[i], &survey.Streams[i])...)
+		if listed {
+			running = append(running, s.fillFew(p, survey.Few, n == 0)...)
+		}
+		for i, st := range survey.Streams {
+			if listed {
+				if len(st.Ready) > 0 {
+					p.flows[i].pass = st.Lead
+				}
+				st.Ready, st.Running = nil, nil
+			}
+			running = append(running, s.fill(p.flows[i], &st)...)
+		}
+		for _, g := range p.gates {
+			s.open(g)
 		}
 		// Of equal passes the earlier task goes first, which is rarely the one in question.
 		slices.Reverse(p.flows)
@@ -77,6 +106,7 @@ func (s *simulation) placeTask(p *part, due float64) {
 type lease struct {
 	Running
 	flow *flow
+	one  *single
 }
 
 // fill puts the tasks of a stream into its flow, and returns those that are running.
@@ -89,15 +119,15 @@ func (s *simulation) fill(f *flow, st *Stream) (running []lease) {
 		case run.Task && f != s.mine, run.Own && w.without.has(Group):
 		case run.Own && w.without.has(Backlog):
 			s.used += run.Count
-			s.push(s.mine, item{run, 1})
+			s.push(s.mine, item{Run: run, depth: 1})
 		case run.Own:
 			s.used += run.Count
-			s.push(f, item{run, 1})
+			s.push(f, item{Run: run, depth: 1})
 		case freed:
 			s.push(f, item{Run: Run{Count: run.Count * scale * (1 + run.Followers)}})
 		default:
 			run.Count *= scale
-			s.push(f, item{run, 1})
+			s.push(f, item{Run: run, depth: 1})
 		}
 	}
 	if len(st.Ready) > 0 {
@@ -120,7 +150,7 @@ func (s *simulation) fill(f *flow, st *Stream) (running []lease) {
 			s.push(f, item{Run: Run{Count: r.Count * scale * r.Followers}})
 			r.Followers = 0
 		}
-		running = append(running, lease{r, f})
+		running = append(running, lease{Running: r, flow: f})
 	}
 	return running
 }
@@ -144,7 +174,9 @@ func (s *simulation) occupy(running []lease) {
 	for _, l := range running {
 		older += l.Count
 		e := &event{at: w.remaining(l.Age, older/max(w.leased, surveyed)), places: l.Count, flow: l.flow, guessed: w.guessed}
-		if l.Own && !w.without.has(Group) {
+		if e.one = l.one; l.one != nil {
+			e.guessed = w.guessed || l.Age > overdue*w.runTime && l.one.gate != nil && l.one.gate.own
+		} else if l.Own && !w.without.has(Group) {
 			e.slots, e.guessed = l.Count, w.guessed || l.Age > overdue*w.runTime
 			s.used += l.Count
 		} else if l.flow != nil {

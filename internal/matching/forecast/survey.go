@@ -2,6 +2,7 @@ package forecast
 
 import (
 	"math"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -68,8 +69,27 @@ type Survey struct {
 	// task of the survey. Both are for the forecast of a whole queue.
 	Stuck    Cause   `json:",omitempty"`
 	Unplaced float64 `json:",omitempty"`
+	// Few is set if tasks wait for their keys, and there are so few that all can be listed.
+	Few *Few `json:",omitempty"`
 	// Task is the one that was asked about, if it is waiting or leased.
 	Task *Task
+}
+
+// Few lists the tasks of a partition that are running, ready or wait for their keys. Those of one stream, and those of one
+// line, are in their order.
+type Few struct {
+	Tasks []Single
+	// Slots has the limit of each key. Keys are numbered from 1, and Own is that of the task in question.
+	Slots []int32
+	Own   int
+}
+
+// Single is a listed task. It is ready unless it is Held by its key, or has been Leased for Age seconds.
+type Single struct {
+	Seq                uint64
+	Stream, Key        int
+	Held, Leased, Task bool    `json:",omitempty"`
+	Age                float64 `json:",omitempty"`
 }
 
 // Stream has the tasks of one priority and fairness key, which start in the order in which they became ready.
@@ -85,6 +105,8 @@ type Stream struct {
 	// Lead is after how many rounds of its priority its first task goes. A key of weight 1 has one turn per round.
 	Lead     float64
 	Arrivals float64 `json:",omitempty"` // per second
+	// HeldArrivals are further ones, which have to wait for their keys.
+	HeldArrivals float64 `json:",omitempty"`
 	// Held is how many of a sample of the tasks that wait for their keys are of this stream. InLine has the places of its
 	// tasks among the first ones in the line of the task in question.
 	Held    float64   `json:",omitempty"`
@@ -177,6 +199,13 @@ func (s *Stream) count() (n float64) {
 func (s *Survey) Valid() bool {
 	for i := range s.Streams {
 		if st := &s.Streams[i]; st.Priority > rows.MaxPriority || !(st.Weight > 0) {
+			return false
+		}
+	}
+	if few := s.Few; few != nil {
+		badKey := func(n int) bool { return n < 0 || n > len(few.Slots) }
+		bad := func(t Single) bool { return t.Stream < 0 || t.Stream >= len(s.Streams) || badKey(t.Key) }
+		if badKey(few.Own) || slices.ContainsFunc(few.Tasks, bad) {
 			return false
 		}
 	}

@@ -68,6 +68,9 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		}
 	case Dependency:
 		r.Text, r.TaskID = sc.dependencies()
+		if p := sc.Blocked; p != nil {
+			r.Remedies = []Remedy{{"redrive that task", sc.Command("queue redrive", []string{p.Queue, p.ID}), Estimate{AtLeast: true}}}
+		}
 	case RunAgain:
 		r.Text = "the task with the same unique value has not ended"
 	case Backlog:
@@ -130,18 +133,32 @@ func (sc *Scene) tasksAhead(start Estimate) string {
 // dependencies describes what the task depends on, and names one of these tasks in the same queue.
 func (sc *Scene) dependencies() (text, id string) {
 	t := sc.task
-	if sc.Blocked != "" {
-		return "it depends on task " + sc.Blocked + ", which is dead", sc.Blocked
+	blame := func(p Parent, what string) (text, id string) {
+		if p.Queue != sc.Queue {
+			return fmt.Sprintf("it depends on task %s of queue %q, which %s", p.ID, p.Queue, what), ""
+		}
+		return "it depends on task " + p.ID + ", which " + what, p.ID
+	}
+	if sc.Blocked != nil {
+		return blame(*sc.Blocked, "is dead")
+	}
+	for _, p := range sc.Parents {
+		if p.end(change{}).Never != NoCause {
+			return blame(Parent{p.Queue, p.task.ID}, "will not start as things are")
+		}
 	}
 	text = "it depends on " + amount(float64(t.Open), "unfinished task")
 	if t.Open < 0 {
 		text = "its batch is still open"
 	}
-	// Other queues are not named, since the caller may have no right to read them.
 	for _, p := range t.Parents {
 		if p.Queue == sc.Queue {
 			return text + ", including " + p.ID, p.ID
 		}
+	}
+	// Of other queues only those are named that were surveyed, since the caller may have no right to read the rest.
+	if len(sc.Parents) > 0 {
+		text += fmt.Sprintf(", including %s of queue %q", sc.Parents[0].task.ID, sc.Parents[0].Queue)
 	}
 	return text, ""
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
@@ -153,26 +154,41 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	return sc, task.GetState(), q.surveyParents(ctx, row, sc, parents)
 }
 
-// surveyParents adds the scenes of some tasks that the task of a scene depends on. Those in other queues are left out,
-// because the caller may have no right to read them.
+// surveyParents adds the scenes of some tasks that the task of a scene depends on. Those in queues that the caller may not
+// read are left out.
 func (q *Queues) surveyParents(ctx context.Context, row *v1.StoredQueue, sc *forecast.Scene, left *int) error {
 	for _, p := range sc.Task().Parents {
-		if p.Queue != row.GetName() || *left == 0 {
+		if p.Queue != row.GetName() && !access.Viewer(ctx).May(access.Read, row.GetNamespace(), p.Queue) {
 			continue
 		}
-		*left--
-		parent, state, err := q.taskScene(ctx, row, p.ID, "", left)
-		switch {
-		case reason.Of(err) == reason.TaskNotFound: // It has ended, and the news is on its way.
+		parent, state, err := q.parentScene(ctx, row.GetNamespace(), p, left)
+		switch why := reason.Of(err); {
+		case why == reason.TaskNotFound, why == reason.QueueNotFound: // It has ended, and the news is on its way.
 		case err != nil:
 			return err
 		case state == v1.TaskState_TASK_STATE_DEAD:
-			sc.Blocked = p.ID
-		case parent.Task() != nil:
+			sc.Blocked = &p
+			return nil
+		case parent != nil && parent.Task() != nil:
 			sc.Parents = append(sc.Parents, parent)
 		}
 	}
 	return nil
+}
+
+// parentScene is like taskScene for a dependency. When no more may be surveyed, it returns only the state, since a single
+// one that is dead decides the answer.
+func (q *Queues) parentScene(ctx context.Context, namespace string, p forecast.Parent, left *int) (*forecast.Scene, v1.TaskState, error) {
+	if *left == 0 {
+		got, err := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: namespace, Queue: p.Queue, Id: p.ID})
+		return nil, got.GetTask().GetState(), err
+	}
+	*left--
+	row, err := q.GetRow(ctx, namespace, p.Queue)
+	if err != nil {
+		return nil, 0, err
+	}
+	return q.taskScene(ctx, row, p.ID, "", left)
 }
 
 // surveyOthers adds all partitions but one to a scene.
