@@ -3981,7 +3981,7 @@ type QueueActivity struct {
 	ConcurrencyLimited bool  `protobuf:"varint,11,opt,name=concurrency_limited,json=concurrencyLimited,proto3" json:"concurrency_limited,omitempty"`
 	// For how long the oldest lease has been held.
 	LongestRunSeconds float64 `protobuf:"fixed64,12,opt,name=longest_run_seconds,json=longestRunSeconds,proto3" json:"longest_run_seconds,omitempty"`
-	// For how long no task has been completed, at least. Unset if none was within the last 30 s.
+	// For how long no task has been completed. Unset if none was since the partition was loaded.
 	QuietSeconds  *float64 `protobuf:"fixed64,13,opt,name=quiet_seconds,json=quietSeconds,proto3,oneof" json:"quiet_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,9 +4,10 @@
 // them as there are, including none.
 //
 //	state.go     the inputs
-//	rates.go     the rates that are derived from them, and stalls
+//	rates.go     the rates that are derived from them
+//	outage.go    stalls, and what a worker achieves outside of outages
 //	explain.go   behind or not, since when, and the cause
-//	workers.go   what one worker achieves, and the number of workers for an autoscaler
+//	workers.go   the number of workers that are needed, and that for an autoscaler
 //
 // docs/explain.md and docs/autoscaling.md state the rules for users.
 package lag

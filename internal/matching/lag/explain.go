@@ -72,6 +72,11 @@ type queue struct {
 	// seen is the work that shows what a worker achieves, and runTime the seconds that a task takes, or 0.
 	seen    Work
 	runTime float64
+	// best is the most that a busy worker has completed per second in any of the last few minutes, or 0.
+	best float64
+	// vain says that no task has been completed since attempts failed or lost their leases. recovering says that tasks
+	// are completed again after an outage, and that all measurements still include a part of it.
+	vain, recovering bool
 	// silence is for how long workers have held tasks without completing one, and stalled says that this is too long.
 	// unproven says that tasks wait for workers that are not known to have ever completed one.
 	silence           time.Duration
@@ -164,8 +169,8 @@ func (q *queue) findCause() (Cause, string) {
 		return limit, fmt.Sprintf("held back by its concurrency limit of %d", q.Concurrency)
 	}
 	switch {
-	case q.stalled && !q.failing && q.Recent.Failed > 0:
-		return Stalled, "no task has been completed for " + spanText(q.silence)
+	case q.stalled && !q.failing && (q.vain || q.Recent.Failed > 0):
+		return Stalled, "no task has been completed for " + spanText(q.quiet())
 	case q.stalled && !q.failing:
 		return Stalled, fmt.Sprintf("no task has ended for %s, although workers hold %d", spanText(q.silence), q.Leased)
 	case q.Held > 0 && q.Ready+q.Leased == 0 && q.KeysStopped:
@@ -173,7 +178,8 @@ func (q *queue) findCause() (Cause, string) {
 	case q.Held > 0 && q.Ready+q.Leased+q.Delayed == 0 && q.Dead > 0 && q.Recent.Completed == 0:
 		return Blocked, tasks(q.Held) + " held and none runs" + q.andDead()
 	}
-	if q.waiting {
+	// While most attempts fail, it does not matter how many workers are left to make them.
+	if q.waiting && (q.Workers == 0 || q.failShare <= 0.5) {
 		if q.Workers == 0 && q.mostWorkers(q.Now.Add(-memory)) == 0 {
 			return NoWorkers, "no worker polls"
 		}
@@ -182,6 +188,10 @@ func (q *queue) findCause() (Cause, string) {
 			from = q.minutes[q.keptUp].Start.Add(-time.Minute)
 		}
 		switch most := q.mostWorkers(from); {
+		case q.Workers == 0 && q.lapsed() && most <= 1:
+			return WorkersGone, "its worker is gone, or hangs"
+		case q.Workers == 0 && q.lapsed():
+			return WorkersGone, fmt.Sprintf("all %d workers are gone, or hang", most)
 		case q.Workers == 0 && most <= 1:
 			return WorkersGone, "its worker is gone"
 		case q.Workers == 0:
@@ -209,6 +219,11 @@ func (q *queue) findCause() (Cause, string) {
 	return None, "idle"
 }
 
+// lapsed reports whether the workers may be alive although none is seen: they have lost their tasks, and not long ago.
+func (q *queue) lapsed() bool {
+	return (q.vain || q.Recent.Failed > 0 && q.Quiet >= leastPatience) && q.mostWorkers(q.Now.Add(-memory)) > 0
+}
+
 // andDead returns the end of a summary that mentions the dead tasks, if there are any.
 func (q *queue) andDead() string {
 	if q.Dead == 0 {
@@ -229,14 +244,19 @@ func spanText(d time.Duration) string { return d.Truncate(time.Second).String() 
 
 // compareRates finds the cause of a queue whose workers are there and succeed.
 func (q *queue) compareRates() (Cause, string) {
-	var before Work
+	var before, flow Work
 	workerSeconds := 0.0
-	for _, m := range q.minutes[max(q.keptUp-4, 0) : q.keptUp+1] {
+	for i := max(q.keptUp-4, 0); i <= q.keptUp; i++ {
+		m := &q.minutes[i]
 		before.add(m.Work)
 		workerSeconds += float64(m.Workers) * m.Seconds
+		// The minute in which a queue was created, or its producers began, has only a part of their rate.
+		if flow.add(m.Work); i == 0 || m.Added > 0 && q.minutes[i-1].Added == 0 {
+			flow = Work{}
+		}
 	}
-	addedBefore := before.perSecond(before.Added)
-	more := before.Seconds > 0 && q.AddRate > q.CompleteRate && q.AddRate >= addedBefore*4/3
+	addedBefore := flow.perSecond(flow.Added)
+	more := flow.Seconds > 0 && q.AddRate > q.CompleteRate && q.AddRate >= addedBefore*4/3
 	if before.Completed >= enough && before.Busy > 0 && q.PerWorker > 0 {
 		// Workers with spare places seem faster than they turn out to be under load. That is not news if they get
 		// through more than they did.

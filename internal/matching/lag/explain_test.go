@@ -226,6 +226,6 @@ func TestWanted_doesNotGrowBetweenTwoAttemptsThatTimeOut(t *testing.T) {
 	s, minutes := live(healthy)
 	s.Now, s.Ready, s.Age, s.Leased, s.Free, s.Recent = noon.Add(40*time.Second), 80_000, 40*time.Second, 0, 0, Work{Seconds: 30, Added: 6000, Failed: 2}
 	e := Explain(s, minutes, Options{})
-	require.Equal(t, "no task has been completed for 30s", e.Summary)
+	require.Equal(t, "no task has been completed for 40s", e.Summary)
 	require.Equal(t, 25, e.Wanted)
 }

@@ -5,18 +5,12 @@ import (
 	"time"
 )
 
-const (
-	// leastPatience is the shortest time without a completion that counts as a stall, and patientRuns how many usual run
-	// times it takes otherwise. firstPatience is that time while no run time is known.
-	leastPatience, firstPatience = 10 * time.Second, 30 * time.Second
-	patientRuns                  = 3
-	// few events are too few for a rate.
-	few = 5
-)
+// few events are too few for a rate.
+const few = 5
 
 // findRates derives the rates, and whether the workers get anywhere.
 func (q *queue) findRates() {
-	q.seen = q.achieved()
+	q.findAchieved()
 	q.findStall()
 
 	in := q.window(added)
@@ -41,7 +35,12 @@ func (q *queue) findRates() {
 	// Successes from before an outage say nothing about it. And it is not over because its tasks wait for their retries.
 	if q.Recent.Seconds > 0 && q.Recent.Completed == 0 && q.Ready+q.Leased+q.Delayed+q.Dead > 0 {
 		_, last := q.span(completed)
-		if since := latest(q.minutes[last+1:], q.Now.Add(-memory), func(Work) bool { return false }); max(since.Failed, q.Recent.Failed) >= 3 && q.runTime <= q.quiet().Seconds() {
+		// The failures of the minute in which an outage began belong to it, if there were none before and they go on.
+		if last >= 0 && q.Recent.Failed > 0 && (last == 0 || q.minutes[last-1].Failed == 0) {
+			last--
+		}
+		since := latest(q.minutes[last+1:], q.Now.Add(-memory), func(Work) bool { return false })
+		if max(since.Failed, q.Recent.Failed) >= 3 && q.runTime <= q.quiet().Seconds() {
 			q.failShare, q.CompleteRate = 1, 0
 		}
 	}
@@ -90,90 +89,4 @@ func (q *queue) window(events func(Work) float64) Work {
 		return q.Recent
 	}
 	return w
-}
-
-// quiet returns for how long no task has been completed, at least.
-func (q *queue) quiet() time.Duration {
-	if q.Recent.Completed > 0 {
-		return q.Quiet
-	}
-	recent := time.Duration(q.Recent.Seconds) * time.Second
-	for i := len(q.minutes) - 1; i >= 0; i-- {
-		if m := &q.minutes[i]; m.Completed > 0 {
-			return max(q.Now.Sub(m.Start)-time.Minute, recent)
-		}
-	}
-	return max(q.LongestRun, recent)
-}
-
-// findStall finds out whether workers hold tasks without completing any.
-func (q *queue) findStall() {
-	// Workers whose attempts have just timed out may be seen before they have the next tasks.
-	if q.Leased == 0 && (q.Recent.Failed == 0 || q.Workers == 0 || !q.waiting) {
-		return
-	}
-	places := max(float64(q.Leased+q.Free)/float64(max(q.Workers, 1)), 1)
-	if q.seen.Completed > 0 && q.seen.Busy > 0 {
-		q.runTime = places * q.seen.Busy / q.seen.Completed
-	} else if q.Recent.Completed > 0 {
-		q.runTime = float64(max(q.Leased, 1)) * q.Recent.Seconds / q.Recent.Completed
-	}
-	// A queue that was idle has completed nothing either, so only the time with tasks counts. Attempts that time out are
-	// replaced by young ones.
-	holding := q.LongestRun
-	if q.Recent.Failed > 0 {
-		holding += time.Duration(q.Recent.Seconds) * time.Second
-	}
-	q.silence = min(q.quiet(), holding)
-	if q.runTime == 0 {
-		q.unproven, q.stalled = q.waiting, q.waiting && q.silence >= firstPatience
-		return
-	}
-	q.stalled = q.silence >= leastPatience && q.silence.Seconds() >= patientRuns*q.runTime
-}
-
-// achieved returns the latest work that shows what a worker can do. That is remembered for as long as the history, so
-// that a queue which was scaled to zero gets the right number at once.
-func (q *queue) achieved() (seen Work) {
-	// A minute is lost if most attempts failed, or if it has no completion where the earlier ones promised several.
-	var lost uint64 // a bit for each minute
-	minutes := q.minutes[max(len(q.minutes)-60, 0):]
-	var usual float64
-	for i := range minutes {
-		switch m := &minutes[i]; {
-		case m.Failed >= 3 && m.Failed > m.Completed, m.Completed == 0 && usual*m.Busy >= few:
-			lost |= 1 << i
-		case i > 0 && m.Completed >= few && minutes[i-1].Completed >= few && m.Busy > 0:
-			usual = m.Completed / m.Busy
-		}
-	}
-	// The minutes in which an outage began and ended are spoiled too, but are better than nothing.
-	for _, skip := range [...]uint64{lost | lost<<1 | lost>>1, lost, 0} {
-		seen = Work{}
-		for i := len(minutes) - 1; i >= 0; i-- {
-			m := &minutes[i]
-			// Minutes without a completion count towards the tasks that ended after them, and so the newest do not count.
-			if skip&(1<<i) != 0 || seen.Completed == 0 && m.Completed == 0 {
-				continue
-			}
-			if seen.Busy > 0 && seen.Seconds >= 60 && seen.Completed >= enough && (m.Completed > 0 || m.Busy == 0) {
-				break
-			}
-			seen.add(m.Work)
-		}
-		if seen.Completed >= enough || lost == 0 {
-			break
-		}
-	}
-	return seen
-}
-
-// recovering reports whether tasks are completed again after the workers were busy in vain a moment ago.
-func (q *queue) recovering() bool {
-	for _, m := range q.minutes[max(len(q.minutes)-3, 0):] {
-		if m.Busy > 0 && m.Completed == 0 {
-			return q.Recent.Completed >= enough
-		}
-	}
-	return false
 }

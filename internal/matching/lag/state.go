@@ -22,7 +22,8 @@ type State struct {
 	Ready, Leased, Held, Delayed, Dead int64
 	// Retrying are those of Delayed that wait for a retry.
 	Retrying int64
-	// LongestRun is for how long the oldest lease has been held. Quiet is the time since the last completion in Recent.
+	// LongestRun is for how long the oldest lease has been held. Quiet is the time since the last completion, or 0 if
+	// the partitions know of none.
 	LongestRun, Quiet time.Duration
 	// Age is how long the oldest ready task has waited.
 	Age time.Duration

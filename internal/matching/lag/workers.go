@@ -27,14 +27,15 @@ const (
 )
 
 func (q *queue) findDemand() {
-	seen, busy, recovering := q.seen, q.busyNow(), q.recovering()
+	seen, busy := q.seen, q.busyNow()
 	switch {
 	case q.stalled, q.failShare == 1 && q.Workers > 0:
 		// What the workers used to achieve says nothing about them now.
 	case seen.Completed > 0 && seen.Busy > 0:
 		q.PerWorker = seen.Completed / seen.Busy
-		if recovering && busy > 0 {
-			q.PerWorker = max(q.PerWorker, q.CompleteRate/busy)
+		// What the workers are getting done proves the history wrong if that still has an outage in it.
+		if n := max(q.Workers, q.mostWorkers(q.Now.Add(-time.Minute))); q.Workers > 0 && q.Recent.Completed >= max(enough, 2*float64(q.Leased)) {
+			q.PerWorker = max(q.PerWorker, q.CompleteRate/float64(n))
 		}
 	case busy > 0:
 		q.PerWorker = q.CompleteRate / busy
@@ -49,19 +50,33 @@ func (q *queue) findDemand() {
 		q.CappedBy = Stalled
 	}
 
+	// Workers that hang until their leases expire look like ones that have died. Either way as many as there were should be
+	// there, and no more until one of them completes a task.
+	missing := q.Workers == 0 && q.waiting && q.lapsed() && !q.stopped()
+	if missing {
+		q.CappedBy = None
+	}
+
 	switch {
+	case missing:
+		q.Wanted = q.mostWorkers(q.Now.Add(-min(q.Age+time.Minute, memory)))
 	case q.stopped():
 		// An autoscaler cannot choose which workers it stops, so all stay until the last task is done.
 		if q.Leased > 0 {
 			q.Wanted = q.Workers
 		}
 	case q.waiting && (q.CappedBy == None || q.CappedBy == Failures || q.CappedBy == Stalled):
-		q.Wanted = q.forBacklog(seen.Completed >= enough && !recovering)
+		q.Wanted = q.forBacklog(seen.Completed >= enough)
 	default:
 		q.Wanted = q.forLoad()
 	}
-	if q.CappedBy != None {
+	if q.CappedBy != None || q.recovering || q.vain && !missing && (q.Workers > 0 || q.lapsed()) && q.quiet().Seconds() >= q.runTime {
 		q.Wanted = min(q.Wanted, q.Workers)
+	}
+	// A worker that is stopped under a task counts until its lease expires, beside the one that replaces it. An autoscaler
+	// would make that number come true again and again.
+	if n, ok := q.workersBefore(); ok && (missing || q.recovering || q.CappedBy == Failures || q.CappedBy == Stalled) {
+		q.Wanted = min(q.Wanted, n)
 	}
 	if q.Leased > 0 || q.Ready > 0 && !q.stopped() {
 		q.Wanted = max(q.Wanted, 1)
@@ -82,6 +97,10 @@ func (q *queue) forLoad() int {
 	spare := func(busy float64) int { return max(whole(busy), whole(math.Round(busy/occupancy))) }
 	// The mean is still high when a burst is over. So more workers are wanted only if these are nearly full now.
 	wanted := max(min(spare(mean), max(q.Workers, spare(now))), whole(now))
+	// They are also full while they work off the end of a backlog, which is no reason for more.
+	if q.PerWorker > 0 && q.Held+q.Delayed == 0 {
+		wanted = min(wanted, max(q.Workers, spare(q.AddRate/q.PerWorker)))
+	}
 	// Short tasks are rarely seen leased, and workers are not seen at all just after their partitions have moved.
 	if mean > 0 || attempts(q.Recent) > 0 {
 		return max(wanted, 1)
@@ -93,6 +112,7 @@ func (q *queue) forLoad() int {
 func (q *queue) forBacklog(sure bool) int {
 	// Without knowing what a worker achieves, their number is doubled until it is known.
 	wanted := max(2*q.Workers, 1)
+	working, busy := q.Workers, whole(min(q.busyNow(), float64(q.Leased)))
 	if q.PerWorker > 0 {
 		w := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= arrivalTime.Seconds() })
 		arrivals := min(q.AddRate, w.Added/max(w.Seconds, arrivalTime.Seconds()))
@@ -102,13 +122,24 @@ func (q *queue) forBacklog(sure bool) int {
 		if q.RateLimit > 0 {
 			need = min(need, q.RateLimit/occupancy)
 		}
-		if n := whole(need / q.PerWorker); sure || n < wanted {
+		perWorker := q.PerWorker
+		if q.best > perWorker*4/3 {
+			perWorker = q.best
+		}
+		// Workers that have just been stopped still count as present, and those that an outage has killed do so until their
+		// leases expire. What gets done shows how many are at work.
+		places := float64(max(q.Leased+q.Free, 1)) / float64(max(q.Workers, 1))
+		if q.Recent.Completed >= enough || q.LongestRun >= leastPatience && q.LongestRun.Seconds() >= patientRuns*places/perWorker {
+			working = min(working, whole(math.Round(q.CompleteRate/max(perWorker, q.best))))
+			busy = min(busy, working)
+		}
+		if n := whole(need / perWorker); sure || n < wanted {
 			wanted = n
 		}
 	}
 	// The number would otherwise fall with the backlog, and its end would take ever longer.
 	if q.Behind {
-		wanted = max(wanted, q.Workers)
+		wanted = max(wanted, working)
 	}
 	// A worker without a task is of no use.
 	tasks, places := q.Ready+q.Leased, 1.0
@@ -118,5 +149,5 @@ func (q *queue) forBacklog(sure bool) int {
 	if q.Workers > 0 {
 		places = max(float64(q.Leased+q.Free)/float64(q.Workers), 1)
 	}
-	return max(min(wanted, whole(float64(tasks)/places)), whole(q.busyNow()))
+	return max(min(wanted, whole(float64(tasks)/places)), busy)
 }

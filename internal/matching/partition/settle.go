@@ -75,6 +75,7 @@ func (c *Partition) settle(e *Settle) {
 		// not end the lease of another one.
 		l := c.leases.bySeq[it.Seq]
 		if it.Lost = l == nil || l.Nonce != it.Nonce; it.Lost {
+			c.history.lateAt = c.now
 			continue
 		}
 		if it.Invalid = it.HasID && it.ID != l.ID; it.Invalid {
@@ -99,6 +100,9 @@ func (c *Partition) settle(e *Settle) {
 		case SettleExtend:
 			c.extend(l, it)
 		}
+	}
+	if completed > 0 {
+		c.stats.completedAt = c.now
 	}
 	c.stats.count(c.now, StatCompleted, completed)
 	c.stats.count(c.now, StatFailed, failed)
@@ -241,6 +245,7 @@ func (c *Partition) expireLeases() {
 		b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
 		c.noteAttempt(b, l, text, true)
 		c.stats.count(c.now, StatLeaseExpired, 1)
+		c.history.lapsed(l.Identity, c.now)
 		c.measures.failed(l.taskKind())
 		// The attempt counts. Otherwise a task that crashes its workers would do so indefinitely.
 		if lastAttempt(l.Attempt, c.maxAttempts(l)) {

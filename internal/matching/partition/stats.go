@@ -47,6 +47,8 @@ type stats struct {
 	current    int64 // the newest bucket: its time divided by statBucket
 	slot       int   // its index
 	ends       int64 // when it ends
+	// completedAt is when the last task was completed, if there is one in total.
+	completedAt int64
 }
 
 const numPriorityStats = StatSyncMatched + 1
@@ -140,6 +142,8 @@ type pollerHistory struct {
 	limit int
 	by    map[string]*pollerRecord // by identity
 	lists []*kindList              // see poller_kinds.go
+	// lateAt is when a worker last turned out to be alive after it had lost a lease.
+	lateAt int64
 }
 
 type pollerRecord struct {
@@ -147,6 +151,8 @@ type pollerRecord struct {
 	waiting int
 	kinds   *kindList // what it has named last, at the time namedAt
 	namedAt int64
+	// lapsedAt is when a lease of it expired, or 0 if it has polled since.
+	lapsedAt int64
 }
 
 func (h *pollerHistory) init(limit int) {
@@ -168,8 +174,18 @@ func (h *pollerHistory) began(identity string, now int64) {
 		r = &pollerRecord{}
 		h.by[identity] = r
 	}
+	if r.lapsedAt != 0 {
+		r.lapsedAt, h.lateAt = 0, now
+	}
 	r.last = now
 	r.waiting++
+}
+
+// lapsed records that a lease of a worker has expired.
+func (h *pollerHistory) lapsed(identity string, now int64) {
+	if r := h.by[identity]; r != nil {
+		r.lapsedAt = now
+	}
 }
 
 func (h *pollerHistory) ended(identity string, now int64) {

@@ -7,7 +7,7 @@ const presence = int64(15 * time.Second)
 
 // Workers describes who works on a partition at one moment.
 type Workers struct {
-	// Identities are those of the workers that hold a task, wait for one or have just polled. There are at most
+	// Identities are those of the workers that hold a task, wait for one, have just polled or hang. There are at most
 	// Limits.Pollers.
 	Identities map[string]struct{}
 	// Leased is how many tasks they hold here, and Free how many more their waiting polls ask for.
@@ -16,7 +16,7 @@ type Workers struct {
 	RateLimited, OutOfSlots bool
 	// LongestRun is for how long the oldest lease has been held.
 	LongestRun time.Duration
-	// Quiet is for how long no task has been completed, at least. It is set if Completed says that one was in the last 30 s.
+	// Quiet is for how long no task has been completed. It is valid if Completed says that one was since loading.
 	Quiet     time.Duration
 	Completed bool
 }
@@ -25,7 +25,7 @@ type Workers struct {
 func (c *Partition) Workers() Workers {
 	w := Workers{Identities: map[string]struct{}{}, Leased: c.Leases(), OutOfSlots: c.outOfSlots() && c.ready.len() > 0}
 	_, w.RateLimited = c.ready.limitedUntil()
-	w.Quiet, w.Completed = c.stats.sinceCompletion(c.now)
+	w.Quiet, w.Completed = time.Duration(c.now-c.stats.completedAt), c.stats.total[StatCompleted] > 0
 	for identity, r := range c.history.by {
 		if r.waiting > 0 || c.now-r.last <= presence {
 			w.Identities[identity] = struct{}{}
@@ -46,19 +46,23 @@ func (c *Partition) Workers() Workers {
 			}
 		}
 	}
+	c.addHanging(&w)
 	return w
 }
 
 // Leases returns the number of leased tasks.
 func (c *Partition) Leases() int64 { return int64(c.leases.len()) }
 
-// sinceCompletion returns the time since the end of the last bucket in which a task was completed, if there is one.
-func (s *stats) sinceCompletion(now int64) (time.Duration, bool) {
-	s.turn(now)
-	for ago := range statBuckets {
-		if s.buckets[(s.slot+statBuckets-ago)%statBuckets][StatCompleted] > 0 {
-			return time.Duration(max(int64(ago-1)*statBucket+now%statBucket, 0)), true
+// addHanging adds the workers that have been silent since they lost a lease, if they are likely to be alive. One that hangs
+// cannot be told from one that has died, unless workers come back late, or the others complete nothing either.
+func (c *Partition) addHanging(w *Workers) {
+	since := c.stats.completedAt
+	if c.history.lateAt <= since && (len(w.Identities) == 0 || w.Free > 0 || c.now-since < 2*statBucket) {
+		return
+	}
+	for identity, r := range c.history.by {
+		if r.lapsedAt > since && c.now-r.last <= pollerTTL && len(w.Identities) < c.limits.Pollers {
+			w.Identities[identity] = struct{}{}
 		}
 	}
-	return 0, false
 }
