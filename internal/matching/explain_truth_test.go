@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -35,8 +34,6 @@ func TestExplain_againstTheTruth(t *testing.T) {
 	if *deep {
 		scenes, percent = 200, 90
 	}
-	// With a thousand goroutines on several threads, virtual time has been seen to stop although all of them were blocked.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	inBubble(t, func(t *testing.T) {
 		f := timelessFixture(t, Options{Router: newStore(t, ""), Partitions: 1})
 		first, withoutOne, withoutAll := make([]*play, scenes), make([]*play, scenes), make([]*play, scenes)

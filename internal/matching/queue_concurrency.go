@@ -28,7 +28,7 @@ type slotRounds struct {
 	callers map[int32]bool // of the next round; nil if none is due
 	done    chan struct{}  // closed at its end
 
-	running    sync.Mutex // guards the rest
+	// The rest belongs to the round that is running.
 	ledger     slots.Ledger
 	configured int64 // when the row was changed that the ledger goes by
 }
@@ -75,11 +75,14 @@ func (o *runner) nextRound(caller int32) <-chan struct{} {
 	defer r.mu.Unlock()
 	if r.callers == nil {
 		callers, done := map[int32]bool{}, make(chan struct{})
+		previous := r.done
 		r.callers, r.done = callers, done
 		o.engine.background(func(context.Context) {
 			defer close(done)
-			r.running.Lock()
-			defer r.running.Unlock()
+			// A round can wait for timers. Virtual time would stand still if the next one waited for it on a mutex.
+			if previous != nil {
+				<-previous
+			}
 			r.mu.Lock()
 			r.callers = nil
 			r.mu.Unlock()
