@@ -200,9 +200,13 @@ type ClusterNode struct {
 	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	// State of the node's member in the replica set: "master", "replica", "none" (not added yet),
 	// "starting", "failed", "closed", "damaged" or "unreachable". Empty for a node without storage.
-	MemberState   string                 `protobuf:"bytes,8,opt,name=member_state,json=memberState,proto3" json:"member_state,omitempty"`
-	Start         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=start,proto3" json:"start,omitempty"`
-	Stop          *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=stop,proto3" json:"stop,omitempty"`
+	MemberState string                 `protobuf:"bytes,8,opt,name=member_state,json=memberState,proto3" json:"member_state,omitempty"`
+	Start       *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=start,proto3" json:"start,omitempty"`
+	Stop        *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=stop,proto3" json:"stop,omitempty"`
+	// For how long its member has been running. Absent if it has none, or that does not answer.
+	Uptime *durationpb.Duration `protobuf:"bytes,11,opt,name=uptime,proto3" json:"uptime,omitempty"`
+	// Moving average of the duration of a sync of its member's log. Absent if there has been none.
+	SyncTime      *durationpb.Duration `protobuf:"bytes,12,opt,name=sync_time,json=syncTime,proto3" json:"sync_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +311,83 @@ func (x *ClusterNode) GetStop() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ClusterNode) GetUptime() *durationpb.Duration {
+	if x != nil {
+		return x.Uptime
+	}
+	return nil
+}
+
+func (x *ClusterNode) GetSyncTime() *durationpb.Duration {
+	if x != nil {
+		return x.SyncTime
+	}
+	return nil
+}
+
+// ClusterEvent is something that has happened to a cluster.
+type ClusterEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Time  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// "started", "elected", "left", "vanished", "returned" or "changed" (by an operator).
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// What has happened, for people.
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterEvent) Reset() {
+	*x = ClusterEvent{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterEvent) ProtoMessage() {}
+
+func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
+func (*ClusterEvent) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ClusterEvent) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *ClusterEvent) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ClusterEvent) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 type DescribeClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty for a single node.
@@ -317,14 +398,17 @@ type DescribeClusterResponse struct {
 	// Node that answered.
 	Self string `protobuf:"bytes,4,opt,name=self,proto3" json:"self,omitempty"`
 	// Settings that must be the same on all nodes and are not.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The latest events, newest first; at most 100. Members report their starts and elections. The
+	// others are those that the answering node has seen since it started.
+	Events        []*ClusterEvent `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[2]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -336,7 +420,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[2]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -349,7 +433,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -387,6 +471,13 @@ func (x *DescribeClusterResponse) GetWarnings() []string {
 	return nil
 }
 
+func (x *DescribeClusterResponse) GetEvents() []*ClusterEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
 // PlannedReplicaSet describes a replica set that BootstrapCluster creates.
 type PlannedReplicaSet struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -403,7 +494,7 @@ type PlannedReplicaSet struct {
 
 func (x *PlannedReplicaSet) Reset() {
 	*x = PlannedReplicaSet{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[3]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +506,7 @@ func (x *PlannedReplicaSet) String() string {
 func (*PlannedReplicaSet) ProtoMessage() {}
 
 func (x *PlannedReplicaSet) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[3]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +519,7 @@ func (x *PlannedReplicaSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedReplicaSet.ProtoReflect.Descriptor instead.
 func (*PlannedReplicaSet) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PlannedReplicaSet) GetName() string {
@@ -484,7 +575,7 @@ type BucketSpan struct {
 
 func (x *BucketSpan) Reset() {
 	*x = BucketSpan{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[4]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -496,7 +587,7 @@ func (x *BucketSpan) String() string {
 func (*BucketSpan) ProtoMessage() {}
 
 func (x *BucketSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[4]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -509,7 +600,7 @@ func (x *BucketSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSpan.ProtoReflect.Descriptor instead.
 func (*BucketSpan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BucketSpan) GetFirst() uint32 {
@@ -542,7 +633,7 @@ type BootstrapClusterRequest struct {
 
 func (x *BootstrapClusterRequest) Reset() {
 	*x = BootstrapClusterRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[5]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -554,7 +645,7 @@ func (x *BootstrapClusterRequest) String() string {
 func (*BootstrapClusterRequest) ProtoMessage() {}
 
 func (x *BootstrapClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[5]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -567,7 +658,7 @@ func (x *BootstrapClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapClusterRequest.ProtoReflect.Descriptor instead.
 func (*BootstrapClusterRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BootstrapClusterRequest) GetDryRun() bool {
@@ -610,7 +701,7 @@ type BootstrapClusterResponse struct {
 
 func (x *BootstrapClusterResponse) Reset() {
 	*x = BootstrapClusterResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[6]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +713,7 @@ func (x *BootstrapClusterResponse) String() string {
 func (*BootstrapClusterResponse) ProtoMessage() {}
 
 func (x *BootstrapClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[6]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +726,7 @@ func (x *BootstrapClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapClusterResponse.ProtoReflect.Descriptor instead.
 func (*BootstrapClusterResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BootstrapClusterResponse) GetClusterId() string {
@@ -672,7 +763,7 @@ type AddReplicaSetRequest struct {
 
 func (x *AddReplicaSetRequest) Reset() {
 	*x = AddReplicaSetRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[7]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +775,7 @@ func (x *AddReplicaSetRequest) String() string {
 func (*AddReplicaSetRequest) ProtoMessage() {}
 
 func (x *AddReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[7]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +788,7 @@ func (x *AddReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*AddReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AddReplicaSetRequest) GetName() string {
@@ -730,7 +821,7 @@ type AddReplicaSetResponse struct {
 
 func (x *AddReplicaSetResponse) Reset() {
 	*x = AddReplicaSetResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[8]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +833,7 @@ func (x *AddReplicaSetResponse) String() string {
 func (*AddReplicaSetResponse) ProtoMessage() {}
 
 func (x *AddReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[8]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +846,7 @@ func (x *AddReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*AddReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AddReplicaSetResponse) GetReplicaSet() *PlannedReplicaSet {
@@ -774,7 +865,7 @@ type RemoveReplicaSetRequest struct {
 
 func (x *RemoveReplicaSetRequest) Reset() {
 	*x = RemoveReplicaSetRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[9]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -786,7 +877,7 @@ func (x *RemoveReplicaSetRequest) String() string {
 func (*RemoveReplicaSetRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[9]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -799,7 +890,7 @@ func (x *RemoveReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RemoveReplicaSetRequest) GetName() string {
@@ -817,7 +908,7 @@ type RemoveReplicaSetResponse struct {
 
 func (x *RemoveReplicaSetResponse) Reset() {
 	*x = RemoveReplicaSetResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[10]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +920,7 @@ func (x *RemoveReplicaSetResponse) String() string {
 func (*RemoveReplicaSetResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[10]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +933,7 @@ func (x *RemoveReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 type DescribeStoreRequest struct {
@@ -853,7 +944,7 @@ type DescribeStoreRequest struct {
 
 func (x *DescribeStoreRequest) Reset() {
 	*x = DescribeStoreRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[11]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +956,7 @@ func (x *DescribeStoreRequest) String() string {
 func (*DescribeStoreRequest) ProtoMessage() {}
 
 func (x *DescribeStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[11]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +969,7 @@ func (x *DescribeStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeStoreRequest.ProtoReflect.Descriptor instead.
 func (*DescribeStoreRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 // StoreAlert describes a problem that an operator should know about.
@@ -897,7 +988,7 @@ type StoreAlert struct {
 
 func (x *StoreAlert) Reset() {
 	*x = StoreAlert{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[12]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +1000,7 @@ func (x *StoreAlert) String() string {
 func (*StoreAlert) ProtoMessage() {}
 
 func (x *StoreAlert) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[12]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1013,7 @@ func (x *StoreAlert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreAlert.ProtoReflect.Descriptor instead.
 func (*StoreAlert) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StoreAlert) GetLevel() string {
@@ -980,7 +1071,7 @@ type ReplicaSetStatus struct {
 
 func (x *ReplicaSetStatus) Reset() {
 	*x = ReplicaSetStatus{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[13]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1083,7 @@ func (x *ReplicaSetStatus) String() string {
 func (*ReplicaSetStatus) ProtoMessage() {}
 
 func (x *ReplicaSetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[13]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1096,7 @@ func (x *ReplicaSetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaSetStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaSetStatus) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReplicaSetStatus) GetName() string {
@@ -1108,7 +1199,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[14]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1211,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[14]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1224,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplicaStatus) GetId() string {
@@ -1220,7 +1311,7 @@ type DescribeStoreResponse struct {
 
 func (x *DescribeStoreResponse) Reset() {
 	*x = DescribeStoreResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[15]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1323,7 @@ func (x *DescribeStoreResponse) String() string {
 func (*DescribeStoreResponse) ProtoMessage() {}
 
 func (x *DescribeStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[15]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1336,7 @@ func (x *DescribeStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeStoreResponse.ProtoReflect.Descriptor instead.
 func (*DescribeStoreResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DescribeStoreResponse) GetLevel() string {
@@ -1321,7 +1412,7 @@ type DescribeBucketsRequest struct {
 
 func (x *DescribeBucketsRequest) Reset() {
 	*x = DescribeBucketsRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[16]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1424,7 @@ func (x *DescribeBucketsRequest) String() string {
 func (*DescribeBucketsRequest) ProtoMessage() {}
 
 func (x *DescribeBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[16]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1437,7 @@ func (x *DescribeBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DescribeBucketsRequest) GetBuckets() []*BucketSpan {
@@ -1375,7 +1466,7 @@ type BucketPlace struct {
 
 func (x *BucketPlace) Reset() {
 	*x = BucketPlace{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[17]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1478,7 @@ func (x *BucketPlace) String() string {
 func (*BucketPlace) ProtoMessage() {}
 
 func (x *BucketPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[17]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1491,7 @@ func (x *BucketPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketPlace.ProtoReflect.Descriptor instead.
 func (*BucketPlace) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BucketPlace) GetFirst() uint32 {
@@ -1458,7 +1549,7 @@ type DescribeBucketsResponse struct {
 
 func (x *DescribeBucketsResponse) Reset() {
 	*x = DescribeBucketsResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[18]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1561,7 @@ func (x *DescribeBucketsResponse) String() string {
 func (*DescribeBucketsResponse) ProtoMessage() {}
 
 func (x *DescribeBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[18]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1574,7 @@ func (x *DescribeBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DescribeBucketsResponse) GetBucketCount() uint32 {
@@ -1518,7 +1609,7 @@ type ShardingKey struct {
 
 func (x *ShardingKey) Reset() {
 	*x = ShardingKey{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[19]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1621,7 @@ func (x *ShardingKey) String() string {
 func (*ShardingKey) ProtoMessage() {}
 
 func (x *ShardingKey) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[19]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1634,7 @@ func (x *ShardingKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardingKey.ProtoReflect.Descriptor instead.
 func (*ShardingKey) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ShardingKey) GetParts() []*ShardingKey_Part {
@@ -1571,7 +1662,7 @@ type LocateKeyRequest struct {
 
 func (x *LocateKeyRequest) Reset() {
 	*x = LocateKeyRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[20]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1674,7 @@ func (x *LocateKeyRequest) String() string {
 func (*LocateKeyRequest) ProtoMessage() {}
 
 func (x *LocateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[20]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1687,7 @@ func (x *LocateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateKeyRequest.ProtoReflect.Descriptor instead.
 func (*LocateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LocateKeyRequest) GetKey() *ShardingKey {
@@ -1628,7 +1719,7 @@ type LocateKeyResponse struct {
 
 func (x *LocateKeyResponse) Reset() {
 	*x = LocateKeyResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[21]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1731,7 @@ func (x *LocateKeyResponse) String() string {
 func (*LocateKeyResponse) ProtoMessage() {}
 
 func (x *LocateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[21]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1744,7 @@ func (x *LocateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateKeyResponse.ProtoReflect.Descriptor instead.
 func (*LocateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LocateKeyResponse) GetHash() uint32 {
@@ -1701,7 +1792,7 @@ type MoveBucketsRequest struct {
 
 func (x *MoveBucketsRequest) Reset() {
 	*x = MoveBucketsRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[22]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1804,7 @@ func (x *MoveBucketsRequest) String() string {
 func (*MoveBucketsRequest) ProtoMessage() {}
 
 func (x *MoveBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[22]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1817,7 @@ func (x *MoveBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveBucketsRequest.ProtoReflect.Descriptor instead.
 func (*MoveBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MoveBucketsRequest) GetBuckets() []*BucketSpan {
@@ -1756,7 +1847,7 @@ type BucketFailure struct {
 
 func (x *BucketFailure) Reset() {
 	*x = BucketFailure{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[23]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1859,7 @@ func (x *BucketFailure) String() string {
 func (*BucketFailure) ProtoMessage() {}
 
 func (x *BucketFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[23]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1872,7 @@ func (x *BucketFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketFailure.ProtoReflect.Descriptor instead.
 func (*BucketFailure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BucketFailure) GetBucket() uint32 {
@@ -1823,7 +1914,7 @@ type MoveBucketsResponse struct {
 
 func (x *MoveBucketsResponse) Reset() {
 	*x = MoveBucketsResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[24]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1926,7 @@ func (x *MoveBucketsResponse) String() string {
 func (*MoveBucketsResponse) ProtoMessage() {}
 
 func (x *MoveBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[24]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1939,7 @@ func (x *MoveBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveBucketsResponse.ProtoReflect.Descriptor instead.
 func (*MoveBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MoveBucketsResponse) GetTotal() uint32 {
@@ -1895,7 +1986,7 @@ type CancelMovesRequest struct {
 
 func (x *CancelMovesRequest) Reset() {
 	*x = CancelMovesRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[25]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +1998,7 @@ func (x *CancelMovesRequest) String() string {
 func (*CancelMovesRequest) ProtoMessage() {}
 
 func (x *CancelMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[25]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2011,7 @@ func (x *CancelMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMovesRequest.ProtoReflect.Descriptor instead.
 func (*CancelMovesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CancelMovesRequest) GetBuckets() []*BucketSpan {
@@ -1940,7 +2031,7 @@ type CancelMovesResponse struct {
 
 func (x *CancelMovesResponse) Reset() {
 	*x = CancelMovesResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[26]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2043,7 @@ func (x *CancelMovesResponse) String() string {
 func (*CancelMovesResponse) ProtoMessage() {}
 
 func (x *CancelMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[26]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2056,7 @@ func (x *CancelMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMovesResponse.ProtoReflect.Descriptor instead.
 func (*CancelMovesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CancelMovesResponse) GetCancelled() uint32 {
@@ -1987,7 +2078,7 @@ type UpdateBucketsRequest struct {
 
 func (x *UpdateBucketsRequest) Reset() {
 	*x = UpdateBucketsRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[27]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2090,7 @@ func (x *UpdateBucketsRequest) String() string {
 func (*UpdateBucketsRequest) ProtoMessage() {}
 
 func (x *UpdateBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[27]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2103,7 @@ func (x *UpdateBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBucketsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UpdateBucketsRequest) GetBuckets() []*BucketSpan {
@@ -2046,7 +2137,7 @@ type UpdateBucketsResponse struct {
 
 func (x *UpdateBucketsResponse) Reset() {
 	*x = UpdateBucketsResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[28]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2149,7 @@ func (x *UpdateBucketsResponse) String() string {
 func (*UpdateBucketsResponse) ProtoMessage() {}
 
 func (x *UpdateBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[28]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2162,7 @@ func (x *UpdateBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBucketsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UpdateBucketsResponse) GetBuckets() uint32 {
@@ -2094,7 +2185,7 @@ type UpdateReplicaSetRequest struct {
 
 func (x *UpdateReplicaSetRequest) Reset() {
 	*x = UpdateReplicaSetRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[29]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2197,7 @@ func (x *UpdateReplicaSetRequest) String() string {
 func (*UpdateReplicaSetRequest) ProtoMessage() {}
 
 func (x *UpdateReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[29]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2210,7 @@ func (x *UpdateReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*UpdateReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *UpdateReplicaSetRequest) GetName() string {
@@ -2151,7 +2242,7 @@ type UpdateReplicaSetResponse struct {
 
 func (x *UpdateReplicaSetResponse) Reset() {
 	*x = UpdateReplicaSetResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[30]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2254,7 @@ func (x *UpdateReplicaSetResponse) String() string {
 func (*UpdateReplicaSetResponse) ProtoMessage() {}
 
 func (x *UpdateReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[30]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2267,7 @@ func (x *UpdateReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*UpdateReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type AddReplicaRequest struct {
@@ -2192,7 +2283,7 @@ type AddReplicaRequest struct {
 
 func (x *AddReplicaRequest) Reset() {
 	*x = AddReplicaRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[31]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2295,7 @@ func (x *AddReplicaRequest) String() string {
 func (*AddReplicaRequest) ProtoMessage() {}
 
 func (x *AddReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[31]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2308,7 @@ func (x *AddReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AddReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AddReplicaRequest) GetReplicaSet() string {
@@ -2249,7 +2340,7 @@ type AddReplicaResponse struct {
 
 func (x *AddReplicaResponse) Reset() {
 	*x = AddReplicaResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[32]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2352,7 @@ func (x *AddReplicaResponse) String() string {
 func (*AddReplicaResponse) ProtoMessage() {}
 
 func (x *AddReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[32]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2365,7 @@ func (x *AddReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AddReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type RemoveReplicaRequest struct {
@@ -2287,7 +2378,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[33]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2390,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[33]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2403,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RemoveReplicaRequest) GetReplicaSet() string {
@@ -2337,7 +2428,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[34]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2440,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[34]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2453,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 type ChangeMasterRequest struct {
@@ -2376,7 +2467,7 @@ type ChangeMasterRequest struct {
 
 func (x *ChangeMasterRequest) Reset() {
 	*x = ChangeMasterRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[35]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2479,7 @@ func (x *ChangeMasterRequest) String() string {
 func (*ChangeMasterRequest) ProtoMessage() {}
 
 func (x *ChangeMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[35]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2492,7 @@ func (x *ChangeMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMasterRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMasterRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeMasterRequest) GetReplicaSet() string {
@@ -2428,7 +2519,7 @@ type ChangeMasterResponse struct {
 
 func (x *ChangeMasterResponse) Reset() {
 	*x = ChangeMasterResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[36]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2531,7 @@ func (x *ChangeMasterResponse) String() string {
 func (*ChangeMasterResponse) ProtoMessage() {}
 
 func (x *ChangeMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[36]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2544,7 @@ func (x *ChangeMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMasterResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMasterResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeMasterResponse) GetMaster() string {
@@ -2472,7 +2563,7 @@ type SetRebalancingRequest struct {
 
 func (x *SetRebalancingRequest) Reset() {
 	*x = SetRebalancingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[37]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2575,7 @@ func (x *SetRebalancingRequest) String() string {
 func (*SetRebalancingRequest) ProtoMessage() {}
 
 func (x *SetRebalancingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[37]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2588,7 @@ func (x *SetRebalancingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancingRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalancingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetRebalancingRequest) GetOn() bool {
@@ -2517,7 +2608,7 @@ type SetRebalancingResponse struct {
 
 func (x *SetRebalancingResponse) Reset() {
 	*x = SetRebalancingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[38]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2529,7 +2620,7 @@ func (x *SetRebalancingResponse) String() string {
 func (*SetRebalancingResponse) ProtoMessage() {}
 
 func (x *SetRebalancingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[38]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2542,7 +2633,7 @@ func (x *SetRebalancingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancingResponse.ProtoReflect.Descriptor instead.
 func (*SetRebalancingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetRebalancingResponse) GetUntold() []string {
@@ -2560,7 +2651,7 @@ type DescribeRebalancingRequest struct {
 
 func (x *DescribeRebalancingRequest) Reset() {
 	*x = DescribeRebalancingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[39]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2663,7 @@ func (x *DescribeRebalancingRequest) String() string {
 func (*DescribeRebalancingRequest) ProtoMessage() {}
 
 func (x *DescribeRebalancingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[39]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2676,7 @@ func (x *DescribeRebalancingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRebalancingRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRebalancingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 type DescribeRebalancingResponse struct {
@@ -2615,7 +2706,7 @@ type DescribeRebalancingResponse struct {
 
 func (x *DescribeRebalancingResponse) Reset() {
 	*x = DescribeRebalancingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[40]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2718,7 @@ func (x *DescribeRebalancingResponse) String() string {
 func (*DescribeRebalancingResponse) ProtoMessage() {}
 
 func (x *DescribeRebalancingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[40]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2731,7 @@ func (x *DescribeRebalancingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRebalancingResponse.ProtoReflect.Descriptor instead.
 func (*DescribeRebalancingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DescribeRebalancingResponse) GetOn() bool {
@@ -2741,7 +2832,7 @@ type CallFunctionRequest struct {
 
 func (x *CallFunctionRequest) Reset() {
 	*x = CallFunctionRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[41]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2753,7 +2844,7 @@ func (x *CallFunctionRequest) String() string {
 func (*CallFunctionRequest) ProtoMessage() {}
 
 func (x *CallFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[41]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2766,7 +2857,7 @@ func (x *CallFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFunctionRequest.ProtoReflect.Descriptor instead.
 func (*CallFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CallFunctionRequest) GetFunction() string {
@@ -2815,7 +2906,7 @@ type CallFunctionResponse struct {
 
 func (x *CallFunctionResponse) Reset() {
 	*x = CallFunctionResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[42]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +2918,7 @@ func (x *CallFunctionResponse) String() string {
 func (*CallFunctionResponse) ProtoMessage() {}
 
 func (x *CallFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[42]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,7 +2931,7 @@ func (x *CallFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFunctionResponse.ProtoReflect.Descriptor instead.
 func (*CallFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CallFunctionResponse) GetResult() []byte {
@@ -2878,7 +2969,7 @@ type MapFunctionRequest struct {
 
 func (x *MapFunctionRequest) Reset() {
 	*x = MapFunctionRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[43]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +2981,7 @@ func (x *MapFunctionRequest) String() string {
 func (*MapFunctionRequest) ProtoMessage() {}
 
 func (x *MapFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[43]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +2994,7 @@ func (x *MapFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionRequest.ProtoReflect.Descriptor instead.
 func (*MapFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MapFunctionRequest) GetFunction() string {
@@ -2945,7 +3036,7 @@ type MapFunctionResponse struct {
 
 func (x *MapFunctionResponse) Reset() {
 	*x = MapFunctionResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[44]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3048,7 @@ func (x *MapFunctionResponse) String() string {
 func (*MapFunctionResponse) ProtoMessage() {}
 
 func (x *MapFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[44]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3061,7 @@ func (x *MapFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionResponse.ProtoReflect.Descriptor instead.
 func (*MapFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *MapFunctionResponse) GetResults() []*MapFunctionResponse_Result {
@@ -3002,7 +3093,7 @@ type CheckStoreRequest struct {
 
 func (x *CheckStoreRequest) Reset() {
 	*x = CheckStoreRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3014,7 +3105,7 @@ func (x *CheckStoreRequest) String() string {
 func (*CheckStoreRequest) ProtoMessage() {}
 
 func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3027,7 +3118,7 @@ func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreRequest.ProtoReflect.Descriptor instead.
 func (*CheckStoreRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CheckStoreRequest) GetBuckets() []*BucketSpan {
@@ -3072,7 +3163,7 @@ type StoreFinding struct {
 
 func (x *StoreFinding) Reset() {
 	*x = StoreFinding{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3175,7 @@ func (x *StoreFinding) String() string {
 func (*StoreFinding) ProtoMessage() {}
 
 func (x *StoreFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3188,7 @@ func (x *StoreFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFinding.ProtoReflect.Descriptor instead.
 func (*StoreFinding) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StoreFinding) GetSeverity() string {
@@ -3165,7 +3256,7 @@ type CheckStoreResponse struct {
 
 func (x *CheckStoreResponse) Reset() {
 	*x = CheckStoreResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3177,7 +3268,7 @@ func (x *CheckStoreResponse) String() string {
 func (*CheckStoreResponse) ProtoMessage() {}
 
 func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3190,7 +3281,7 @@ func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreResponse.ProtoReflect.Descriptor instead.
 func (*CheckStoreResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CheckStoreResponse) GetStep() string {
@@ -3245,7 +3336,7 @@ type CheckStoreSummary struct {
 
 func (x *CheckStoreSummary) Reset() {
 	*x = CheckStoreSummary{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3348,7 @@ func (x *CheckStoreSummary) String() string {
 func (*CheckStoreSummary) ProtoMessage() {}
 
 func (x *CheckStoreSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3361,7 @@ func (x *CheckStoreSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreSummary.ProtoReflect.Descriptor instead.
 func (*CheckStoreSummary) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CheckStoreSummary) GetOk() bool {
@@ -3330,7 +3421,7 @@ type StartBucketSplitRequest struct {
 
 func (x *StartBucketSplitRequest) Reset() {
 	*x = StartBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3342,7 +3433,7 @@ func (x *StartBucketSplitRequest) String() string {
 func (*StartBucketSplitRequest) ProtoMessage() {}
 
 func (x *StartBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3355,7 +3446,7 @@ func (x *StartBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*StartBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 type StartBucketSplitResponse struct {
@@ -3369,7 +3460,7 @@ type StartBucketSplitResponse struct {
 
 func (x *StartBucketSplitResponse) Reset() {
 	*x = StartBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3381,7 +3472,7 @@ func (x *StartBucketSplitResponse) String() string {
 func (*StartBucketSplitResponse) ProtoMessage() {}
 
 func (x *StartBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3394,7 +3485,7 @@ func (x *StartBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*StartBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StartBucketSplitResponse) GetBucketCount() uint32 {
@@ -3419,7 +3510,7 @@ type DescribeBucketSplitRequest struct {
 
 func (x *DescribeBucketSplitRequest) Reset() {
 	*x = DescribeBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3431,7 +3522,7 @@ func (x *DescribeBucketSplitRequest) String() string {
 func (*DescribeBucketSplitRequest) ProtoMessage() {}
 
 func (x *DescribeBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3444,7 +3535,7 @@ func (x *DescribeBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 type DescribeBucketSplitResponse struct {
@@ -3473,7 +3564,7 @@ type DescribeBucketSplitResponse struct {
 
 func (x *DescribeBucketSplitResponse) Reset() {
 	*x = DescribeBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3485,7 +3576,7 @@ func (x *DescribeBucketSplitResponse) String() string {
 func (*DescribeBucketSplitResponse) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3498,7 +3589,7 @@ func (x *DescribeBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DescribeBucketSplitResponse) GetPhase() string {
@@ -3589,7 +3680,7 @@ type FinishBucketSplitRequest struct {
 
 func (x *FinishBucketSplitRequest) Reset() {
 	*x = FinishBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3692,7 @@ func (x *FinishBucketSplitRequest) String() string {
 func (*FinishBucketSplitRequest) ProtoMessage() {}
 
 func (x *FinishBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3705,7 @@ func (x *FinishBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*FinishBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FinishBucketSplitRequest) GetForce() bool {
@@ -3633,7 +3724,7 @@ type FinishBucketSplitResponse struct {
 
 func (x *FinishBucketSplitResponse) Reset() {
 	*x = FinishBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3645,7 +3736,7 @@ func (x *FinishBucketSplitResponse) String() string {
 func (*FinishBucketSplitResponse) ProtoMessage() {}
 
 func (x *FinishBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3658,7 +3749,7 @@ func (x *FinishBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*FinishBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FinishBucketSplitResponse) GetBucketCount() uint32 {
@@ -3683,7 +3774,7 @@ type RepairQueueRequest struct {
 
 func (x *RepairQueueRequest) Reset() {
 	*x = RepairQueueRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3786,7 @@ func (x *RepairQueueRequest) String() string {
 func (*RepairQueueRequest) ProtoMessage() {}
 
 func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3799,7 @@ func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairQueueRequest.ProtoReflect.Descriptor instead.
 func (*RepairQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RepairQueueRequest) GetNamespace() string {
@@ -3748,7 +3839,7 @@ type RepairQueueResponse struct {
 
 func (x *RepairQueueResponse) Reset() {
 	*x = RepairQueueResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3760,7 +3851,7 @@ func (x *RepairQueueResponse) String() string {
 func (*RepairQueueResponse) ProtoMessage() {}
 
 func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3773,7 +3864,7 @@ func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairQueueResponse.ProtoReflect.Descriptor instead.
 func (*RepairQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RepairQueueResponse) GetReport() *RepairReport {
@@ -3792,7 +3883,7 @@ type ReloadConfigRequest struct {
 
 func (x *ReloadConfigRequest) Reset() {
 	*x = ReloadConfigRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3804,7 +3895,7 @@ func (x *ReloadConfigRequest) String() string {
 func (*ReloadConfigRequest) ProtoMessage() {}
 
 func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3817,7 +3908,7 @@ func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigRequest.ProtoReflect.Descriptor instead.
 func (*ReloadConfigRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 // ReloadConfigResponse lists what a reload has changed.
@@ -3831,7 +3922,7 @@ type ReloadConfigResponse struct {
 
 func (x *ReloadConfigResponse) Reset() {
 	*x = ReloadConfigResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3843,7 +3934,7 @@ func (x *ReloadConfigResponse) String() string {
 func (*ReloadConfigResponse) ProtoMessage() {}
 
 func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3856,7 +3947,7 @@ func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigResponse.ProtoReflect.Descriptor instead.
 func (*ReloadConfigResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReloadConfigResponse) GetChanges() []*SettingChange {
@@ -3881,7 +3972,7 @@ type SettingChange struct {
 
 func (x *SettingChange) Reset() {
 	*x = SettingChange{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3893,7 +3984,7 @@ func (x *SettingChange) String() string {
 func (*SettingChange) ProtoMessage() {}
 
 func (x *SettingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3906,7 +3997,7 @@ func (x *SettingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingChange.ProtoReflect.Descriptor instead.
 func (*SettingChange) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SettingChange) GetSetting() string {
@@ -3944,7 +4035,7 @@ type ShardingKey_Part struct {
 
 func (x *ShardingKey_Part) Reset() {
 	*x = ShardingKey_Part{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3956,7 +4047,7 @@ func (x *ShardingKey_Part) String() string {
 func (*ShardingKey_Part) ProtoMessage() {}
 
 func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3969,7 +4060,7 @@ func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardingKey_Part.ProtoReflect.Descriptor instead.
 func (*ShardingKey_Part) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{19, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{20, 0}
 }
 
 func (x *ShardingKey_Part) GetValue() isShardingKey_Part_Value {
@@ -4038,7 +4129,7 @@ type MapFunctionResponse_Result struct {
 
 func (x *MapFunctionResponse_Result) Reset() {
 	*x = MapFunctionResponse_Result{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4141,7 @@ func (x *MapFunctionResponse_Result) String() string {
 func (*MapFunctionResponse_Result) ProtoMessage() {}
 
 func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4154,7 @@ func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionResponse_Result.ProtoReflect.Descriptor instead.
 func (*MapFunctionResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{44, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{45, 0}
 }
 
 func (x *MapFunctionResponse_Result) GetBucket() uint32 {
@@ -4099,7 +4190,7 @@ type DescribeBucketSplitResponse_Member struct {
 
 func (x *DescribeBucketSplitResponse_Member) Reset() {
 	*x = DescribeBucketSplitResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4111,7 +4202,7 @@ func (x *DescribeBucketSplitResponse_Member) String() string {
 func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4124,7 +4215,7 @@ func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message
 
 // Deprecated: Use DescribeBucketSplitResponse_Member.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitResponse_Member) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53, 0}
 }
 
 func (x *DescribeBucketSplitResponse_Member) GetNode() string {
@@ -4181,7 +4272,7 @@ var File_switchyard_v1_cluster_proto protoreflect.FileDescriptor
 const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x1bswitchyard/v1/cluster.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1bswitchyard/v1/storage.proto\"\x18\n" +
-	"\x16DescribeClusterRequest\"\xd9\x02\n" +
+	"\x16DescribeClusterRequest\"\xc4\x03\n" +
 	"\vClusterNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12\x12\n" +
@@ -4194,14 +4285,21 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fmember_state\x18\b \x01(\tR\vmemberState\x120\n" +
 	"\x05start\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12.\n" +
 	"\x04stop\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x04stop\"\xbd\x01\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x04stop\x121\n" +
+	"\x06uptime\x18\v \x01(\v2\x19.google.protobuf.DurationR\x06uptime\x126\n" +
+	"\tsync_time\x18\f \x01(\v2\x19.google.protobuf.DurationR\bsyncTime\"f\n" +
+	"\fClusterEvent\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\xf2\x01\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
 	"\fbucket_count\x18\x02 \x01(\rR\vbucketCount\x120\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x1a.switchyard.v1.ClusterNodeR\x05nodes\x12\x12\n" +
 	"\x04self\x18\x04 \x01(\tR\x04self\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\xe3\x01\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x123\n" +
+	"\x06events\x18\x06 \x03(\v2\x1b.switchyard.v1.ClusterEventR\x06events\"\xe3\x01\n" +
 	"\x11PlannedReplicaSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x01R\x06weight\x126\n" +
@@ -4543,176 +4641,181 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
 	(CallMode)(0),                              // 1: switchyard.v1.CallMode
 	(*DescribeClusterRequest)(nil),             // 2: switchyard.v1.DescribeClusterRequest
 	(*ClusterNode)(nil),                        // 3: switchyard.v1.ClusterNode
-	(*DescribeClusterResponse)(nil),            // 4: switchyard.v1.DescribeClusterResponse
-	(*PlannedReplicaSet)(nil),                  // 5: switchyard.v1.PlannedReplicaSet
-	(*BucketSpan)(nil),                         // 6: switchyard.v1.BucketSpan
-	(*BootstrapClusterRequest)(nil),            // 7: switchyard.v1.BootstrapClusterRequest
-	(*BootstrapClusterResponse)(nil),           // 8: switchyard.v1.BootstrapClusterResponse
-	(*AddReplicaSetRequest)(nil),               // 9: switchyard.v1.AddReplicaSetRequest
-	(*AddReplicaSetResponse)(nil),              // 10: switchyard.v1.AddReplicaSetResponse
-	(*RemoveReplicaSetRequest)(nil),            // 11: switchyard.v1.RemoveReplicaSetRequest
-	(*RemoveReplicaSetResponse)(nil),           // 12: switchyard.v1.RemoveReplicaSetResponse
-	(*DescribeStoreRequest)(nil),               // 13: switchyard.v1.DescribeStoreRequest
-	(*StoreAlert)(nil),                         // 14: switchyard.v1.StoreAlert
-	(*ReplicaSetStatus)(nil),                   // 15: switchyard.v1.ReplicaSetStatus
-	(*ReplicaStatus)(nil),                      // 16: switchyard.v1.ReplicaStatus
-	(*DescribeStoreResponse)(nil),              // 17: switchyard.v1.DescribeStoreResponse
-	(*DescribeBucketsRequest)(nil),             // 18: switchyard.v1.DescribeBucketsRequest
-	(*BucketPlace)(nil),                        // 19: switchyard.v1.BucketPlace
-	(*DescribeBucketsResponse)(nil),            // 20: switchyard.v1.DescribeBucketsResponse
-	(*ShardingKey)(nil),                        // 21: switchyard.v1.ShardingKey
-	(*LocateKeyRequest)(nil),                   // 22: switchyard.v1.LocateKeyRequest
-	(*LocateKeyResponse)(nil),                  // 23: switchyard.v1.LocateKeyResponse
-	(*MoveBucketsRequest)(nil),                 // 24: switchyard.v1.MoveBucketsRequest
-	(*BucketFailure)(nil),                      // 25: switchyard.v1.BucketFailure
-	(*MoveBucketsResponse)(nil),                // 26: switchyard.v1.MoveBucketsResponse
-	(*CancelMovesRequest)(nil),                 // 27: switchyard.v1.CancelMovesRequest
-	(*CancelMovesResponse)(nil),                // 28: switchyard.v1.CancelMovesResponse
-	(*UpdateBucketsRequest)(nil),               // 29: switchyard.v1.UpdateBucketsRequest
-	(*UpdateBucketsResponse)(nil),              // 30: switchyard.v1.UpdateBucketsResponse
-	(*UpdateReplicaSetRequest)(nil),            // 31: switchyard.v1.UpdateReplicaSetRequest
-	(*UpdateReplicaSetResponse)(nil),           // 32: switchyard.v1.UpdateReplicaSetResponse
-	(*AddReplicaRequest)(nil),                  // 33: switchyard.v1.AddReplicaRequest
-	(*AddReplicaResponse)(nil),                 // 34: switchyard.v1.AddReplicaResponse
-	(*RemoveReplicaRequest)(nil),               // 35: switchyard.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),              // 36: switchyard.v1.RemoveReplicaResponse
-	(*ChangeMasterRequest)(nil),                // 37: switchyard.v1.ChangeMasterRequest
-	(*ChangeMasterResponse)(nil),               // 38: switchyard.v1.ChangeMasterResponse
-	(*SetRebalancingRequest)(nil),              // 39: switchyard.v1.SetRebalancingRequest
-	(*SetRebalancingResponse)(nil),             // 40: switchyard.v1.SetRebalancingResponse
-	(*DescribeRebalancingRequest)(nil),         // 41: switchyard.v1.DescribeRebalancingRequest
-	(*DescribeRebalancingResponse)(nil),        // 42: switchyard.v1.DescribeRebalancingResponse
-	(*CallFunctionRequest)(nil),                // 43: switchyard.v1.CallFunctionRequest
-	(*CallFunctionResponse)(nil),               // 44: switchyard.v1.CallFunctionResponse
-	(*MapFunctionRequest)(nil),                 // 45: switchyard.v1.MapFunctionRequest
-	(*MapFunctionResponse)(nil),                // 46: switchyard.v1.MapFunctionResponse
-	(*CheckStoreRequest)(nil),                  // 47: switchyard.v1.CheckStoreRequest
-	(*StoreFinding)(nil),                       // 48: switchyard.v1.StoreFinding
-	(*CheckStoreResponse)(nil),                 // 49: switchyard.v1.CheckStoreResponse
-	(*CheckStoreSummary)(nil),                  // 50: switchyard.v1.CheckStoreSummary
-	(*StartBucketSplitRequest)(nil),            // 51: switchyard.v1.StartBucketSplitRequest
-	(*StartBucketSplitResponse)(nil),           // 52: switchyard.v1.StartBucketSplitResponse
-	(*DescribeBucketSplitRequest)(nil),         // 53: switchyard.v1.DescribeBucketSplitRequest
-	(*DescribeBucketSplitResponse)(nil),        // 54: switchyard.v1.DescribeBucketSplitResponse
-	(*FinishBucketSplitRequest)(nil),           // 55: switchyard.v1.FinishBucketSplitRequest
-	(*FinishBucketSplitResponse)(nil),          // 56: switchyard.v1.FinishBucketSplitResponse
-	(*RepairQueueRequest)(nil),                 // 57: switchyard.v1.RepairQueueRequest
-	(*RepairQueueResponse)(nil),                // 58: switchyard.v1.RepairQueueResponse
-	(*ReloadConfigRequest)(nil),                // 59: switchyard.v1.ReloadConfigRequest
-	(*ReloadConfigResponse)(nil),               // 60: switchyard.v1.ReloadConfigResponse
-	(*SettingChange)(nil),                      // 61: switchyard.v1.SettingChange
-	nil,                                        // 62: switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	nil,                                        // 63: switchyard.v1.ReplicaSetStatus.BucketsEntry
-	(*ShardingKey_Part)(nil),                   // 64: switchyard.v1.ShardingKey.Part
-	(*MapFunctionResponse_Result)(nil),         // 65: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeBucketSplitResponse_Member)(nil), // 66: switchyard.v1.DescribeBucketSplitResponse.Member
-	(*timestamppb.Timestamp)(nil),              // 67: google.protobuf.Timestamp
-	(*StorageMember)(nil),                      // 68: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                         // 69: switchyard.v1.BucketMove
-	(BucketChange)(0),                          // 70: switchyard.v1.BucketChange
-	(*durationpb.Duration)(nil),                // 71: google.protobuf.Duration
-	(*RepairReport)(nil),                       // 72: switchyard.v1.RepairReport
+	(*ClusterEvent)(nil),                       // 4: switchyard.v1.ClusterEvent
+	(*DescribeClusterResponse)(nil),            // 5: switchyard.v1.DescribeClusterResponse
+	(*PlannedReplicaSet)(nil),                  // 6: switchyard.v1.PlannedReplicaSet
+	(*BucketSpan)(nil),                         // 7: switchyard.v1.BucketSpan
+	(*BootstrapClusterRequest)(nil),            // 8: switchyard.v1.BootstrapClusterRequest
+	(*BootstrapClusterResponse)(nil),           // 9: switchyard.v1.BootstrapClusterResponse
+	(*AddReplicaSetRequest)(nil),               // 10: switchyard.v1.AddReplicaSetRequest
+	(*AddReplicaSetResponse)(nil),              // 11: switchyard.v1.AddReplicaSetResponse
+	(*RemoveReplicaSetRequest)(nil),            // 12: switchyard.v1.RemoveReplicaSetRequest
+	(*RemoveReplicaSetResponse)(nil),           // 13: switchyard.v1.RemoveReplicaSetResponse
+	(*DescribeStoreRequest)(nil),               // 14: switchyard.v1.DescribeStoreRequest
+	(*StoreAlert)(nil),                         // 15: switchyard.v1.StoreAlert
+	(*ReplicaSetStatus)(nil),                   // 16: switchyard.v1.ReplicaSetStatus
+	(*ReplicaStatus)(nil),                      // 17: switchyard.v1.ReplicaStatus
+	(*DescribeStoreResponse)(nil),              // 18: switchyard.v1.DescribeStoreResponse
+	(*DescribeBucketsRequest)(nil),             // 19: switchyard.v1.DescribeBucketsRequest
+	(*BucketPlace)(nil),                        // 20: switchyard.v1.BucketPlace
+	(*DescribeBucketsResponse)(nil),            // 21: switchyard.v1.DescribeBucketsResponse
+	(*ShardingKey)(nil),                        // 22: switchyard.v1.ShardingKey
+	(*LocateKeyRequest)(nil),                   // 23: switchyard.v1.LocateKeyRequest
+	(*LocateKeyResponse)(nil),                  // 24: switchyard.v1.LocateKeyResponse
+	(*MoveBucketsRequest)(nil),                 // 25: switchyard.v1.MoveBucketsRequest
+	(*BucketFailure)(nil),                      // 26: switchyard.v1.BucketFailure
+	(*MoveBucketsResponse)(nil),                // 27: switchyard.v1.MoveBucketsResponse
+	(*CancelMovesRequest)(nil),                 // 28: switchyard.v1.CancelMovesRequest
+	(*CancelMovesResponse)(nil),                // 29: switchyard.v1.CancelMovesResponse
+	(*UpdateBucketsRequest)(nil),               // 30: switchyard.v1.UpdateBucketsRequest
+	(*UpdateBucketsResponse)(nil),              // 31: switchyard.v1.UpdateBucketsResponse
+	(*UpdateReplicaSetRequest)(nil),            // 32: switchyard.v1.UpdateReplicaSetRequest
+	(*UpdateReplicaSetResponse)(nil),           // 33: switchyard.v1.UpdateReplicaSetResponse
+	(*AddReplicaRequest)(nil),                  // 34: switchyard.v1.AddReplicaRequest
+	(*AddReplicaResponse)(nil),                 // 35: switchyard.v1.AddReplicaResponse
+	(*RemoveReplicaRequest)(nil),               // 36: switchyard.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),              // 37: switchyard.v1.RemoveReplicaResponse
+	(*ChangeMasterRequest)(nil),                // 38: switchyard.v1.ChangeMasterRequest
+	(*ChangeMasterResponse)(nil),               // 39: switchyard.v1.ChangeMasterResponse
+	(*SetRebalancingRequest)(nil),              // 40: switchyard.v1.SetRebalancingRequest
+	(*SetRebalancingResponse)(nil),             // 41: switchyard.v1.SetRebalancingResponse
+	(*DescribeRebalancingRequest)(nil),         // 42: switchyard.v1.DescribeRebalancingRequest
+	(*DescribeRebalancingResponse)(nil),        // 43: switchyard.v1.DescribeRebalancingResponse
+	(*CallFunctionRequest)(nil),                // 44: switchyard.v1.CallFunctionRequest
+	(*CallFunctionResponse)(nil),               // 45: switchyard.v1.CallFunctionResponse
+	(*MapFunctionRequest)(nil),                 // 46: switchyard.v1.MapFunctionRequest
+	(*MapFunctionResponse)(nil),                // 47: switchyard.v1.MapFunctionResponse
+	(*CheckStoreRequest)(nil),                  // 48: switchyard.v1.CheckStoreRequest
+	(*StoreFinding)(nil),                       // 49: switchyard.v1.StoreFinding
+	(*CheckStoreResponse)(nil),                 // 50: switchyard.v1.CheckStoreResponse
+	(*CheckStoreSummary)(nil),                  // 51: switchyard.v1.CheckStoreSummary
+	(*StartBucketSplitRequest)(nil),            // 52: switchyard.v1.StartBucketSplitRequest
+	(*StartBucketSplitResponse)(nil),           // 53: switchyard.v1.StartBucketSplitResponse
+	(*DescribeBucketSplitRequest)(nil),         // 54: switchyard.v1.DescribeBucketSplitRequest
+	(*DescribeBucketSplitResponse)(nil),        // 55: switchyard.v1.DescribeBucketSplitResponse
+	(*FinishBucketSplitRequest)(nil),           // 56: switchyard.v1.FinishBucketSplitRequest
+	(*FinishBucketSplitResponse)(nil),          // 57: switchyard.v1.FinishBucketSplitResponse
+	(*RepairQueueRequest)(nil),                 // 58: switchyard.v1.RepairQueueRequest
+	(*RepairQueueResponse)(nil),                // 59: switchyard.v1.RepairQueueResponse
+	(*ReloadConfigRequest)(nil),                // 60: switchyard.v1.ReloadConfigRequest
+	(*ReloadConfigResponse)(nil),               // 61: switchyard.v1.ReloadConfigResponse
+	(*SettingChange)(nil),                      // 62: switchyard.v1.SettingChange
+	nil,                                        // 63: switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	nil,                                        // 64: switchyard.v1.ReplicaSetStatus.BucketsEntry
+	(*ShardingKey_Part)(nil),                   // 65: switchyard.v1.ShardingKey.Part
+	(*MapFunctionResponse_Result)(nil),         // 66: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 67: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*timestamppb.Timestamp)(nil),              // 68: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),                // 69: google.protobuf.Duration
+	(*StorageMember)(nil),                      // 70: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 71: switchyard.v1.BucketMove
+	(BucketChange)(0),                          // 72: switchyard.v1.BucketChange
+	(*RepairReport)(nil),                       // 73: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
-	67, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
-	67, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
-	3,  // 2: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
-	68, // 3: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
-	6,  // 4: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
-	62, // 5: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	5,  // 6: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
-	5,  // 7: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
-	63, // 8: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
-	16, // 9: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
-	69, // 10: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
-	14, // 11: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
-	15, // 12: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
-	6,  // 13: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	19, // 14: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
-	64, // 15: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
-	0,  // 16: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
-	21, // 17: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
-	6,  // 18: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	25, // 19: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	69, // 20: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
-	6,  // 21: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	6,  // 22: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	70, // 23: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	71, // 24: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	71, // 25: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
-	1,  // 26: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	21, // 27: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
-	1,  // 28: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	6,  // 29: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	65, // 30: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
-	25, // 31: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
-	6,  // 32: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	6,  // 33: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
-	48, // 34: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
-	50, // 35: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	71, // 36: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	66, // 37: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	72, // 38: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
-	61, // 39: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
-	2,  // 40: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	7,  // 41: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	9,  // 42: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	11, // 43: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	13, // 44: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	18, // 45: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	22, // 46: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	24, // 47: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	27, // 48: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	29, // 49: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	31, // 50: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	33, // 51: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	35, // 52: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	37, // 53: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	59, // 54: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
-	39, // 55: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	41, // 56: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	51, // 57: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	53, // 58: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	55, // 59: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	43, // 60: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	45, // 61: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	47, // 62: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	57, // 63: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
-	4,  // 64: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	8,  // 65: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	10, // 66: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	12, // 67: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	17, // 68: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	20, // 69: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	23, // 70: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	26, // 71: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	28, // 72: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	30, // 73: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	32, // 74: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	34, // 75: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	36, // 76: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	38, // 77: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	60, // 78: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
-	40, // 79: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	42, // 80: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	52, // 81: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	54, // 82: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	56, // 83: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	44, // 84: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	46, // 85: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	49, // 86: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	58, // 87: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
-	64, // [64:88] is the sub-list for method output_type
-	40, // [40:64] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	68, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
+	68, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
+	69, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
+	69, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
+	68, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
+	3,  // 5: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
+	4,  // 6: switchyard.v1.DescribeClusterResponse.events:type_name -> switchyard.v1.ClusterEvent
+	70, // 7: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
+	7,  // 8: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
+	63, // 9: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	6,  // 10: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
+	6,  // 11: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
+	64, // 12: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
+	17, // 13: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
+	71, // 14: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
+	15, // 15: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
+	16, // 16: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
+	7,  // 17: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	20, // 18: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
+	65, // 19: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
+	0,  // 20: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
+	22, // 21: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
+	7,  // 22: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	26, // 23: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
+	71, // 24: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	7,  // 25: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	7,  // 26: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	72, // 27: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	69, // 28: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	69, // 29: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	1,  // 30: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	22, // 31: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
+	1,  // 32: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	7,  // 33: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	66, // 34: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	26, // 35: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
+	7,  // 36: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	7,  // 37: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
+	49, // 38: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
+	51, // 39: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
+	69, // 40: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	67, // 41: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	73, // 42: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	62, // 43: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
+	2,  // 44: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	8,  // 45: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	10, // 46: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	12, // 47: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	14, // 48: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	19, // 49: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	23, // 50: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	25, // 51: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	28, // 52: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	30, // 53: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	32, // 54: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	34, // 55: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	36, // 56: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	38, // 57: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	60, // 58: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
+	40, // 59: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	42, // 60: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	52, // 61: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	54, // 62: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	56, // 63: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	44, // 64: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	46, // 65: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	48, // 66: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	58, // 67: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	5,  // 68: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	9,  // 69: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	11, // 70: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	13, // 71: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	18, // 72: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	21, // 73: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	24, // 74: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	27, // 75: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	29, // 76: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	31, // 77: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	33, // 78: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	35, // 79: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	37, // 80: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	39, // 81: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	61, // 82: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
+	41, // 83: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	43, // 84: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	53, // 85: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	55, // 86: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	57, // 87: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	45, // 88: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	47, // 89: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	50, // 90: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	59, // 91: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	68, // [68:92] is the sub-list for method output_type
+	44, // [44:68] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }
@@ -4722,12 +4825,12 @@ func file_switchyard_v1_cluster_proto_init() {
 	}
 	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_storage_proto_init()
-	file_switchyard_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[13].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[8].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[29].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[55].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[62].OneofWrappers = []any{
+	file_switchyard_v1_cluster_proto_msgTypes[15].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[30].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[56].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[63].OneofWrappers = []any{
 		(*ShardingKey_Part_Text)(nil),
 		(*ShardingKey_Part_Number)(nil),
 		(*ShardingKey_Part_Bytes)(nil),
@@ -4738,7 +4841,7 @@ func file_switchyard_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_cluster_proto_rawDesc), len(file_switchyard_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   65,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

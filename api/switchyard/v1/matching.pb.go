@@ -3781,7 +3781,9 @@ type DescribePartitionRequest struct {
 	// Do not load the partition for it: its counts are then read from the store.
 	OnlyIfLoaded bool `protobuf:"varint,5,opt,name=only_if_loaded,json=onlyIfLoaded,proto3" json:"only_if_loaded,omitempty"`
 	// Return activity instead of all pollers.
-	WithActivity  bool `protobuf:"varint,10,opt,name=with_activity,json=withActivity,proto3" json:"with_activity,omitempty"`
+	WithActivity bool `protobuf:"varint,10,opt,name=with_activity,json=withActivity,proto3" json:"with_activity,omitempty"`
+	// Like DescribeQueueRequest.include_workers.
+	WithWorkers   bool `protobuf:"varint,20,opt,name=with_workers,json=withWorkers,proto3" json:"with_workers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3854,6 +3856,13 @@ func (x *DescribePartitionRequest) GetOnlyIfLoaded() bool {
 func (x *DescribePartitionRequest) GetWithActivity() bool {
 	if x != nil {
 		return x.WithActivity
+	}
+	return false
+}
+
+func (x *DescribePartitionRequest) GetWithWorkers() bool {
+	if x != nil {
+		return x.WithWorkers
 	}
 	return false
 }
@@ -6738,7 +6747,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x1b\n" +
 	"\tleave_ids\x18\x06 \x01(\bR\bleaveIds\"-\n" +
 	"\x15DropPartitionResponse\x12\x14\n" +
-	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\"\xdc\x01\n" +
+	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\"\xff\x01\n" +
 	"\x18DescribePartitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -6746,7 +6755,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\x12$\n" +
 	"\x0eonly_if_loaded\x18\x05 \x01(\bR\fonlyIfLoaded\x12#\n" +
 	"\rwith_activity\x18\n" +
-	" \x01(\bR\fwithActivity\"\xb3\x03\n" +
+	" \x01(\bR\fwithActivity\x12!\n" +
+	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\"\xb3\x03\n" +
 	"\x19DescribePartitionResponse\x12\x16\n" +
 	"\x06loaded\x18\x01 \x01(\bR\x06loaded\x12A\n" +
 	"\tpartition\x18\x02 \x01(\v2#.switchyard.v1.PartitionDescriptionR\tpartition\x12/\n" +

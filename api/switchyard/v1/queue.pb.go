@@ -1261,7 +1261,9 @@ type Poller struct {
 	Waiting int32 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// The kinds that its polls have named. Empty if they have named none, or if the pollers of the
 	// queue have named too many to list.
-	Kinds         []string `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	Kinds []string `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	// Only with include_workers.
+	Load          *WorkerLoad `protobuf:"bytes,5,opt,name=load,proto3" json:"load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1324,6 +1326,94 @@ func (x *Poller) GetKinds() []string {
 	return nil
 }
 
+func (x *Poller) GetLoad() *WorkerLoad {
+	if x != nil {
+		return x.Load
+	}
+	return nil
+}
+
+// WorkerLoad says what a worker does in one queue.
+type WorkerLoad struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of tasks that it holds, and of further ones that its waiting polls ask for.
+	Held int32 `protobuf:"varint,1,opt,name=held,proto3" json:"held,omitempty"`
+	Free int32 `protobuf:"varint,2,opt,name=free,proto3" json:"free,omitempty"`
+	// For how many milliseconds it has held its oldest tasks, longest first; at most 24.
+	HeldMillis []int64 `protobuf:"varint,3,rep,packed,name=held_millis,json=heldMillis,proto3" json:"held_millis,omitempty"`
+	// Attempts per second that it has completed or failed, over about the last 30 seconds.
+	FinishRate float64 `protobuf:"fixed64,4,opt,name=finish_rate,json=finishRate,proto3" json:"finish_rate,omitempty"`
+	// Number of its leases that have expired since it last polled.
+	LostLeases    int32 `protobuf:"varint,5,opt,name=lost_leases,json=lostLeases,proto3" json:"lost_leases,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerLoad) Reset() {
+	*x = WorkerLoad{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerLoad) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerLoad) ProtoMessage() {}
+
+func (x *WorkerLoad) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerLoad.ProtoReflect.Descriptor instead.
+func (*WorkerLoad) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *WorkerLoad) GetHeld() int32 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *WorkerLoad) GetFree() int32 {
+	if x != nil {
+		return x.Free
+	}
+	return 0
+}
+
+func (x *WorkerLoad) GetHeldMillis() []int64 {
+	if x != nil {
+		return x.HeldMillis
+	}
+	return nil
+}
+
+func (x *WorkerLoad) GetFinishRate() float64 {
+	if x != nil {
+		return x.FinishRate
+	}
+	return 0
+}
+
+func (x *WorkerLoad) GetLostLeases() int32 {
+	if x != nil {
+		return x.LostLeases
+	}
+	return 0
+}
+
 type PartitionDescription struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Partition int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -1347,7 +1437,7 @@ type PartitionDescription struct {
 
 func (x *PartitionDescription) Reset() {
 	*x = PartitionDescription{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1449,7 @@ func (x *PartitionDescription) String() string {
 func (*PartitionDescription) ProtoMessage() {}
 
 func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1462,7 @@ func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDescription.ProtoReflect.Descriptor instead.
 func (*PartitionDescription) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PartitionDescription) GetPartition() int32 {
@@ -1473,7 +1563,7 @@ type PriorityStats struct {
 
 func (x *PriorityStats) Reset() {
 	*x = PriorityStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1575,7 @@ func (x *PriorityStats) String() string {
 func (*PriorityStats) ProtoMessage() {}
 
 func (x *PriorityStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1588,7 @@ func (x *PriorityStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriorityStats.ProtoReflect.Descriptor instead.
 func (*PriorityStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PriorityStats) GetPriority() int32 {
@@ -1564,7 +1654,7 @@ type QueueStats struct {
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1576,7 +1666,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1589,7 +1679,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueueStats) GetBacklogAge() *durationpb.Duration {
@@ -1654,13 +1744,16 @@ type DescribeQueueRequest struct {
 	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Also count the tasks that are on their way to other queues. That reads each partition from the store.
 	IncludeOutgoing bool `protobuf:"varint,3,opt,name=include_outgoing,json=includeOutgoing,proto3" json:"include_outgoing,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Also return the load of each poller, and list those that hold a task or have polled within the
+	// last hour. That visits every lease in memory.
+	IncludeWorkers bool `protobuf:"varint,10,opt,name=include_workers,json=includeWorkers,proto3" json:"include_workers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DescribeQueueRequest) Reset() {
 	*x = DescribeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1765,7 @@ func (x *DescribeQueueRequest) String() string {
 func (*DescribeQueueRequest) ProtoMessage() {}
 
 func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1778,7 @@ func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueRequest.ProtoReflect.Descriptor instead.
 func (*DescribeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DescribeQueueRequest) GetNamespace() string {
@@ -1705,6 +1798,13 @@ func (x *DescribeQueueRequest) GetQueue() string {
 func (x *DescribeQueueRequest) GetIncludeOutgoing() bool {
 	if x != nil {
 		return x.IncludeOutgoing
+	}
+	return false
+}
+
+func (x *DescribeQueueRequest) GetIncludeWorkers() bool {
+	if x != nil {
+		return x.IncludeWorkers
 	}
 	return false
 }
@@ -1730,7 +1830,7 @@ type DescribeQueueResponse struct {
 
 func (x *DescribeQueueResponse) Reset() {
 	*x = DescribeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1842,7 @@ func (x *DescribeQueueResponse) String() string {
 func (*DescribeQueueResponse) ProtoMessage() {}
 
 func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1855,7 @@ func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueResponse.ProtoReflect.Descriptor instead.
 func (*DescribeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DescribeQueueResponse) GetQueue() *Queue {
@@ -1831,7 +1931,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +1943,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +1956,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PauseQueueRequest) GetNamespace() string {
@@ -1882,7 +1982,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +1994,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +2007,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -1927,7 +2027,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +2039,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +2052,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ResumeQueueRequest) GetNamespace() string {
@@ -1978,7 +2078,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2090,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2103,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -2024,7 +2124,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2136,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2149,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PurgeQueueRequest) GetNamespace() string {
@@ -2083,7 +2183,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2195,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2208,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PurgeQueueResponse) GetPurged() int64 {
@@ -2131,7 +2231,7 @@ type ListDeadTasksRequest struct {
 
 func (x *ListDeadTasksRequest) Reset() {
 	*x = ListDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2243,7 @@ func (x *ListDeadTasksRequest) String() string {
 func (*ListDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2256,7 @@ func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListDeadTasksRequest) GetNamespace() string {
@@ -2197,7 +2297,7 @@ type ListDeadTasksResponse struct {
 
 func (x *ListDeadTasksResponse) Reset() {
 	*x = ListDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2309,7 @@ func (x *ListDeadTasksResponse) String() string {
 func (*ListDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2322,7 @@ func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListDeadTasksResponse) GetTasks() []*Task {
@@ -2261,7 +2361,7 @@ type RedriveDeadTasksRequest struct {
 
 func (x *RedriveDeadTasksRequest) Reset() {
 	*x = RedriveDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2373,7 @@ func (x *RedriveDeadTasksRequest) String() string {
 func (*RedriveDeadTasksRequest) ProtoMessage() {}
 
 func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2386,7 @@ func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RedriveDeadTasksRequest) GetNamespace() string {
@@ -2340,7 +2440,7 @@ type RedriveDeadTasksResponse struct {
 
 func (x *RedriveDeadTasksResponse) Reset() {
 	*x = RedriveDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2352,7 +2452,7 @@ func (x *RedriveDeadTasksResponse) String() string {
 func (*RedriveDeadTasksResponse) ProtoMessage() {}
 
 func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2365,7 +2465,7 @@ func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RedriveDeadTasksResponse) GetRedriven() int64 {
@@ -2387,7 +2487,7 @@ type EndWorkerPollsRequest struct {
 
 func (x *EndWorkerPollsRequest) Reset() {
 	*x = EndWorkerPollsRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2499,7 @@ func (x *EndWorkerPollsRequest) String() string {
 func (*EndWorkerPollsRequest) ProtoMessage() {}
 
 func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2512,7 @@ func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EndWorkerPollsRequest) GetNamespace() string {
@@ -2446,7 +2546,7 @@ type EndWorkerPollsResponse struct {
 
 func (x *EndWorkerPollsResponse) Reset() {
 	*x = EndWorkerPollsResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2458,7 +2558,7 @@ func (x *EndWorkerPollsResponse) String() string {
 func (*EndWorkerPollsResponse) ProtoMessage() {}
 
 func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2471,7 +2571,7 @@ func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *EndWorkerPollsResponse) GetEnded() int32 {
@@ -2493,7 +2593,7 @@ type QueueScaling_Rule struct {
 
 func (x *QueueScaling_Rule) Reset() {
 	*x = QueueScaling_Rule{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2605,7 @@ func (x *QueueScaling_Rule) String() string {
 func (*QueueScaling_Rule) ProtoMessage() {}
 
 func (x *QueueScaling_Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2645,7 @@ type ListQueuesResponse_Entry struct {
 
 func (x *ListQueuesResponse_Entry) Reset() {
 	*x = ListQueuesResponse_Entry{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2557,7 +2657,7 @@ func (x *ListQueuesResponse_Entry) String() string {
 func (*ListQueuesResponse_Entry) ProtoMessage() {}
 
 func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,13 +2809,24 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06leased\x18\x03 \x01(\x03R\x06leased\x12\x12\n" +
 	"\x04dead\x18\x04 \x01(\x03R\x04dead\x12\x12\n" +
 	"\x04held\x18\x05 \x01(\x03R\x04held\x12\x1a\n" +
-	"\bretrying\x18\x06 \x01(\x03R\bretrying\"\x92\x01\n" +
+	"\bretrying\x18\x06 \x01(\x03R\bretrying\"\xc1\x01\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"lastPollAt\x12\x18\n" +
 	"\awaiting\x18\x03 \x01(\x05R\awaiting\x12\x14\n" +
-	"\x05kinds\x18\x04 \x03(\tR\x05kinds\"\xc5\x03\n" +
+	"\x05kinds\x18\x04 \x03(\tR\x05kinds\x12-\n" +
+	"\x04load\x18\x05 \x01(\v2\x19.switchyard.v1.WorkerLoadR\x04load\"\x97\x01\n" +
+	"\n" +
+	"WorkerLoad\x12\x12\n" +
+	"\x04held\x18\x01 \x01(\x05R\x04held\x12\x12\n" +
+	"\x04free\x18\x02 \x01(\x05R\x04free\x12\x1f\n" +
+	"\vheld_millis\x18\x03 \x03(\x03R\n" +
+	"heldMillis\x12\x1f\n" +
+	"\vfinish_rate\x18\x04 \x01(\x01R\n" +
+	"finishRate\x12\x1f\n" +
+	"\vlost_leases\x18\x05 \x01(\x05R\n" +
+	"lostLeases\"\xc5\x03\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +
@@ -2750,11 +2861,13 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tfail_rate\x18\x05 \x01(\x01R\bfailRate\x12(\n" +
 	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\x12!\n" +
 	"\frate_limited\x18\a \x01(\bR\vrateLimited\x12/\n" +
-	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\"u\n" +
+	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\"\x9e\x01\n" +
 	"\x14DescribeQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12)\n" +
-	"\x10include_outgoing\x18\x03 \x01(\bR\x0fincludeOutgoing\"\xde\x04\n" +
+	"\x10include_outgoing\x18\x03 \x01(\bR\x0fincludeOutgoing\x12'\n" +
+	"\x0finclude_workers\x18\n" +
+	" \x01(\bR\x0eincludeWorkers\"\xde\x04\n" +
 	"\x15DescribeQueueResponse\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12/\n" +
@@ -2851,7 +2964,7 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_switchyard_v1_queue_proto_goTypes = []any{
 	(QueueScaling_Mode)(0),             // 0: switchyard.v1.QueueScaling.Mode
 	(*QueueConfig)(nil),                // 1: switchyard.v1.QueueConfig
@@ -2870,137 +2983,139 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*ListQueuesResponse)(nil),         // 14: switchyard.v1.ListQueuesResponse
 	(*QueueCounts)(nil),                // 15: switchyard.v1.QueueCounts
 	(*Poller)(nil),                     // 16: switchyard.v1.Poller
-	(*PartitionDescription)(nil),       // 17: switchyard.v1.PartitionDescription
-	(*PriorityStats)(nil),              // 18: switchyard.v1.PriorityStats
-	(*QueueStats)(nil),                 // 19: switchyard.v1.QueueStats
-	(*DescribeQueueRequest)(nil),       // 20: switchyard.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),      // 21: switchyard.v1.DescribeQueueResponse
-	(*PauseQueueRequest)(nil),          // 22: switchyard.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 23: switchyard.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 24: switchyard.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 25: switchyard.v1.ResumeQueueResponse
-	(*PurgeQueueRequest)(nil),          // 26: switchyard.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 27: switchyard.v1.PurgeQueueResponse
-	(*ListDeadTasksRequest)(nil),       // 28: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),      // 29: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),    // 30: switchyard.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil),   // 31: switchyard.v1.RedriveDeadTasksResponse
-	(*EndWorkerPollsRequest)(nil),      // 32: switchyard.v1.EndWorkerPollsRequest
-	(*EndWorkerPollsResponse)(nil),     // 33: switchyard.v1.EndWorkerPollsResponse
-	(*QueueScaling_Rule)(nil),          // 34: switchyard.v1.QueueScaling.Rule
-	(*ListQueuesResponse_Entry)(nil),   // 35: switchyard.v1.ListQueuesResponse.Entry
-	nil,                                // 36: switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	(*durationpb.Duration)(nil),        // 37: google.protobuf.Duration
-	(*RetryPolicy)(nil),                // 38: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),      // 39: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),      // 40: google.protobuf.FieldMask
-	(*Task)(nil),                       // 41: switchyard.v1.Task
-	(*ExplainQueueRequest)(nil),        // 42: switchyard.v1.ExplainQueueRequest
-	(*GetQueueHistoryRequest)(nil),     // 43: switchyard.v1.GetQueueHistoryRequest
-	(*ListQueueHistoriesRequest)(nil),  // 44: switchyard.v1.ListQueueHistoriesRequest
-	(*UpdateTasksRequest)(nil),         // 45: switchyard.v1.UpdateTasksRequest
-	(*GetOperationRequest)(nil),        // 46: switchyard.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),      // 47: switchyard.v1.ListOperationsRequest
-	(*StopOperationRequest)(nil),       // 48: switchyard.v1.StopOperationRequest
-	(*ListErrorGroupsRequest)(nil),     // 49: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 50: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 51: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 52: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 53: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 54: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 55: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 56: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 57: switchyard.v1.StopOperationResponse
-	(*ListErrorGroupsResponse)(nil),    // 58: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 59: switchyard.v1.UpdateErrorGroupResponse
+	(*WorkerLoad)(nil),                 // 17: switchyard.v1.WorkerLoad
+	(*PartitionDescription)(nil),       // 18: switchyard.v1.PartitionDescription
+	(*PriorityStats)(nil),              // 19: switchyard.v1.PriorityStats
+	(*QueueStats)(nil),                 // 20: switchyard.v1.QueueStats
+	(*DescribeQueueRequest)(nil),       // 21: switchyard.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),      // 22: switchyard.v1.DescribeQueueResponse
+	(*PauseQueueRequest)(nil),          // 23: switchyard.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 24: switchyard.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 25: switchyard.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 26: switchyard.v1.ResumeQueueResponse
+	(*PurgeQueueRequest)(nil),          // 27: switchyard.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 28: switchyard.v1.PurgeQueueResponse
+	(*ListDeadTasksRequest)(nil),       // 29: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),      // 30: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),    // 31: switchyard.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil),   // 32: switchyard.v1.RedriveDeadTasksResponse
+	(*EndWorkerPollsRequest)(nil),      // 33: switchyard.v1.EndWorkerPollsRequest
+	(*EndWorkerPollsResponse)(nil),     // 34: switchyard.v1.EndWorkerPollsResponse
+	(*QueueScaling_Rule)(nil),          // 35: switchyard.v1.QueueScaling.Rule
+	(*ListQueuesResponse_Entry)(nil),   // 36: switchyard.v1.ListQueuesResponse.Entry
+	nil,                                // 37: switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	(*durationpb.Duration)(nil),        // 38: google.protobuf.Duration
+	(*RetryPolicy)(nil),                // 39: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),      // 40: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),      // 41: google.protobuf.FieldMask
+	(*Task)(nil),                       // 42: switchyard.v1.Task
+	(*ExplainQueueRequest)(nil),        // 43: switchyard.v1.ExplainQueueRequest
+	(*GetQueueHistoryRequest)(nil),     // 44: switchyard.v1.GetQueueHistoryRequest
+	(*ListQueueHistoriesRequest)(nil),  // 45: switchyard.v1.ListQueueHistoriesRequest
+	(*UpdateTasksRequest)(nil),         // 46: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),        // 47: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),      // 48: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),       // 49: switchyard.v1.StopOperationRequest
+	(*ListErrorGroupsRequest)(nil),     // 50: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 51: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 52: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 53: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 54: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 55: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 56: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 57: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 58: switchyard.v1.StopOperationResponse
+	(*ListErrorGroupsResponse)(nil),    // 59: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 60: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	37, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	38, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	37, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	38, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	39, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	38, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
 	3,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
 	4,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
 	2,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
-	37, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	38, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	34, // 8: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	34, // 9: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	35, // 8: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	35, // 9: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
 	1,  // 10: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	39, // 11: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	39, // 12: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	40, // 11: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	40, // 12: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
 	1,  // 13: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
 	6,  // 14: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
 	1,  // 15: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	40, // 16: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	41, // 16: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
 	6,  // 17: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	35, // 18: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	39, // 19: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	15, // 20: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	19, // 21: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	18, // 22: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	16, // 23: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	37, // 24: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	37, // 25: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	6,  // 26: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	15, // 27: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	19, // 28: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	16, // 29: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	17, // 30: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	18, // 31: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	5,  // 32: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	1,  // 33: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	36, // 34: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	6,  // 35: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	6,  // 36: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	41, // 37: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	37, // 38: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	6,  // 39: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	15, // 40: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	7,  // 41: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	9,  // 42: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	11, // 43: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	13, // 44: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	20, // 45: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	42, // 46: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	43, // 47: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	44, // 48: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	22, // 49: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	24, // 50: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	26, // 51: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	28, // 52: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	30, // 53: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	45, // 54: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	46, // 55: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	47, // 56: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	48, // 57: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	49, // 58: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	50, // 59: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	32, // 60: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	8,  // 61: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	10, // 62: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	12, // 63: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	14, // 64: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	21, // 65: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	51, // 66: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	52, // 67: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	53, // 68: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	23, // 69: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	25, // 70: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	27, // 71: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	29, // 72: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	31, // 73: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	54, // 74: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	55, // 75: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	56, // 76: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	57, // 77: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	58, // 78: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	59, // 79: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	33, // 80: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	61, // [61:81] is the sub-list for method output_type
-	41, // [41:61] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	36, // 18: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	40, // 19: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	17, // 20: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
+	15, // 21: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
+	20, // 22: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	19, // 23: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	16, // 24: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	38, // 25: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	38, // 26: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	6,  // 27: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	15, // 28: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	20, // 29: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	16, // 30: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	18, // 31: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	19, // 32: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	5,  // 33: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	1,  // 34: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	37, // 35: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	6,  // 36: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	6,  // 37: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	42, // 38: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	38, // 39: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	6,  // 40: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	15, // 41: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	7,  // 42: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	9,  // 43: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	11, // 44: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	13, // 45: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	21, // 46: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	43, // 47: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	44, // 48: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	45, // 49: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	23, // 50: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	25, // 51: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	27, // 52: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	29, // 53: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	31, // 54: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	46, // 55: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	47, // 56: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	48, // 57: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	49, // 58: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	50, // 59: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	51, // 60: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	33, // 61: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	8,  // 62: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	10, // 63: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	12, // 64: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	14, // 65: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	22, // 66: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	52, // 67: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	53, // 68: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	54, // 69: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	24, // 70: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	26, // 71: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	28, // 72: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	30, // 73: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	32, // 74: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	55, // 75: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	56, // 76: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	57, // 77: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	58, // 78: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	59, // 79: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	60, // 80: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	34, // 81: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	62, // [62:82] is the sub-list for method output_type
+	42, // [42:62] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -3015,14 +3130,14 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_queue_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[2].OneofWrappers = []any{}
-	file_switchyard_v1_queue_proto_msgTypes[16].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_queue_proto_rawDesc), len(file_switchyard_v1_queue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

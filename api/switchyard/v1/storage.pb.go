@@ -1237,7 +1237,13 @@ type StorageInfoResponse struct {
 	// How far this member was at some moments of the past, oldest first.
 	History []*AppliedMark `protobuf:"bytes,31,rep,name=history,proto3" json:"history,omitempty"`
 	// Names of the functions that the program has added to those of Switchyard, sorted.
-	Functions     []string `protobuf:"bytes,32,rep,name=functions,proto3" json:"functions,omitempty"`
+	Functions []string `protobuf:"bytes,32,rep,name=functions,proto3" json:"functions,omitempty"`
+	// For how long the member has been running.
+	Uptime *durationpb.Duration `protobuf:"bytes,33,opt,name=uptime,proto3" json:"uptime,omitempty"`
+	// Moving average of the duration of a sync of its log. Absent if there has been none.
+	SyncTime *durationpb.Duration `protobuf:"bytes,34,opt,name=sync_time,json=syncTime,proto3" json:"sync_time,omitempty"`
+	// How long ago it became master, for the last few times since it started, oldest first.
+	Elected       []*durationpb.Duration `protobuf:"bytes,35,rep,name=elected,proto3" json:"elected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1492,6 +1498,27 @@ func (x *StorageInfoResponse) GetHistory() []*AppliedMark {
 func (x *StorageInfoResponse) GetFunctions() []string {
 	if x != nil {
 		return x.Functions
+	}
+	return nil
+}
+
+func (x *StorageInfoResponse) GetUptime() *durationpb.Duration {
+	if x != nil {
+		return x.Uptime
+	}
+	return nil
+}
+
+func (x *StorageInfoResponse) GetSyncTime() *durationpb.Duration {
+	if x != nil {
+		return x.SyncTime
+	}
+	return nil
+}
+
+func (x *StorageInfoResponse) GetElected() []*durationpb.Duration {
+	if x != nil {
+		return x.Elected
 	}
 	return nil
 }
@@ -4741,8 +4768,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"\xc3\n" +
-	"\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"\xe3\v\n" +
 	"\x13StorageInfoResponse\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x1d\n" +
@@ -4783,7 +4809,10 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05group\x18\x1d \x01(\tR\x05group\x12U\n" +
 	"\vgenerations\x18\x1e \x03(\v23.switchyard.v1.StorageInfoResponse.GenerationsEntryR\vgenerations\x124\n" +
 	"\ahistory\x18\x1f \x03(\v2\x1a.switchyard.v1.AppliedMarkR\ahistory\x12\x1c\n" +
-	"\tfunctions\x18  \x03(\tR\tfunctions\x1a:\n" +
+	"\tfunctions\x18  \x03(\tR\tfunctions\x121\n" +
+	"\x06uptime\x18! \x01(\v2\x19.google.protobuf.DurationR\x06uptime\x126\n" +
+	"\tsync_time\x18\" \x01(\v2\x19.google.protobuf.DurationR\bsyncTime\x123\n" +
+	"\aelected\x18# \x03(\v2\x19.google.protobuf.DurationR\aelected\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a>\n" +
@@ -5145,87 +5174,90 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	18, // 16: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
 	73, // 17: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
 	17, // 18: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
-	79, // 19: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
-	79, // 20: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
-	0,  // 21: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
-	11, // 22: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
-	74, // 23: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
-	5,  // 24: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
-	5,  // 25: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
-	1,  // 26: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	75, // 27: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
-	76, // 28: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
-	37, // 29: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
-	77, // 30: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
-	11, // 31: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
-	14, // 32: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
-	78, // 33: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	14, // 34: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	79, // 35: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	79, // 36: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
-	2,  // 37: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
-	0,  // 38: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
-	6,  // 39: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
-	8,  // 40: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
-	10, // 41: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
-	13, // 42: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
-	19, // 43: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
-	21, // 44: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
-	23, // 45: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
-	25, // 46: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
-	27, // 47: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
-	29, // 48: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
-	31, // 49: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
-	33, // 50: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
-	35, // 51: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
-	38, // 52: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
-	40, // 53: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	42, // 54: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
-	44, // 55: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	46, // 56: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	48, // 57: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	50, // 58: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	52, // 59: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	54, // 60: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	56, // 61: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	58, // 62: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	60, // 63: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	62, // 64: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	64, // 65: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	66, // 66: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	7,  // 67: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 68: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 69: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	16, // 70: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	20, // 71: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	22, // 72: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	24, // 73: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	26, // 74: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	28, // 75: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	30, // 76: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	32, // 77: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	34, // 78: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	36, // 79: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	39, // 80: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	41, // 81: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	43, // 82: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
-	45, // 83: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	47, // 84: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	49, // 85: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	51, // 86: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	53, // 87: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	55, // 88: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	57, // 89: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	59, // 90: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	61, // 91: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	63, // 92: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	65, // 93: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	67, // 94: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	67, // [67:95] is the sub-list for method output_type
-	39, // [39:67] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	79, // 19: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
+	79, // 20: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
+	79, // 21: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
+	79, // 22: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
+	79, // 23: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	0,  // 24: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
+	11, // 25: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
+	74, // 26: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
+	5,  // 27: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
+	5,  // 28: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
+	1,  // 29: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	75, // 30: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
+	76, // 31: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
+	37, // 32: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
+	77, // 33: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
+	11, // 34: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
+	14, // 35: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
+	78, // 36: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	14, // 37: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
+	79, // 38: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	79, // 39: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	2,  // 40: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
+	0,  // 41: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
+	6,  // 42: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
+	8,  // 43: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
+	10, // 44: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
+	13, // 45: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
+	19, // 46: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
+	21, // 47: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
+	23, // 48: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
+	25, // 49: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
+	27, // 50: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
+	29, // 51: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
+	31, // 52: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
+	33, // 53: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
+	35, // 54: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
+	38, // 55: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
+	40, // 56: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
+	42, // 57: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	44, // 58: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	46, // 59: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	48, // 60: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	50, // 61: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	52, // 62: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	54, // 63: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	56, // 64: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	58, // 65: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	60, // 66: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	62, // 67: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	64, // 68: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	66, // 69: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	7,  // 70: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,  // 71: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12, // 72: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	16, // 73: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	20, // 74: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	22, // 75: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	24, // 76: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	26, // 77: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	28, // 78: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	30, // 79: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	32, // 80: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	34, // 81: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	36, // 82: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	39, // 83: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	41, // 84: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	43, // 85: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	45, // 86: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	47, // 87: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	49, // 88: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	51, // 89: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	53, // 90: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	55, // 91: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	57, // 92: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	59, // 93: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	61, // 94: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	63, // 95: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	65, // 96: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	67, // 97: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	70, // [70:98] is the sub-list for method output_type
+	42, // [42:70] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_storage_proto_init() }
