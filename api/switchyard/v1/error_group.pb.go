@@ -9,6 +9,7 @@ package switchyardv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -162,7 +163,10 @@ type ErrorGroup struct {
 	// When the group was resolved or ignored.
 	MarkedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=marked_at,json=markedAt,proto3" json:"marked_at,omitempty"`
 	// A task has failed like this after the group was resolved.
-	CameBack      bool `protobuf:"varint,13,opt,name=came_back,json=cameBack,proto3" json:"came_back,omitempty"`
+	CameBack bool `protobuf:"varint,13,opt,name=came_back,json=cameBack,proto3" json:"came_back,omitempty"`
+	// 60 steps each, of a minute and of 24 minutes.
+	LastHour      *ErrorGroup_History `protobuf:"bytes,14,opt,name=last_hour,json=lastHour,proto3" json:"last_hour,omitempty"`
+	LastDay       *ErrorGroup_History `protobuf:"bytes,15,opt,name=last_day,json=lastDay,proto3" json:"last_day,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,6 +290,20 @@ func (x *ErrorGroup) GetCameBack() bool {
 		return x.CameBack
 	}
 	return false
+}
+
+func (x *ErrorGroup) GetLastHour() *ErrorGroup_History {
+	if x != nil {
+		return x.LastHour
+	}
+	return nil
+}
+
+func (x *ErrorGroup) GetLastDay() *ErrorGroup_History {
+	if x != nil {
+		return x.LastDay
+	}
+	return nil
 }
 
 type ListErrorGroupsRequest struct {
@@ -717,6 +735,70 @@ func (x *ErrorGroup_Sample) GetWorkerIdentity() string {
 	return ""
 }
 
+// History counts the tasks of the group by the time of their last failure. It does not count their
+// earlier attempts, or tasks that have left the group.
+type ErrorGroup_History struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The start of the first step, and the length of each.
+	Start *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
+	Step  *durationpb.Duration   `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	// The number of tasks in each step, the oldest first. The last step is not over yet.
+	Tasks         []int64 `protobuf:"varint,3,rep,packed,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErrorGroup_History) Reset() {
+	*x = ErrorGroup_History{}
+	mi := &file_switchyard_v1_error_group_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErrorGroup_History) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErrorGroup_History) ProtoMessage() {}
+
+func (x *ErrorGroup_History) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_error_group_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErrorGroup_History.ProtoReflect.Descriptor instead.
+func (*ErrorGroup_History) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_error_group_proto_rawDescGZIP(), []int{0, 2}
+}
+
+func (x *ErrorGroup_History) GetStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *ErrorGroup_History) GetStep() *durationpb.Duration {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *ErrorGroup_History) GetTasks() []int64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
 type ErrorGroup_Values_Count struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A value from an error is cut after 80 bytes.
@@ -728,7 +810,7 @@ type ErrorGroup_Values_Count struct {
 
 func (x *ErrorGroup_Values_Count) Reset() {
 	*x = ErrorGroup_Values_Count{}
-	mi := &file_switchyard_v1_error_group_proto_msgTypes[7]
+	mi := &file_switchyard_v1_error_group_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +822,7 @@ func (x *ErrorGroup_Values_Count) String() string {
 func (*ErrorGroup_Values_Count) ProtoMessage() {}
 
 func (x *ErrorGroup_Values_Count) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_error_group_proto_msgTypes[7]
+	mi := &file_switchyard_v1_error_group_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +856,7 @@ var File_switchyard_v1_error_group_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\n" +
-	"\x1fswitchyard/v1/error_group.proto\x12\rswitchyard.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xe2\x06\n" +
+	"\x1fswitchyard/v1/error_group.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xe3\b\n" +
 	"\n" +
 	"ErrorGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -790,7 +872,9 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	" \x01(\v2 .switchyard.v1.ErrorGroup.ValuesR\x05kinds\x122\n" +
 	"\x06status\x18\v \x01(\x0e2\x1a.switchyard.v1.ErrorStatusR\x06status\x127\n" +
 	"\tmarked_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\bmarkedAt\x12\x1b\n" +
-	"\tcame_back\x18\r \x01(\bR\bcameBack\x1a\xac\x01\n" +
+	"\tcame_back\x18\r \x01(\bR\bcameBack\x12>\n" +
+	"\tlast_hour\x18\x0e \x01(\v2!.switchyard.v1.ErrorGroup.HistoryR\blastHour\x12<\n" +
+	"\blast_day\x18\x0f \x01(\v2!.switchyard.v1.ErrorGroup.HistoryR\alastDay\x1a\xac\x01\n" +
 	"\x06Values\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x128\n" +
 	"\x03top\x18\x02 \x03(\v2&.switchyard.v1.ErrorGroup.Values.CountR\x03top\x12\x1f\n" +
@@ -804,7 +888,11 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1a\n" +
 	"\battempts\x18\x04 \x01(\x05R\battempts\x12'\n" +
-	"\x0fworker_identity\x18\x05 \x01(\tR\x0eworkerIdentity\"\xe2\x01\n" +
+	"\x0fworker_identity\x18\x05 \x01(\tR\x0eworkerIdentity\x1a\x80\x01\n" +
+	"\aHistory\x120\n" +
+	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12-\n" +
+	"\x04step\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12\x14\n" +
+	"\x05tasks\x18\x03 \x03(\x03R\x05tasks\"\xe2\x01\n" +
 	"\x16ListErrorGroupsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x121\n" +
@@ -852,7 +940,7 @@ func file_switchyard_v1_error_group_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_error_group_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_error_group_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_switchyard_v1_error_group_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_switchyard_v1_error_group_proto_goTypes = []any{
 	(ErrorStatus)(0),                    // 0: switchyard.v1.ErrorStatus
 	(UpdateErrorGroupRequest_Action)(0), // 1: switchyard.v1.UpdateErrorGroupRequest.Action
@@ -863,27 +951,33 @@ var file_switchyard_v1_error_group_proto_goTypes = []any{
 	(*UpdateErrorGroupResponse)(nil),    // 6: switchyard.v1.UpdateErrorGroupResponse
 	(*ErrorGroup_Values)(nil),           // 7: switchyard.v1.ErrorGroup.Values
 	(*ErrorGroup_Sample)(nil),           // 8: switchyard.v1.ErrorGroup.Sample
-	(*ErrorGroup_Values_Count)(nil),     // 9: switchyard.v1.ErrorGroup.Values.Count
-	(*timestamppb.Timestamp)(nil),       // 10: google.protobuf.Timestamp
-	(*TaskFilter)(nil),                  // 11: switchyard.v1.TaskFilter
+	(*ErrorGroup_History)(nil),          // 9: switchyard.v1.ErrorGroup.History
+	(*ErrorGroup_Values_Count)(nil),     // 10: switchyard.v1.ErrorGroup.Values.Count
+	(*timestamppb.Timestamp)(nil),       // 11: google.protobuf.Timestamp
+	(*TaskFilter)(nil),                  // 12: switchyard.v1.TaskFilter
+	(*durationpb.Duration)(nil),         // 13: google.protobuf.Duration
 }
 var file_switchyard_v1_error_group_proto_depIdxs = []int32{
-	10, // 0: switchyard.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	10, // 1: switchyard.v1.ErrorGroup.newest_at:type_name -> google.protobuf.Timestamp
+	11, // 0: switchyard.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	11, // 1: switchyard.v1.ErrorGroup.newest_at:type_name -> google.protobuf.Timestamp
 	8,  // 2: switchyard.v1.ErrorGroup.sample:type_name -> switchyard.v1.ErrorGroup.Sample
 	7,  // 3: switchyard.v1.ErrorGroup.varied:type_name -> switchyard.v1.ErrorGroup.Values
 	7,  // 4: switchyard.v1.ErrorGroup.kinds:type_name -> switchyard.v1.ErrorGroup.Values
 	0,  // 5: switchyard.v1.ErrorGroup.status:type_name -> switchyard.v1.ErrorStatus
-	10, // 6: switchyard.v1.ErrorGroup.marked_at:type_name -> google.protobuf.Timestamp
-	11, // 7: switchyard.v1.ListErrorGroupsRequest.filter:type_name -> switchyard.v1.TaskFilter
-	2,  // 8: switchyard.v1.ListErrorGroupsResponse.groups:type_name -> switchyard.v1.ErrorGroup
-	1,  // 9: switchyard.v1.UpdateErrorGroupRequest.action:type_name -> switchyard.v1.UpdateErrorGroupRequest.Action
-	9,  // 10: switchyard.v1.ErrorGroup.Values.top:type_name -> switchyard.v1.ErrorGroup.Values.Count
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	11, // 6: switchyard.v1.ErrorGroup.marked_at:type_name -> google.protobuf.Timestamp
+	9,  // 7: switchyard.v1.ErrorGroup.last_hour:type_name -> switchyard.v1.ErrorGroup.History
+	9,  // 8: switchyard.v1.ErrorGroup.last_day:type_name -> switchyard.v1.ErrorGroup.History
+	12, // 9: switchyard.v1.ListErrorGroupsRequest.filter:type_name -> switchyard.v1.TaskFilter
+	2,  // 10: switchyard.v1.ListErrorGroupsResponse.groups:type_name -> switchyard.v1.ErrorGroup
+	1,  // 11: switchyard.v1.UpdateErrorGroupRequest.action:type_name -> switchyard.v1.UpdateErrorGroupRequest.Action
+	10, // 12: switchyard.v1.ErrorGroup.Values.top:type_name -> switchyard.v1.ErrorGroup.Values.Count
+	11, // 13: switchyard.v1.ErrorGroup.History.start:type_name -> google.protobuf.Timestamp
+	13, // 14: switchyard.v1.ErrorGroup.History.step:type_name -> google.protobuf.Duration
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_error_group_proto_init() }
@@ -898,7 +992,7 @@ func file_switchyard_v1_error_group_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_error_group_proto_rawDesc), len(file_switchyard_v1_error_group_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

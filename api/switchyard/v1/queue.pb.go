@@ -619,7 +619,11 @@ type Queue struct {
 	ReadPartitions  int32 `protobuf:"varint,8,opt,name=read_partitions,json=readPartitions,proto3" json:"read_partitions,omitempty"`
 	// Output only. The queue is being deleted. If the deletion was interrupted, delete the queue
 	// again to continue.
-	Deleting      bool `protobuf:"varint,9,opt,name=deleting,proto3" json:"deleting,omitempty"`
+	Deleting bool `protobuf:"varint,9,opt,name=deleting,proto3" json:"deleting,omitempty"`
+	// Output only. While the queue is paused: since when, and the name of the API key, certificate or
+	// token that paused it. The name is empty if the server needed none.
+	PausedAt      *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=paused_at,json=pausedAt,proto3" json:"paused_at,omitempty"`
+	PausedBy      string                 `protobuf:"bytes,11,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -717,6 +721,158 @@ func (x *Queue) GetDeleting() bool {
 	return false
 }
 
+func (x *Queue) GetPausedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PausedAt
+	}
+	return nil
+}
+
+func (x *Queue) GetPausedBy() string {
+	if x != nil {
+		return x.PausedBy
+	}
+	return ""
+}
+
+// SettingsChange is a call of UpdateQueue that has changed something. UpdateQueue with previous as its
+// config and paths as its update_mask undoes it.
+type SettingsChange struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ChangedAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	// The name of the API key, certificate or token. Empty if the server needed none.
+	ChangedBy string `protobuf:"bytes,2,opt,name=changed_by,json=changedBy,proto3" json:"changed_by,omitempty"`
+	// The settings that got another value, such as "lease_time" or "retry.jitter".
+	Paths []string `protobuf:"bytes,3,rep,name=paths,proto3" json:"paths,omitempty"`
+	// Their values before the change. Unset if these take more than 4 KiB, as long lists of keys do.
+	Previous      *QueueConfig `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettingsChange) Reset() {
+	*x = SettingsChange{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettingsChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettingsChange) ProtoMessage() {}
+
+func (x *SettingsChange) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettingsChange.ProtoReflect.Descriptor instead.
+func (*SettingsChange) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SettingsChange) GetChangedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ChangedAt
+	}
+	return nil
+}
+
+func (x *SettingsChange) GetChangedBy() string {
+	if x != nil {
+		return x.ChangedBy
+	}
+	return ""
+}
+
+func (x *SettingsChange) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *SettingsChange) GetPrevious() *QueueConfig {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+// FairnessKeyCounts says which fairness keys have the most ready tasks.
+type FairnessKeyCounts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 20 keys, the one with the most tasks first.
+	Top []*FairnessKeyCounts_Count `protobuf:"bytes,1,rep,name=top,proto3" json:"top,omitempty"`
+	// Number of ready tasks that were counted, including those of other keys.
+	Counted int64 `protobuf:"varint,2,opt,name=counted,proto3" json:"counted,omitempty"`
+	// Not all ready tasks were counted, so the counts are lower bounds. Those that will be delivered
+	// last are counted first, because they belong to the keys with the longest backlogs.
+	StoppedEarly  bool `protobuf:"varint,3,opt,name=stopped_early,json=stoppedEarly,proto3" json:"stopped_early,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FairnessKeyCounts) Reset() {
+	*x = FairnessKeyCounts{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FairnessKeyCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FairnessKeyCounts) ProtoMessage() {}
+
+func (x *FairnessKeyCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FairnessKeyCounts.ProtoReflect.Descriptor instead.
+func (*FairnessKeyCounts) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *FairnessKeyCounts) GetTop() []*FairnessKeyCounts_Count {
+	if x != nil {
+		return x.Top
+	}
+	return nil
+}
+
+func (x *FairnessKeyCounts) GetCounted() int64 {
+	if x != nil {
+		return x.Counted
+	}
+	return 0
+}
+
+func (x *FairnessKeyCounts) GetStoppedEarly() bool {
+	if x != nil {
+		return x.StoppedEarly
+	}
+	return false
+}
+
 type CreateQueueRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -728,7 +884,7 @@ type CreateQueueRequest struct {
 
 func (x *CreateQueueRequest) Reset() {
 	*x = CreateQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +896,7 @@ func (x *CreateQueueRequest) String() string {
 func (*CreateQueueRequest) ProtoMessage() {}
 
 func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +909,7 @@ func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueRequest.ProtoReflect.Descriptor instead.
 func (*CreateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CreateQueueRequest) GetNamespace() string {
@@ -786,7 +942,7 @@ type CreateQueueResponse struct {
 
 func (x *CreateQueueResponse) Reset() {
 	*x = CreateQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -798,7 +954,7 @@ func (x *CreateQueueResponse) String() string {
 func (*CreateQueueResponse) ProtoMessage() {}
 
 func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -811,7 +967,7 @@ func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueResponse.ProtoReflect.Descriptor instead.
 func (*CreateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateQueueResponse) GetQueue() *Queue {
@@ -841,7 +997,7 @@ type UpdateQueueRequest struct {
 
 func (x *UpdateQueueRequest) Reset() {
 	*x = UpdateQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -853,7 +1009,7 @@ func (x *UpdateQueueRequest) String() string {
 func (*UpdateQueueRequest) ProtoMessage() {}
 
 func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -866,7 +1022,7 @@ func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueRequest.ProtoReflect.Descriptor instead.
 func (*UpdateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UpdateQueueRequest) GetNamespace() string {
@@ -920,7 +1076,7 @@ type UpdateQueueResponse struct {
 
 func (x *UpdateQueueResponse) Reset() {
 	*x = UpdateQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1088,7 @@ func (x *UpdateQueueResponse) String() string {
 func (*UpdateQueueResponse) ProtoMessage() {}
 
 func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1101,7 @@ func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueResponse.ProtoReflect.Descriptor instead.
 func (*UpdateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateQueueResponse) GetQueue() *Queue {
@@ -966,7 +1122,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1134,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1147,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteQueueRequest) GetNamespace() string {
@@ -1023,7 +1179,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1191,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1204,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{13}
 }
 
 type ListQueuesRequest struct {
@@ -1063,7 +1219,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1231,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1244,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -1122,7 +1278,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1290,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1303,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*ListQueuesResponse_Entry {
@@ -1183,7 +1339,7 @@ type QueueCounts struct {
 
 func (x *QueueCounts) Reset() {
 	*x = QueueCounts{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1351,7 @@ func (x *QueueCounts) String() string {
 func (*QueueCounts) ProtoMessage() {}
 
 func (x *QueueCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1364,7 @@ func (x *QueueCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueCounts.ProtoReflect.Descriptor instead.
 func (*QueueCounts) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QueueCounts) GetReady() int64 {
@@ -1270,7 +1426,7 @@ type Poller struct {
 
 func (x *Poller) Reset() {
 	*x = Poller{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1282,7 +1438,7 @@ func (x *Poller) String() string {
 func (*Poller) ProtoMessage() {}
 
 func (x *Poller) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1295,7 +1451,7 @@ func (x *Poller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Poller.ProtoReflect.Descriptor instead.
 func (*Poller) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Poller) GetIdentity() string {
@@ -1351,7 +1507,7 @@ type WorkerLoad struct {
 
 func (x *WorkerLoad) Reset() {
 	*x = WorkerLoad{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1519,7 @@ func (x *WorkerLoad) String() string {
 func (*WorkerLoad) ProtoMessage() {}
 
 func (x *WorkerLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1532,7 @@ func (x *WorkerLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLoad.ProtoReflect.Descriptor instead.
 func (*WorkerLoad) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WorkerLoad) GetHeld() int32 {
@@ -1430,14 +1586,16 @@ type PartitionDescription struct {
 	// The partition to which it forwards. The root has none.
 	Parent *int32 `protobuf:"varint,10,opt,name=parent,proto3,oneof" json:"parent,omitempty"`
 	// Description of a recent bug in the server that affected the partition; empty if there was none.
-	Failure       string `protobuf:"bytes,11,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure string `protobuf:"bytes,11,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The name of the node that owns it. Empty outside of a cluster, and without the right "operate".
+	Node          string `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionDescription) Reset() {
 	*x = PartitionDescription{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1607,7 @@ func (x *PartitionDescription) String() string {
 func (*PartitionDescription) ProtoMessage() {}
 
 func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1620,7 @@ func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDescription.ProtoReflect.Descriptor instead.
 func (*PartitionDescription) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PartitionDescription) GetPartition() int32 {
@@ -1542,6 +1700,13 @@ func (x *PartitionDescription) GetFailure() string {
 	return ""
 }
 
+func (x *PartitionDescription) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 // PriorityStats has statistics about the tasks of one priority. Priorities without recent tasks are
 // omitted.
 type PriorityStats struct {
@@ -1563,7 +1728,7 @@ type PriorityStats struct {
 
 func (x *PriorityStats) Reset() {
 	*x = PriorityStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1740,7 @@ func (x *PriorityStats) String() string {
 func (*PriorityStats) ProtoMessage() {}
 
 func (x *PriorityStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1753,7 @@ func (x *PriorityStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriorityStats.ProtoReflect.Descriptor instead.
 func (*PriorityStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PriorityStats) GetPriority() int32 {
@@ -1654,7 +1819,7 @@ type QueueStats struct {
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1831,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1844,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *QueueStats) GetBacklogAge() *durationpb.Duration {
@@ -1747,13 +1912,15 @@ type DescribeQueueRequest struct {
 	// Also return the load of each poller, and list those that hold a task or have polled within the
 	// last hour. That visits every lease in memory.
 	IncludeWorkers bool `protobuf:"varint,10,opt,name=include_workers,json=includeWorkers,proto3" json:"include_workers,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Also count the ready tasks by fairness key. That reads up to about 20,000 tasks from the store.
+	IncludeFairnessKeys bool `protobuf:"varint,20,opt,name=include_fairness_keys,json=includeFairnessKeys,proto3" json:"include_fairness_keys,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *DescribeQueueRequest) Reset() {
 	*x = DescribeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1932,7 @@ func (x *DescribeQueueRequest) String() string {
 func (*DescribeQueueRequest) ProtoMessage() {}
 
 func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1945,7 @@ func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueRequest.ProtoReflect.Descriptor instead.
 func (*DescribeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DescribeQueueRequest) GetNamespace() string {
@@ -1809,6 +1976,13 @@ func (x *DescribeQueueRequest) GetIncludeWorkers() bool {
 	return false
 }
 
+func (x *DescribeQueueRequest) GetIncludeFairnessKeys() bool {
+	if x != nil {
+		return x.IncludeFairnessKeys
+	}
+	return false
+}
+
 type DescribeQueueResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Queue  *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -1823,14 +1997,18 @@ type DescribeQueueResponse struct {
 	Settings *QueueConfig `protobuf:"bytes,11,opt,name=settings,proto3" json:"settings,omitempty"`
 	// With include_outgoing, the number of tasks that have left this queue and not yet arrived, by the name of their
 	// destination. Such tasks, for example dead letters for a full queue, are in the counts of neither queue.
-	Outgoing      map[string]int64 `protobuf:"bytes,12,rep,name=outgoing,proto3" json:"outgoing,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Outgoing map[string]int64 `protobuf:"bytes,12,rep,name=outgoing,proto3" json:"outgoing,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The last change of the settings. Unset if they are as the queue was created.
+	LastChange *SettingsChange `protobuf:"bytes,20,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"`
+	// Set with include_fairness_keys.
+	FairnessKeys  *FairnessKeyCounts `protobuf:"bytes,21,opt,name=fairness_keys,json=fairnessKeys,proto3" json:"fairness_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeQueueResponse) Reset() {
 	*x = DescribeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +2020,7 @@ func (x *DescribeQueueResponse) String() string {
 func (*DescribeQueueResponse) ProtoMessage() {}
 
 func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +2033,7 @@ func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueResponse.ProtoReflect.Descriptor instead.
 func (*DescribeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DescribeQueueResponse) GetQueue() *Queue {
@@ -1921,6 +2099,20 @@ func (x *DescribeQueueResponse) GetOutgoing() map[string]int64 {
 	return nil
 }
 
+func (x *DescribeQueueResponse) GetLastChange() *SettingsChange {
+	if x != nil {
+		return x.LastChange
+	}
+	return nil
+}
+
+func (x *DescribeQueueResponse) GetFairnessKeys() *FairnessKeyCounts {
+	if x != nil {
+		return x.FairnessKeys
+	}
+	return nil
+}
+
 type PauseQueueRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -1931,7 +2123,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2135,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2148,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PauseQueueRequest) GetNamespace() string {
@@ -1982,7 +2174,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2186,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2199,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -2027,7 +2219,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2231,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2244,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResumeQueueRequest) GetNamespace() string {
@@ -2078,7 +2270,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2282,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2295,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -2124,7 +2316,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2136,7 +2328,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2149,7 +2341,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PurgeQueueRequest) GetNamespace() string {
@@ -2183,7 +2375,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2387,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2400,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PurgeQueueResponse) GetPurged() int64 {
@@ -2231,7 +2423,7 @@ type ListDeadTasksRequest struct {
 
 func (x *ListDeadTasksRequest) Reset() {
 	*x = ListDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2435,7 @@ func (x *ListDeadTasksRequest) String() string {
 func (*ListDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2448,7 @@ func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListDeadTasksRequest) GetNamespace() string {
@@ -2297,7 +2489,7 @@ type ListDeadTasksResponse struct {
 
 func (x *ListDeadTasksResponse) Reset() {
 	*x = ListDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2309,7 +2501,7 @@ func (x *ListDeadTasksResponse) String() string {
 func (*ListDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2322,7 +2514,7 @@ func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListDeadTasksResponse) GetTasks() []*Task {
@@ -2361,7 +2553,7 @@ type RedriveDeadTasksRequest struct {
 
 func (x *RedriveDeadTasksRequest) Reset() {
 	*x = RedriveDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2373,7 +2565,7 @@ func (x *RedriveDeadTasksRequest) String() string {
 func (*RedriveDeadTasksRequest) ProtoMessage() {}
 
 func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2578,7 @@ func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RedriveDeadTasksRequest) GetNamespace() string {
@@ -2440,7 +2632,7 @@ type RedriveDeadTasksResponse struct {
 
 func (x *RedriveDeadTasksResponse) Reset() {
 	*x = RedriveDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2644,7 @@ func (x *RedriveDeadTasksResponse) String() string {
 func (*RedriveDeadTasksResponse) ProtoMessage() {}
 
 func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2657,7 @@ func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RedriveDeadTasksResponse) GetRedriven() int64 {
@@ -2487,7 +2679,7 @@ type EndWorkerPollsRequest struct {
 
 func (x *EndWorkerPollsRequest) Reset() {
 	*x = EndWorkerPollsRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2691,7 @@ func (x *EndWorkerPollsRequest) String() string {
 func (*EndWorkerPollsRequest) ProtoMessage() {}
 
 func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2704,7 @@ func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *EndWorkerPollsRequest) GetNamespace() string {
@@ -2546,7 +2738,7 @@ type EndWorkerPollsResponse struct {
 
 func (x *EndWorkerPollsResponse) Reset() {
 	*x = EndWorkerPollsResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2750,7 @@ func (x *EndWorkerPollsResponse) String() string {
 func (*EndWorkerPollsResponse) ProtoMessage() {}
 
 func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2763,7 @@ func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EndWorkerPollsResponse) GetEnded() int32 {
@@ -2593,7 +2785,7 @@ type QueueScaling_Rule struct {
 
 func (x *QueueScaling_Rule) Reset() {
 	*x = QueueScaling_Rule{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2605,7 +2797,7 @@ func (x *QueueScaling_Rule) String() string {
 func (*QueueScaling_Rule) ProtoMessage() {}
 
 func (x *QueueScaling_Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,6 +2827,59 @@ func (x *QueueScaling_Rule) GetRate() float64 {
 	return 0
 }
 
+type FairnessKeyCounts_Count struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty: tasks without a key.
+	Key           string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Ready         int64  `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FairnessKeyCounts_Count) Reset() {
+	*x = FairnessKeyCounts_Count{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FairnessKeyCounts_Count) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FairnessKeyCounts_Count) ProtoMessage() {}
+
+func (x *FairnessKeyCounts_Count) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FairnessKeyCounts_Count.ProtoReflect.Descriptor instead.
+func (*FairnessKeyCounts_Count) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{7, 0}
+}
+
+func (x *FairnessKeyCounts_Count) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *FairnessKeyCounts_Count) GetReady() int64 {
+	if x != nil {
+		return x.Ready
+	}
+	return 0
+}
+
 type ListQueuesResponse_Entry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -2645,7 +2890,7 @@ type ListQueuesResponse_Entry struct {
 
 func (x *ListQueuesResponse_Entry) Reset() {
 	*x = ListQueuesResponse_Entry{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2902,7 @@ func (x *ListQueuesResponse_Entry) String() string {
 func (*ListQueuesResponse_Entry) ProtoMessage() {}
 
 func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2915,7 @@ func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse_Entry.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse_Entry) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{13, 0}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{15, 0}
 }
 
 func (x *ListQueuesResponse_Entry) GetQueue() *Queue {
@@ -2758,7 +3003,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06target\x18\x01 \x01(\x05R\x06target\x12\x18\n" +
 	"\alargest\x18\x02 \x01(\x05R\alargest\x12#\n" +
 	"\rshadow_target\x18\x03 \x01(\x05R\fshadowTarget\x12\x19\n" +
-	"\badd_rate\x18\x04 \x01(\x01R\aaddRate\"\xeb\x02\n" +
+	"\badd_rate\x18\x04 \x01(\x01R\aaddRate\"\xc1\x03\n" +
 	"\x05Queue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -2770,7 +3015,24 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"updated_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12)\n" +
 	"\x10write_partitions\x18\a \x01(\x05R\x0fwritePartitions\x12'\n" +
 	"\x0fread_partitions\x18\b \x01(\x05R\x0ereadPartitions\x12\x1a\n" +
-	"\bdeleting\x18\t \x01(\bR\bdeleting\"|\n" +
+	"\bdeleting\x18\t \x01(\bR\bdeleting\x127\n" +
+	"\tpaused_at\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\bpausedAt\x12\x1b\n" +
+	"\tpaused_by\x18\v \x01(\tR\bpausedBy\"\xb8\x01\n" +
+	"\x0eSettingsChange\x129\n" +
+	"\n" +
+	"changed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\x12\x1d\n" +
+	"\n" +
+	"changed_by\x18\x02 \x01(\tR\tchangedBy\x12\x14\n" +
+	"\x05paths\x18\x03 \x03(\tR\x05paths\x126\n" +
+	"\bprevious\x18\x04 \x01(\v2\x1a.switchyard.v1.QueueConfigR\bprevious\"\xbd\x01\n" +
+	"\x11FairnessKeyCounts\x128\n" +
+	"\x03top\x18\x01 \x03(\v2&.switchyard.v1.FairnessKeyCounts.CountR\x03top\x12\x18\n" +
+	"\acounted\x18\x02 \x01(\x03R\acounted\x12#\n" +
+	"\rstopped_early\x18\x03 \x01(\bR\fstoppedEarly\x1a/\n" +
+	"\x05Count\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05ready\x18\x02 \x01(\x03R\x05ready\"|\n" +
 	"\x12CreateQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x122\n" +
@@ -2826,7 +3088,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\vfinish_rate\x18\x04 \x01(\x01R\n" +
 	"finishRate\x12\x1f\n" +
 	"\vlost_leases\x18\x05 \x01(\x05R\n" +
-	"lostLeases\"\xc5\x03\n" +
+	"lostLeases\"\xd9\x03\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +
@@ -2841,7 +3103,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06loaded\x18\t \x01(\bR\x06loaded\x12\x1b\n" +
 	"\x06parent\x18\n" +
 	" \x01(\x05H\x00R\x06parent\x88\x01\x01\x12\x18\n" +
-	"\afailure\x18\v \x01(\tR\afailureB\t\n" +
+	"\afailure\x18\v \x01(\tR\afailure\x12\x12\n" +
+	"\x04node\x18\f \x01(\tR\x04nodeB\t\n" +
 	"\a_parent\"\xe7\x01\n" +
 	"\rPriorityStats\x12\x1a\n" +
 	"\bpriority\x18\x01 \x01(\x05R\bpriority\x12\x14\n" +
@@ -2861,13 +3124,14 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tfail_rate\x18\x05 \x01(\x01R\bfailRate\x12(\n" +
 	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\x12!\n" +
 	"\frate_limited\x18\a \x01(\bR\vrateLimited\x12/\n" +
-	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\"\x9e\x01\n" +
+	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\"\xd2\x01\n" +
 	"\x14DescribeQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12)\n" +
 	"\x10include_outgoing\x18\x03 \x01(\bR\x0fincludeOutgoing\x12'\n" +
 	"\x0finclude_workers\x18\n" +
-	" \x01(\bR\x0eincludeWorkers\"\xde\x04\n" +
+	" \x01(\bR\x0eincludeWorkers\x122\n" +
+	"\x15include_fairness_keys\x18\x14 \x01(\bR\x13includeFairnessKeys\"\xe5\x05\n" +
 	"\x15DescribeQueueResponse\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12/\n" +
@@ -2882,7 +3146,10 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\ascaling\x18\n" +
 	" \x01(\v2!.switchyard.v1.QueueScalingStatusR\ascaling\x126\n" +
 	"\bsettings\x18\v \x01(\v2\x1a.switchyard.v1.QueueConfigR\bsettings\x12N\n" +
-	"\boutgoing\x18\f \x03(\v22.switchyard.v1.DescribeQueueResponse.OutgoingEntryR\boutgoing\x1a;\n" +
+	"\boutgoing\x18\f \x03(\v22.switchyard.v1.DescribeQueueResponse.OutgoingEntryR\boutgoing\x12>\n" +
+	"\vlast_change\x18\x14 \x01(\v2\x1d.switchyard.v1.SettingsChangeR\n" +
+	"lastChange\x12E\n" +
+	"\rfairness_keys\x18\x15 \x01(\v2 .switchyard.v1.FairnessKeyCountsR\ffairnessKeys\x1a;\n" +
 	"\rOutgoingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"G\n" +
@@ -2964,7 +3231,7 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_switchyard_v1_queue_proto_goTypes = []any{
 	(QueueScaling_Mode)(0),             // 0: switchyard.v1.QueueScaling.Mode
 	(*QueueConfig)(nil),                // 1: switchyard.v1.QueueConfig
@@ -2973,149 +3240,158 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*QueueScaling)(nil),               // 4: switchyard.v1.QueueScaling
 	(*QueueScalingStatus)(nil),         // 5: switchyard.v1.QueueScalingStatus
 	(*Queue)(nil),                      // 6: switchyard.v1.Queue
-	(*CreateQueueRequest)(nil),         // 7: switchyard.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),        // 8: switchyard.v1.CreateQueueResponse
-	(*UpdateQueueRequest)(nil),         // 9: switchyard.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),        // 10: switchyard.v1.UpdateQueueResponse
-	(*DeleteQueueRequest)(nil),         // 11: switchyard.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),        // 12: switchyard.v1.DeleteQueueResponse
-	(*ListQueuesRequest)(nil),          // 13: switchyard.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 14: switchyard.v1.ListQueuesResponse
-	(*QueueCounts)(nil),                // 15: switchyard.v1.QueueCounts
-	(*Poller)(nil),                     // 16: switchyard.v1.Poller
-	(*WorkerLoad)(nil),                 // 17: switchyard.v1.WorkerLoad
-	(*PartitionDescription)(nil),       // 18: switchyard.v1.PartitionDescription
-	(*PriorityStats)(nil),              // 19: switchyard.v1.PriorityStats
-	(*QueueStats)(nil),                 // 20: switchyard.v1.QueueStats
-	(*DescribeQueueRequest)(nil),       // 21: switchyard.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),      // 22: switchyard.v1.DescribeQueueResponse
-	(*PauseQueueRequest)(nil),          // 23: switchyard.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 24: switchyard.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 25: switchyard.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 26: switchyard.v1.ResumeQueueResponse
-	(*PurgeQueueRequest)(nil),          // 27: switchyard.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 28: switchyard.v1.PurgeQueueResponse
-	(*ListDeadTasksRequest)(nil),       // 29: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),      // 30: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),    // 31: switchyard.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil),   // 32: switchyard.v1.RedriveDeadTasksResponse
-	(*EndWorkerPollsRequest)(nil),      // 33: switchyard.v1.EndWorkerPollsRequest
-	(*EndWorkerPollsResponse)(nil),     // 34: switchyard.v1.EndWorkerPollsResponse
-	(*QueueScaling_Rule)(nil),          // 35: switchyard.v1.QueueScaling.Rule
-	(*ListQueuesResponse_Entry)(nil),   // 36: switchyard.v1.ListQueuesResponse.Entry
-	nil,                                // 37: switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	(*durationpb.Duration)(nil),        // 38: google.protobuf.Duration
-	(*RetryPolicy)(nil),                // 39: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),      // 40: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),      // 41: google.protobuf.FieldMask
-	(*Task)(nil),                       // 42: switchyard.v1.Task
-	(*ExplainQueueRequest)(nil),        // 43: switchyard.v1.ExplainQueueRequest
-	(*GetQueueHistoryRequest)(nil),     // 44: switchyard.v1.GetQueueHistoryRequest
-	(*ListQueueHistoriesRequest)(nil),  // 45: switchyard.v1.ListQueueHistoriesRequest
-	(*UpdateTasksRequest)(nil),         // 46: switchyard.v1.UpdateTasksRequest
-	(*GetOperationRequest)(nil),        // 47: switchyard.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),      // 48: switchyard.v1.ListOperationsRequest
-	(*StopOperationRequest)(nil),       // 49: switchyard.v1.StopOperationRequest
-	(*ListErrorGroupsRequest)(nil),     // 50: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 51: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 52: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 53: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 54: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 55: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 56: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 57: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 58: switchyard.v1.StopOperationResponse
-	(*ListErrorGroupsResponse)(nil),    // 59: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 60: switchyard.v1.UpdateErrorGroupResponse
+	(*SettingsChange)(nil),             // 7: switchyard.v1.SettingsChange
+	(*FairnessKeyCounts)(nil),          // 8: switchyard.v1.FairnessKeyCounts
+	(*CreateQueueRequest)(nil),         // 9: switchyard.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),        // 10: switchyard.v1.CreateQueueResponse
+	(*UpdateQueueRequest)(nil),         // 11: switchyard.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),        // 12: switchyard.v1.UpdateQueueResponse
+	(*DeleteQueueRequest)(nil),         // 13: switchyard.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),        // 14: switchyard.v1.DeleteQueueResponse
+	(*ListQueuesRequest)(nil),          // 15: switchyard.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 16: switchyard.v1.ListQueuesResponse
+	(*QueueCounts)(nil),                // 17: switchyard.v1.QueueCounts
+	(*Poller)(nil),                     // 18: switchyard.v1.Poller
+	(*WorkerLoad)(nil),                 // 19: switchyard.v1.WorkerLoad
+	(*PartitionDescription)(nil),       // 20: switchyard.v1.PartitionDescription
+	(*PriorityStats)(nil),              // 21: switchyard.v1.PriorityStats
+	(*QueueStats)(nil),                 // 22: switchyard.v1.QueueStats
+	(*DescribeQueueRequest)(nil),       // 23: switchyard.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),      // 24: switchyard.v1.DescribeQueueResponse
+	(*PauseQueueRequest)(nil),          // 25: switchyard.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 26: switchyard.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 27: switchyard.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 28: switchyard.v1.ResumeQueueResponse
+	(*PurgeQueueRequest)(nil),          // 29: switchyard.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 30: switchyard.v1.PurgeQueueResponse
+	(*ListDeadTasksRequest)(nil),       // 31: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),      // 32: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),    // 33: switchyard.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil),   // 34: switchyard.v1.RedriveDeadTasksResponse
+	(*EndWorkerPollsRequest)(nil),      // 35: switchyard.v1.EndWorkerPollsRequest
+	(*EndWorkerPollsResponse)(nil),     // 36: switchyard.v1.EndWorkerPollsResponse
+	(*QueueScaling_Rule)(nil),          // 37: switchyard.v1.QueueScaling.Rule
+	(*FairnessKeyCounts_Count)(nil),    // 38: switchyard.v1.FairnessKeyCounts.Count
+	(*ListQueuesResponse_Entry)(nil),   // 39: switchyard.v1.ListQueuesResponse.Entry
+	nil,                                // 40: switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	(*durationpb.Duration)(nil),        // 41: google.protobuf.Duration
+	(*RetryPolicy)(nil),                // 42: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),      // 43: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),      // 44: google.protobuf.FieldMask
+	(*Task)(nil),                       // 45: switchyard.v1.Task
+	(*ExplainQueueRequest)(nil),        // 46: switchyard.v1.ExplainQueueRequest
+	(*GetQueueHistoryRequest)(nil),     // 47: switchyard.v1.GetQueueHistoryRequest
+	(*ListQueueHistoriesRequest)(nil),  // 48: switchyard.v1.ListQueueHistoriesRequest
+	(*UpdateTasksRequest)(nil),         // 49: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),        // 50: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),      // 51: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),       // 52: switchyard.v1.StopOperationRequest
+	(*ListErrorGroupsRequest)(nil),     // 53: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 54: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 55: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 56: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 57: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 58: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 59: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 60: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 61: switchyard.v1.StopOperationResponse
+	(*ListErrorGroupsResponse)(nil),    // 62: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 63: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	38, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	39, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	38, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	41, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	42, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	41, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
 	3,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
 	4,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
 	2,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
-	38, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	41, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	35, // 8: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	35, // 9: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	37, // 8: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	37, // 9: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
 	1,  // 10: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	40, // 11: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	40, // 12: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
-	1,  // 13: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	6,  // 14: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	1,  // 15: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	41, // 16: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	6,  // 17: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	36, // 18: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	40, // 19: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	17, // 20: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
-	15, // 21: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	20, // 22: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	19, // 23: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	16, // 24: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	38, // 25: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	38, // 26: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	6,  // 27: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	15, // 28: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	20, // 29: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	16, // 30: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	18, // 31: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	19, // 32: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	5,  // 33: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	1,  // 34: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	37, // 35: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	6,  // 36: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	6,  // 37: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	42, // 38: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	38, // 39: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	6,  // 40: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	15, // 41: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	7,  // 42: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	9,  // 43: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	11, // 44: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	13, // 45: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	21, // 46: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	43, // 47: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	44, // 48: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	45, // 49: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	23, // 50: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	25, // 51: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	27, // 52: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	29, // 53: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	31, // 54: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	46, // 55: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	47, // 56: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	48, // 57: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	49, // 58: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	50, // 59: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	51, // 60: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	33, // 61: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	8,  // 62: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	10, // 63: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	12, // 64: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	14, // 65: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	22, // 66: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	52, // 67: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	53, // 68: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	54, // 69: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	24, // 70: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	26, // 71: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	28, // 72: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	30, // 73: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	32, // 74: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	55, // 75: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	56, // 76: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	57, // 77: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	58, // 78: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	59, // 79: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	60, // 80: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	34, // 81: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	62, // [62:82] is the sub-list for method output_type
-	42, // [42:62] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	43, // 11: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	43, // 12: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	43, // 13: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
+	43, // 14: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
+	1,  // 15: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
+	38, // 16: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
+	1,  // 17: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	6,  // 18: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	1,  // 19: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	44, // 20: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	6,  // 21: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	39, // 22: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	43, // 23: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	19, // 24: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
+	17, // 25: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
+	22, // 26: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	21, // 27: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	18, // 28: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	41, // 29: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	41, // 30: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	6,  // 31: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	17, // 32: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	22, // 33: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	18, // 34: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	20, // 35: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	21, // 36: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	5,  // 37: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	1,  // 38: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	40, // 39: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	7,  // 40: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
+	8,  // 41: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
+	6,  // 42: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	6,  // 43: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	45, // 44: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	41, // 45: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	6,  // 46: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	17, // 47: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	9,  // 48: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	11, // 49: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	13, // 50: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	15, // 51: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	23, // 52: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	46, // 53: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	47, // 54: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	48, // 55: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	25, // 56: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	27, // 57: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	29, // 58: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	31, // 59: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	33, // 60: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	49, // 61: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	50, // 62: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	51, // 63: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	52, // 64: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	53, // 65: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	54, // 66: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	35, // 67: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	10, // 68: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	12, // 69: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	14, // 70: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	16, // 71: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	24, // 72: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	55, // 73: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	56, // 74: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	57, // 75: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	26, // 76: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	28, // 77: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	30, // 78: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	32, // 79: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	34, // 80: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	58, // 81: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	59, // 82: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	60, // 83: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	61, // 84: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	62, // 85: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	63, // 86: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	36, // 87: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	68, // [68:88] is the sub-list for method output_type
+	48, // [48:68] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -3130,14 +3406,14 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_queue_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[2].OneofWrappers = []any{}
-	file_switchyard_v1_queue_proto_msgTypes[17].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_queue_proto_rawDesc), len(file_switchyard_v1_queue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   37,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1950,7 +1950,11 @@ type Task struct {
 	BlockedBy string `protobuf:"bytes,27,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	// The last 10 attempts, the oldest first. Only GetTask sets it. Attempts that were released are not
 	// listed. The list is emptied when the task ends, is redriven or moves to another queue.
-	Attempts      []*Attempt `protobuf:"bytes,28,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	Attempts []*Attempt `protobuf:"bytes,28,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	// The task's own settings, as it was added. Empty fields stand for those of the queue. Only GetTask
+	// sets them.
+	LeaseTime     *durationpb.Duration `protobuf:"bytes,29,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
+	Retry         *RetryPolicy         `protobuf:"bytes,30,opt,name=retry,proto3" json:"retry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2177,6 +2181,20 @@ func (x *Task) GetBlockedBy() string {
 func (x *Task) GetAttempts() []*Attempt {
 	if x != nil {
 		return x.Attempts
+	}
+	return nil
+}
+
+func (x *Task) GetLeaseTime() *durationpb.Duration {
+	if x != nil {
+		return x.LeaseTime
+	}
+	return nil
+}
+
+func (x *Task) GetRetry() *RetryPolicy {
+	if x != nil {
+		return x.Retry
 	}
 	return nil
 }
@@ -3658,7 +3676,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
-	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\x9a\t\n" +
+	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\x86\n" +
+	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3692,7 +3711,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rbatch_members\x18\x1a \x01(\x03R\fbatchMembers\x12\x1d\n" +
 	"\n" +
 	"blocked_by\x18\x1b \x01(\tR\tblockedBy\x122\n" +
-	"\battempts\x18\x1c \x03(\v2\x16.switchyard.v1.AttemptR\battempts\x1a:\n" +
+	"\battempts\x18\x1c \x03(\v2\x16.switchyard.v1.AttemptR\battempts\x128\n" +
+	"\n" +
+	"lease_time\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x120\n" +
+	"\x05retry\x18\x1e \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -3938,60 +3960,62 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	0,  // 45: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	2,  // 46: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
 	24, // 47: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	25, // 48: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	1,  // 49: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	47, // 50: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	49, // 51: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	49, // 52: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	28, // 53: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	25, // 54: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	50, // 55: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	1,  // 56: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	51, // 57: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	52, // 58: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	52, // 59: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	53, // 60: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	49, // 61: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	48, // 62: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	1,  // 63: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	1,  // 64: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	9,  // 65: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	48, // 66: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 67: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	49, // 68: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	9,  // 69: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	48, // 70: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	49, // 71: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	9,  // 72: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	10, // 73: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	12, // 74: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	16, // 75: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	18, // 76: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	20, // 77: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	22, // 78: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	26, // 79: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	29, // 80: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	31, // 81: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	33, // 82: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	35, // 83: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	37, // 84: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	11, // 85: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	14, // 86: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	17, // 87: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	19, // 88: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	21, // 89: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	23, // 90: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	27, // 91: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	30, // 92: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	32, // 93: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	34, // 94: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	36, // 95: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	38, // 96: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	85, // [85:97] is the sub-list for method output_type
-	73, // [73:85] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	48, // 48: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	5,  // 49: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	25, // 50: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	1,  // 51: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	47, // 52: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	49, // 53: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	49, // 54: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	28, // 55: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	25, // 56: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	50, // 57: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	1,  // 58: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	51, // 59: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	52, // 60: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	52, // 61: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	53, // 62: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	49, // 63: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	48, // 64: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	1,  // 65: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	1,  // 66: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	9,  // 67: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	48, // 68: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 69: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	49, // 70: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	9,  // 71: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	48, // 72: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	49, // 73: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	9,  // 74: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	10, // 75: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	12, // 76: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	16, // 77: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	18, // 78: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	20, // 79: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	22, // 80: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	26, // 81: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	29, // 82: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	31, // 83: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	33, // 84: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	35, // 85: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	37, // 86: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	11, // 87: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	14, // 88: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	17, // 89: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	19, // 90: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	21, // 91: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	23, // 92: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	27, // 93: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	30, // 94: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	32, // 95: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	34, // 96: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	36, // 97: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	38, // 98: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	87, // [87:99] is the sub-list for method output_type
+	75, // [75:87] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }

@@ -753,7 +753,9 @@ type ListQueueHistoriesRequest struct {
 	// Only queues whose names begin with this.
 	Prefix string `protobuf:"bytes,3,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// As in ExplainQueueRequest.
-	LateAfter     *durationpb.Duration `protobuf:"bytes,4,opt,name=late_after,json=lateAfter,proto3" json:"late_after,omitempty"`
+	LateAfter *durationpb.Duration `protobuf:"bytes,4,opt,name=late_after,json=lateAfter,proto3" json:"late_after,omitempty"`
+	// Only queues whose names contain this; at most 255 bytes.
+	Contains      string `protobuf:"bytes,5,opt,name=contains,proto3" json:"contains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -814,6 +816,13 @@ func (x *ListQueueHistoriesRequest) GetLateAfter() *durationpb.Duration {
 		return x.LateAfter
 	}
 	return nil
+}
+
+func (x *ListQueueHistoriesRequest) GetContains() string {
+	if x != nil {
+		return x.Contains
+	}
+	return ""
 }
 
 type ListQueueHistoriesResponse struct {
@@ -1024,13 +1033,14 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"O\n" +
 	"\x17GetQueueHistoryResponse\x124\n" +
-	"\aminutes\x18\x01 \x03(\v2\x1a.switchyard.v1.QueueMinuteR\aminutes\"\xa1\x01\n" +
+	"\aminutes\x18\x01 \x03(\v2\x1a.switchyard.v1.QueueMinuteR\aminutes\"\xbd\x01\n" +
 	"\x19ListQueueHistoriesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06prefix\x18\x03 \x01(\tR\x06prefix\x128\n" +
 	"\n" +
-	"late_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\tlateAfter\"\xa8\x02\n" +
+	"late_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\tlateAfter\x12\x1a\n" +
+	"\bcontains\x18\x05 \x01(\tR\bcontains\"\xa8\x02\n" +
 	"\x1aListQueueHistoriesResponse\x12G\n" +
 	"\x06queues\x18\x01 \x03(\v2/.switchyard.v1.ListQueueHistoriesResponse.EntryR\x06queues\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x1a\xac\x01\n" +
