@@ -56,6 +56,8 @@ const (
 	WaitCause_WAIT_CAUSE_DEAD              WaitCause = 14
 	// Its time to live ends before its turn comes.
 	WaitCause_WAIT_CAUSE_EXPIRES WaitCause = 15
+	// Attempts fail, hang or are put back, so that workers get through few tasks or none.
+	WaitCause_WAIT_CAUSE_FAILURES WaitCause = 16
 )
 
 // Enum value maps for WaitCause.
@@ -77,6 +79,7 @@ var (
 		13: "WAIT_CAUSE_NO_WORKER_OF_KIND",
 		14: "WAIT_CAUSE_DEAD",
 		15: "WAIT_CAUSE_EXPIRES",
+		16: "WAIT_CAUSE_FAILURES",
 	}
 	WaitCause_value = map[string]int32{
 		"WAIT_CAUSE_UNSPECIFIED":         0,
@@ -95,6 +98,7 @@ var (
 		"WAIT_CAUSE_NO_WORKER_OF_KIND":   13,
 		"WAIT_CAUSE_DEAD":                14,
 		"WAIT_CAUSE_EXPIRES":             15,
+		"WAIT_CAUSE_FAILURES":            16,
 	}
 )
 
@@ -638,7 +642,7 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\tcaught_up\x18\x01 \x01(\v2\x17.switchyard.v1.EstimateR\bcaughtUp\x127\n" +
 	"\n" +
 	"limited_by\x18\x02 \x01(\x0e2\x18.switchyard.v1.WaitCauseR\tlimitedBy\x12\x18\n" +
-	"\aworkers\x18\x03 \x01(\x05R\aworkers*\xb7\x03\n" +
+	"\aworkers\x18\x03 \x01(\x05R\aworkers*\xd0\x03\n" +
 	"\tWaitCause\x12\x1a\n" +
 	"\x16WAIT_CAUSE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fWAIT_CAUSE_TIME\x10\x01\x12\x15\n" +
@@ -656,7 +660,8 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\x14WAIT_CAUSE_NO_WORKER\x10\f\x12 \n" +
 	"\x1cWAIT_CAUSE_NO_WORKER_OF_KIND\x10\r\x12\x13\n" +
 	"\x0fWAIT_CAUSE_DEAD\x10\x0e\x12\x16\n" +
-	"\x12WAIT_CAUSE_EXPIRES\x10\x0fBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x12WAIT_CAUSE_EXPIRES\x10\x0f\x12\x17\n" +
+	"\x13WAIT_CAUSE_FAILURES\x10\x10BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_forecast_proto_rawDescOnce sync.Once

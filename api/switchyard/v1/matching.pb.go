@@ -3879,8 +3879,12 @@ type DescribePartitionResponse struct {
 	// If requested and loaded: the workers and limits of this moment, and expired leases per second.
 	Activity        *QueueActivity `protobuf:"bytes,10,opt,name=activity,proto3" json:"activity,omitempty"`
 	LeaseExpiryRate float64        `protobuf:"fixed64,11,opt,name=lease_expiry_rate,json=leaseExpiryRate,proto3" json:"lease_expiry_rate,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// With activity: tasks per second that workers release or snooze.
+	ReleaseRate float64 `protobuf:"fixed64,20,opt,name=release_rate,json=releaseRate,proto3" json:"release_rate,omitempty"`
+	// Tasks that have left the partition for other queues and not yet arrived.
+	Outgoing      int64 `protobuf:"varint,21,opt,name=outgoing,proto3" json:"outgoing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribePartitionResponse) Reset() {
@@ -3969,6 +3973,20 @@ func (x *DescribePartitionResponse) GetLeaseExpiryRate() float64 {
 	return 0
 }
 
+func (x *DescribePartitionResponse) GetReleaseRate() float64 {
+	if x != nil {
+		return x.ReleaseRate
+	}
+	return 0
+}
+
+func (x *DescribePartitionResponse) GetOutgoing() int64 {
+	if x != nil {
+		return x.Outgoing
+	}
+	return 0
+}
+
 // QueueActivity is what some partitions of a queue have done since their last report, and who works
 // on them now.
 type QueueActivity struct {
@@ -3991,7 +4009,9 @@ type QueueActivity struct {
 	// For how long the oldest lease has been held.
 	LongestRunSeconds float64 `protobuf:"fixed64,12,opt,name=longest_run_seconds,json=longestRunSeconds,proto3" json:"longest_run_seconds,omitempty"`
 	// For how long no task has been completed. Unset if none was since the partition was loaded.
-	QuietSeconds  *float64 `protobuf:"fixed64,13,opt,name=quiet_seconds,json=quietSeconds,proto3,oneof" json:"quiet_seconds,omitempty"`
+	QuietSeconds *float64 `protobuf:"fixed64,13,opt,name=quiet_seconds,json=quietSeconds,proto3,oneof" json:"quiet_seconds,omitempty"`
+	// Tasks that workers released or snoozed.
+	Released      int64 `protobuf:"varint,20,opt,name=released,proto3" json:"released,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4113,6 +4133,13 @@ func (x *QueueActivity) GetLongestRunSeconds() float64 {
 func (x *QueueActivity) GetQuietSeconds() float64 {
 	if x != nil && x.QuietSeconds != nil {
 		return *x.QuietSeconds
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetReleased() int64 {
+	if x != nil {
+		return x.Released
 	}
 	return 0
 }
@@ -6789,7 +6816,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0eonly_if_loaded\x18\x05 \x01(\bR\fonlyIfLoaded\x12#\n" +
 	"\rwith_activity\x18\n" +
 	" \x01(\bR\fwithActivity\x12!\n" +
-	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\"\xb3\x03\n" +
+	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\"\xf2\x03\n" +
 	"\x19DescribePartitionResponse\x12\x16\n" +
 	"\x06loaded\x18\x01 \x01(\bR\x06loaded\x12A\n" +
 	"\tpartition\x18\x02 \x01(\v2#.switchyard.v1.PartitionDescriptionR\tpartition\x12/\n" +
@@ -6799,7 +6826,9 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\ascaling\x18\x06 \x01(\v2!.switchyard.v1.QueueScalingStatusR\ascaling\x128\n" +
 	"\bactivity\x18\n" +
 	" \x01(\v2\x1c.switchyard.v1.QueueActivityR\bactivity\x12*\n" +
-	"\x11lease_expiry_rate\x18\v \x01(\x01R\x0fleaseExpiryRate\"\xba\x03\n" +
+	"\x11lease_expiry_rate\x18\v \x01(\x01R\x0fleaseExpiryRate\x12!\n" +
+	"\frelease_rate\x18\x14 \x01(\x01R\vreleaseRate\x12\x1a\n" +
+	"\boutgoing\x18\x15 \x01(\x03R\boutgoing\"\xd6\x03\n" +
 	"\rQueueActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
@@ -6814,7 +6843,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	" \x01(\bR\vrateLimited\x12/\n" +
 	"\x13concurrency_limited\x18\v \x01(\bR\x12concurrencyLimited\x12.\n" +
 	"\x13longest_run_seconds\x18\f \x01(\x01R\x11longestRunSeconds\x12(\n" +
-	"\rquiet_seconds\x18\r \x01(\x01H\x00R\fquietSeconds\x88\x01\x01B\x10\n" +
+	"\rquiet_seconds\x18\r \x01(\x01H\x00R\fquietSeconds\x88\x01\x01\x12\x1a\n" +
+	"\breleased\x18\x14 \x01(\x03R\breleasedB\x10\n" +
 	"\x0e_quiet_seconds\"M\n" +
 	"\x15ReportActivityRequest\x124\n" +
 	"\x06queues\x18\x01 \x03(\v2\x1c.switchyard.v1.QueueActivityR\x06queues\"\x18\n" +

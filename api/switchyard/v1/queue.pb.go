@@ -2881,9 +2881,11 @@ func (x *FairnessKeyCounts_Count) GetReady() int64 {
 }
 
 type ListQueuesResponse_Entry struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Counts        *QueueCounts           `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Queue  *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Counts *QueueCounts           `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
+	// Tasks that have left for other queues and not yet arrived. They are in no count.
+	Outgoing      int64 `protobuf:"varint,20,opt,name=outgoing,proto3" json:"outgoing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2930,6 +2932,13 @@ func (x *ListQueuesResponse_Entry) GetCounts() *QueueCounts {
 		return x.Counts
 	}
 	return nil
+}
+
+func (x *ListQueuesResponse_Entry) GetOutgoing() int64 {
+	if x != nil {
+		return x.Outgoing
+	}
+	return 0
 }
 
 var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
@@ -3058,13 +3067,14 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xe6\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x83\x02\n" +
 	"\x12ListQueuesResponse\x12?\n" +
 	"\x06queues\x18\x01 \x03(\v2'.switchyard.v1.ListQueuesResponse.EntryR\x06queues\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x1ag\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x1a\x83\x01\n" +
 	"\x05Entry\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
-	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\"\x99\x01\n" +
+	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x1a\n" +
+	"\boutgoing\x18\x14 \x01(\x03R\boutgoing\"\x99\x01\n" +
 	"\vQueueCounts\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\x03R\x05ready\x12\x18\n" +
 	"\adelayed\x18\x02 \x01(\x03R\adelayed\x12\x16\n" +

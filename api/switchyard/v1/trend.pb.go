@@ -47,11 +47,13 @@ const (
 	QueueExplanation_CAUSE_TOO_FEW_WORKERS QueueExplanation_Cause = 10
 	// At least as much is finished as added, but older tasks are left.
 	QueueExplanation_CAUSE_BACKLOG QueueExplanation_Cause = 11
-	// Workers hold tasks, and none has been completed for much longer than a task usually takes.
+	// Workers hold tasks or put them back, and none has been completed for much longer than a task
+	// usually takes.
 	QueueExplanation_CAUSE_STALLED QueueExplanation_Cause = 12
 	// Tasks wait for their keys or for other tasks, and not for workers.
 	QueueExplanation_CAUSE_HELD QueueExplanation_Cause = 13
-	// Tasks are held and none runs, while a task is dead or the concurrency of keys is 0.
+	// Tasks are held and none runs, while a task is dead or the concurrency of keys is 0. Or all
+	// that is left are tasks that wait to be let into other queues.
 	QueueExplanation_CAUSE_BLOCKED QueueExplanation_Cause = 14
 )
 
@@ -256,7 +258,8 @@ func (x *ExplainQueueResponse) GetForecast() *QueueForecast {
 // QueueExplanation says whether a queue is behind, why, and how many workers it needs.
 type QueueExplanation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The oldest ready task has waited longer than late_after. A paused queue is never behind.
+	// The oldest ready task has waited longer than late_after, or tasks have waited that long for
+	// keys that get more than they complete. A paused queue is never behind.
 	Behind bool `protobuf:"varint,1,opt,name=behind,proto3" json:"behind,omitempty"`
 	// It can be set before the queue is behind.
 	Cause QueueExplanation_Cause `protobuf:"varint,2,opt,name=cause,proto3,enum=switchyard.v1.QueueExplanation_Cause" json:"cause,omitempty"`
@@ -285,7 +288,11 @@ type QueueExplanation struct {
 	Retrying int64 `protobuf:"varint,20,opt,name=retrying,proto3" json:"retrying,omitempty"`
 	Dead     int64 `protobuf:"varint,16,opt,name=dead,proto3" json:"dead,omitempty"`
 	// A command line that removes the cause or shows more about it, if there is one.
-	NextStep      string `protobuf:"bytes,17,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
+	NextStep string `protobuf:"bytes,17,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
+	// Tasks per second that workers put back by releasing or snoozing them, over the last 30 s.
+	ReleaseRate float64 `protobuf:"fixed64,21,opt,name=release_rate,json=releaseRate,proto3" json:"release_rate,omitempty"`
+	// Tasks that have left for other queues and not yet arrived, as when those are full.
+	Outgoing      int64 `protobuf:"varint,22,opt,name=outgoing,proto3" json:"outgoing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -444,6 +451,20 @@ func (x *QueueExplanation) GetNextStep() string {
 		return x.NextStep
 	}
 	return ""
+}
+
+func (x *QueueExplanation) GetReleaseRate() float64 {
+	if x != nil {
+		return x.ReleaseRate
+	}
+	return 0
+}
+
+func (x *QueueExplanation) GetOutgoing() int64 {
+	if x != nil {
+		return x.Outgoing
+	}
+	return 0
 }
 
 // WorkerDemand compares the workers of a queue with its work. Workers are told apart by their
@@ -968,7 +989,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x14ExplainQueueResponse\x12A\n" +
 	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
 	"\bforecast\x18\n" +
-	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xd4\a\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\x93\b\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -989,7 +1010,9 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\adelayed\x18\x0f \x01(\x03R\adelayed\x12\x1a\n" +
 	"\bretrying\x18\x14 \x01(\x03R\bretrying\x12\x12\n" +
 	"\x04dead\x18\x10 \x01(\x03R\x04dead\x12\x1b\n" +
-	"\tnext_step\x18\x11 \x01(\tR\bnextStep\"\xc7\x02\n" +
+	"\tnext_step\x18\x11 \x01(\tR\bnextStep\x12!\n" +
+	"\frelease_rate\x18\x15 \x01(\x01R\vreleaseRate\x12\x1a\n" +
+	"\boutgoing\x18\x16 \x01(\x03R\boutgoing\"\xc7\x02\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
