@@ -3882,7 +3882,13 @@ type DescribePartitionResponse struct {
 	// With activity: tasks per second that workers release or snooze.
 	ReleaseRate float64 `protobuf:"fixed64,20,opt,name=release_rate,json=releaseRate,proto3" json:"release_rate,omitempty"`
 	// Tasks that have left the partition for other queues and not yet arrived.
-	Outgoing      int64 `protobuf:"varint,21,opt,name=outgoing,proto3" json:"outgoing,omitempty"`
+	Outgoing int64 `protobuf:"varint,21,opt,name=outgoing,proto3" json:"outgoing,omitempty"`
+	// With activity: tasks per second that are redriven, or whose wait is cut short.
+	ReviveRate float64 `protobuf:"fixed64,30,opt,name=revive_rate,json=reviveRate,proto3" json:"revive_rate,omitempty"`
+	// The partition has taken in tasks that died in other queues, and has handed a task to a worker.
+	// Both hold from the first time on.
+	DeadLetters   bool `protobuf:"varint,31,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	Worked        bool `protobuf:"varint,32,opt,name=worked,proto3" json:"worked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3985,6 +3991,27 @@ func (x *DescribePartitionResponse) GetOutgoing() int64 {
 		return x.Outgoing
 	}
 	return 0
+}
+
+func (x *DescribePartitionResponse) GetReviveRate() float64 {
+	if x != nil {
+		return x.ReviveRate
+	}
+	return 0
+}
+
+func (x *DescribePartitionResponse) GetDeadLetters() bool {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return false
+}
+
+func (x *DescribePartitionResponse) GetWorked() bool {
+	if x != nil {
+		return x.Worked
+	}
+	return false
 }
 
 // QueueActivity is what some partitions of a queue have done since their last report, and who works
@@ -6816,7 +6843,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0eonly_if_loaded\x18\x05 \x01(\bR\fonlyIfLoaded\x12#\n" +
 	"\rwith_activity\x18\n" +
 	" \x01(\bR\fwithActivity\x12!\n" +
-	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\"\xf2\x03\n" +
+	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\"\xce\x04\n" +
 	"\x19DescribePartitionResponse\x12\x16\n" +
 	"\x06loaded\x18\x01 \x01(\bR\x06loaded\x12A\n" +
 	"\tpartition\x18\x02 \x01(\v2#.switchyard.v1.PartitionDescriptionR\tpartition\x12/\n" +
@@ -6828,7 +6855,11 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	" \x01(\v2\x1c.switchyard.v1.QueueActivityR\bactivity\x12*\n" +
 	"\x11lease_expiry_rate\x18\v \x01(\x01R\x0fleaseExpiryRate\x12!\n" +
 	"\frelease_rate\x18\x14 \x01(\x01R\vreleaseRate\x12\x1a\n" +
-	"\boutgoing\x18\x15 \x01(\x03R\boutgoing\"\xd6\x03\n" +
+	"\boutgoing\x18\x15 \x01(\x03R\boutgoing\x12\x1f\n" +
+	"\vrevive_rate\x18\x1e \x01(\x01R\n" +
+	"reviveRate\x12!\n" +
+	"\fdead_letters\x18\x1f \x01(\bR\vdeadLetters\x12\x16\n" +
+	"\x06worked\x18  \x01(\bR\x06worked\"\xd6\x03\n" +
 	"\rQueueActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +

@@ -55,6 +55,9 @@ const (
 	// Tasks are held and none runs, while a task is dead or the concurrency of keys is 0. Or all
 	// that is left are tasks that wait to be let into other queues.
 	QueueExplanation_CAUSE_BLOCKED QueueExplanation_Cause = 14
+	// The ready tasks have died in other queues, and no worker takes tasks from this one. It is
+	// not behind, and wants no workers.
+	QueueExplanation_CAUSE_DEAD_LETTERS QueueExplanation_Cause = 15
 )
 
 // Enum value maps for QueueExplanation_Cause.
@@ -75,6 +78,7 @@ var (
 		12: "CAUSE_STALLED",
 		13: "CAUSE_HELD",
 		14: "CAUSE_BLOCKED",
+		15: "CAUSE_DEAD_LETTERS",
 	}
 	QueueExplanation_Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":       0,
@@ -92,6 +96,7 @@ var (
 		"CAUSE_STALLED":           12,
 		"CAUSE_HELD":              13,
 		"CAUSE_BLOCKED":           14,
+		"CAUSE_DEAD_LETTERS":      15,
 	}
 )
 
@@ -274,7 +279,8 @@ type QueueExplanation struct {
 	Ready      int64                `protobuf:"varint,7,opt,name=ready,proto3" json:"ready,omitempty"`
 	Leased     int64                `protobuf:"varint,8,opt,name=leased,proto3" json:"leased,omitempty"`
 	// Tasks per second over the last 30 s, or over up to 5 minutes if they come rarely. fail_rate
-	// counts attempts, including those whose lease expired.
+	// counts attempts, including those whose lease expired. add_rate includes tasks that were
+	// redriven or brought forward.
 	AddRate      float64 `protobuf:"fixed64,9,opt,name=add_rate,json=addRate,proto3" json:"add_rate,omitempty"`
 	CompleteRate float64 `protobuf:"fixed64,10,opt,name=complete_rate,json=completeRate,proto3" json:"complete_rate,omitempty"`
 	FailRate     float64 `protobuf:"fixed64,11,opt,name=fail_rate,json=failRate,proto3" json:"fail_rate,omitempty"`
@@ -989,7 +995,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x14ExplainQueueResponse\x12A\n" +
 	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
 	"\bforecast\x18\n" +
-	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\x93\b\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xab\b\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -1012,7 +1018,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x04dead\x18\x10 \x01(\x03R\x04dead\x12\x1b\n" +
 	"\tnext_step\x18\x11 \x01(\tR\bnextStep\x12!\n" +
 	"\frelease_rate\x18\x15 \x01(\x01R\vreleaseRate\x12\x1a\n" +
-	"\boutgoing\x18\x16 \x01(\x03R\boutgoing\"\xc7\x02\n" +
+	"\boutgoing\x18\x16 \x01(\x03R\boutgoing\"\xdf\x02\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -1031,7 +1037,8 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\rCAUSE_STALLED\x10\f\x12\x0e\n" +
 	"\n" +
 	"CAUSE_HELD\x10\r\x12\x11\n" +
-	"\rCAUSE_BLOCKED\x10\x0e\"\xa4\x02\n" +
+	"\rCAUSE_BLOCKED\x10\x0e\x12\x16\n" +
+	"\x12CAUSE_DEAD_LETTERS\x10\x0f\"\xa4\x02\n" +
 	"\fWorkerDemand\x12\x18\n" +
 	"\apresent\x18\x01 \x01(\x05R\apresent\x12\x16\n" +
 	"\x06wanted\x18\x02 \x01(\x05R\x06wanted\x12&\n" +
