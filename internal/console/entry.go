@@ -91,7 +91,7 @@ func priorityInput(priority int32) input {
 // seldom lets the refreshes of an open page repeat an expensive call only every few seconds.
 func (r *request) seldom() maxAge {
 	if r.live {
-		return maxAge{age: 5 * time.Second}
+		return maxAge{age: max(5*time.Second, 3*r.console.streams.pause())}
 	}
 	return maxAge{}
 }

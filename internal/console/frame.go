@@ -97,7 +97,7 @@ func (r *request) frame() *frame {
 
 // levelOfQueues returns the level of the worst queue. If nobody knows it, the lamp must not be green.
 func (r *request) levelOfQueues(ctx context.Context) string {
-	// Ranking thousands of queues is the dearest thing that a page asks for, so many open pages ask less often.
+	// A level changes slowly, so many open pages ask less often.
 	age := maxAge{age: 3 * r.console.streams.pause()}
 	worst, err := r.queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Limit: lampQueues}, age)
 	if err != nil {

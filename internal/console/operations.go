@@ -28,20 +28,25 @@ type operation struct {
 
 // operations returns those that are running or have just ended, the running and the newest first.
 func (r *request) operations(ctx context.Context) []operation {
-	list := func(queue string, running bool) *v1.ListOperationsResponse {
+	list := func(queue string, running bool, age maxAge) *v1.ListOperationsResponse {
 		req := &v1.ListOperationsRequest{Namespace: r.Namespace, Queue: queue, RunningOnly: running, PageSize: listedOperations}
-		resp, _ := r.queues.ListOperations(ctx, req, maxAge{age: time.Second}) // A page is of use without them.
+		resp, _ := r.queues.ListOperations(ctx, req, age) // A page is of use without them.
 		return resp
 	}
-	first := list("", false)
+	// The list reads up to a thousand queues. If there are that many, it is only kept current while something runs.
+	current := maxAge{age: time.Second}
+	first := list("", false, seldom)
+	if first.GetNextPageToken() == "" || slices.ContainsFunc(first.GetOperations(), func(op *v1.Operation) bool { return op.GetEndedAt() == nil }) {
+		first = list("", false, current)
+	}
 	all := first.GetOperations()
 	if first.GetNextPageToken() != "" {
 		// Old operations can fill the list, and it covers only so many queues.
 		if len(all) == listedOperations {
-			all = append(all, list("", true).GetOperations()...)
+			all = append(all, list("", true, current).GetOperations()...)
 		}
 		if queue := r.Query.Get("queue"); queue != "" && r.May("read", queue) {
-			all = append(all, list(queue, false).GetOperations()...)
+			all = append(list(queue, false, current).GetOperations(), all...) // Of two copies, the first counts.
 		}
 	}
 	var shown []operation

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"runtime/pprof"
 	"slices"
 	"sync"
 	"syscall"
@@ -27,6 +29,7 @@ var (
 	deepQueues = flag.Int("deep-queues", 10_000, "queues for -deep")
 	deepEach   = flag.Int("deep-tasks-each", 500, "tasks in each queue for -deep")
 	deepWindow = flag.Duration("deep-window", 15*time.Second, "length of each phase of -deep")
+	deepFile   = flag.String("deep-profile", "", "write a processor profile of the last phase with open consoles to this `file`")
 )
 
 func processorTime(t *testing.T) time.Duration {
@@ -97,11 +100,29 @@ func TestScale_ofPagesAndOpenConsoles(t *testing.T) {
 		t.Logf("%-12s %4.1f %% of a core; %d adds, p50 %v, p99 %v", name,
 			100*float64(processorTime(t)-used)/float64(time.Since(began)), len(adds), quantile(adds, 0.5), quantile(adds, 0.99))
 	}
+	// Adds cost several times as much as the consoles, so these are measured without them. The server works in cycles of
+	// 15 seconds, and a phase that cut through one would be charged for it by chance.
+	quiet := func() float64 {
+		const cycle = 15 * time.Second
+		began, used := time.Now(), processorTime(t)
+		time.Sleep((*deepWindow + cycle - 1).Truncate(cycle))
+		return 100 * float64(processorTime(t)-used) / float64(time.Since(began))
+	}
 	phase("settling")
-	for range 2 {
+	for round := range 2 {
 		phase("no console")
+		without := quiet()
 		closeAll := open()
 		phase("20 consoles")
+		if *deepFile != "" && round == 1 {
+			file, err := os.Create(*deepFile)
+			require.NoError(t, err)
+			defer file.Close()
+			require.NoError(t, pprof.StartCPUProfile(file))
+		}
+		with := quiet()
+		pprof.StopCPUProfile()
+		t.Logf("20 consoles cost %.1f %% of a core: %.1f %% with them and no adds, %.1f %% without", with-without, with, without)
 		closeAll()
 	}
 

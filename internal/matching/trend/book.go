@@ -138,6 +138,9 @@ type book struct {
 	refused minute
 	// swept is the last minute in which quiet queues had to make room.
 	swept minute
+	// orders has the latest ranking of each namespace. Ranks change only a few times a minute, and whatever changes
+	// them or the set of rings must clear it.
+	orders map[string]order
 }
 
 // ticks returns how many ticks of a minute were entered.
@@ -183,6 +186,7 @@ func (b *book) makeRoom(now minute) bool {
 
 // forget drops the queues that have had nothing to record since before a minute.
 func (b *book) forget(before minute) {
+	clear(b.orders)
 	for name, r := range b.rings {
 		if r.active < before {
 			delete(b.rings, name)
@@ -195,6 +199,7 @@ func (b *book) incomplete(now minute) bool { return b.refused > now-Minutes }
 
 // setCounts takes over a count of all queues that began at some time.
 func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)) {
+	clear(b.orders)
 	now := minuteOf(began)
 	const gone = -1
 	for _, r := range b.rings {
@@ -221,6 +226,7 @@ func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)
 
 // enter writes the tick that ended at a time, and judges each queue.
 func (b *book) enter(end time.Time, reports activities) {
+	clear(b.orders)
 	now := minuteOf(end.Add(-tick))
 	b.setTicks(now, b.ticks(now)+1)
 	for name := range reports {
@@ -285,15 +291,36 @@ func (s *slot) unpack(m minute, ticks int) lag.Minute {
 	}
 }
 
-// ranking returns the queues of a namespace that pass a filter, those that need attention first.
-func (b *book) ranking(namespace string, keep func(queue string) bool, lateAfter time.Duration) []lag.Rank {
+// order has all queues of a namespace, those that need attention first.
+type order struct {
+	lateAfter time.Duration
+	queues    []string
+}
+
+// ranking returns the queues of a namespace, those that need attention first. The caller must not change the slice.
+func (b *book) ranking(namespace string, lateAfter time.Duration) []string {
+	if o, ok := b.orders[namespace]; ok && o.lateAfter == lateAfter {
+		return o.queues
+	}
 	var all []lag.Rank
 	for name, r := range b.rings {
-		if name.Namespace == namespace && keep(name.Queue) {
+		if name.Namespace == namespace {
 			c := &r.count
 			all = append(all, lag.Rank{Name: name.Queue, Behind: c.Age > lateAfter && !c.Paused, Cause: r.cause, Age: c.Age, Rate: float64(r.rate)})
 		}
 	}
+	// Callers can name any namespace, so only those with queues may take room.
+	if len(all) == 0 {
+		return nil
+	}
 	slices.SortFunc(all, lag.Compare)
-	return all
+	queues := make([]string, len(all))
+	for i, q := range all {
+		queues[i] = q.Name
+	}
+	if b.orders == nil {
+		b.orders = map[string]order{}
+	}
+	b.orders[namespace] = order{lateAfter, queues}
+	return queues
 }

@@ -118,12 +118,28 @@ func TestBook_dropsADeletedQueueButNotOneThatIsNewerThanTheCount(t *testing.T) {
 	b.enter(at(0), adding(1, "deleted", "kept"))
 	b.enter(at(1), adding(1, "new"))
 	b.setCounts(at(1), maps.All(map[Name]Count{{"default", "kept"}: {}, {"default", "idle"}: {}, {"default", "waiting"}: {Ready: 1, Age: time.Hour}}))
-	var names []string
-	for _, r := range b.ranking("default", func(string) bool { return true }, time.Minute) {
-		names = append(names, r.Name)
-	}
+	names := b.ranking("default", time.Minute)
 	require.Equal(t, "waiting", names[0])
 	require.ElementsMatch(t, []string{"waiting", "kept", "new"}, names)
+}
+
+func TestBook_ranksAgainOnlyAfterAChange(t *testing.T) {
+	b := newBook(10)
+	ranking := func() []string { return b.ranking("default", time.Minute) }
+	b.enter(at(0), adding(1, "a", "b"))
+	require.Equal(t, []string{"a", "b"}, ranking())
+	require.Zero(t, testing.AllocsPerRun(3, func() { ranking() }))
+
+	b.setCounts(at(0), maps.All(map[Name]Count{{"default", "a"}: {}, {"default", "b"}: {Ready: 1, Age: time.Hour}}))
+	require.Equal(t, []string{"b", "a"}, ranking())
+	require.Equal(t, []string{"a", "b"}, b.ranking("default", 2*time.Hour))
+	b.enter(at(1), adding(1, "c"))
+	require.Len(t, ranking(), 3)
+	b.merge(&v1.ReadTrendsResponse{Queues: []*v1.QueueTrend{{Namespace: "default", Queue: "d"}}}, minuteOf(at(1)))
+	require.Len(t, ranking(), 4)
+	b.forget(minuteOf(at(100)))
+	require.Empty(t, ranking())
+	require.Empty(t, b.orders)
 }
 
 func TestBook_survivesAClockThatIsSetBack(t *testing.T) {

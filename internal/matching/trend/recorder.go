@@ -294,13 +294,20 @@ func (r *Recorder) RankQueues(_ context.Context, req *v1.RankQueuesRequest) (*v1
 		return nil, errNotKeeper
 	}
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	all := r.book.ranking(req.GetNamespace(), func(queue string) bool { return strings.HasPrefix(queue, req.GetPrefix()) },
-		cmp.Or(req.GetLateAfter().AsDuration(), lag.DefaultLateAfter))
-	all = all[min(max(int(req.GetSkip()), 0), len(all)):]
-	resp := &v1.RankQueuesResponse{More: len(all) > pageQueues}
-	for _, q := range all[:min(len(all), pageQueues)] {
-		resp.Queues = append(resp.Queues, q.Name)
+	all := r.book.ranking(req.GetNamespace(), cmp.Or(req.GetLateAfter().AsDuration(), lag.DefaultLateAfter))
+	r.mu.Unlock()
+	resp, skip := &v1.RankQueuesResponse{}, req.GetSkip()
+	for _, queue := range all {
+		switch {
+		case !strings.HasPrefix(queue, req.GetPrefix()) || !strings.Contains(queue, req.GetContains()):
+		case skip > 0:
+			skip--
+		case len(resp.Queues) == pageQueues:
+			resp.More = true
+			return resp, nil
+		default:
+			resp.Queues = append(resp.Queues, queue)
+		}
 	}
 	return resp, nil
 }

@@ -109,6 +109,7 @@ func (s *slot) take(t *v1.QueueTrend, i int) {
 
 // merge enters what another node knows of the hour up to now.
 func (b *book) merge(resp *v1.ReadTrendsResponse, now minute) {
+	clear(b.orders)
 	b.refused = max(b.refused, minute(resp.GetRefused()))
 	first := minute(resp.GetFirstMinute())
 	var known []int
