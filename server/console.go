@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -52,8 +53,10 @@ func (s *Server) newConsole(g gate, logger *slog.Logger) (*console.Console, erro
 	c := s.config
 	o := console.Options{
 		Node: node, Logger: logger, Name: c.Cluster.ID, Address: s.Addr(), PayloadBytes: c.Limits.PayloadBytes,
-		Data: c.DataDir, Durability: "synced before every answer",
+		Certified: c.TLS.CA != "" && !c.Access.CertificateOptional,
+		Data:      c.DataDir, Durability: "synced before every answer",
 	}
+	o.Local = !slices.ContainsFunc(s.listeners, func(l *listener) bool { return !IsLoopback(l.Addr().String()) })
 	if c.Advertise != "" {
 		o.Address = c.Advertise
 	}

@@ -42,6 +42,8 @@ type Options struct {
 	Name string
 	// Address is where clients reach the node, and Flags what the command line needs for that.
 	Address, Flags string
+	// Certified says that clients must show a certificate, and Local that the node listens only on loopback addresses.
+	Certified, Local bool
 	// Data and Durability tell the owner of a fresh server where its tasks are kept, and how safely.
 	Data, Durability string
 	// PayloadBytes is the largest payload that a form may carry.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -16,10 +17,30 @@ type failure struct {
 	Heading, Message, Reason string
 	// Right is the one that the caller lacks, if that is why, and Queue where, if that is known.
 	Right, Queue string
+	// Simple says that these two tell all that Message does.
+	Simple bool
 	// Unchanged says that a change has certainly not been made, and Unsure that it may have been.
 	Unchanged, Unsure bool
-	// Alerts may say why a part of the store is out of reach.
-	Alerts []*v1.StoreAlert
+	// Outage says that something is out of reach, and Store may say why.
+	Outage bool
+	Store  *v1.DescribeStoreResponse
+}
+
+// deeds says what a route does, in words that the name of a queue can follow.
+var deeds = map[string]string{
+	"queue": "see", "tasks": "see the tasks of", "task": "see the tasks of", "dead": "see the tasks of",
+	"queue/new": "create", "queue/settings": "change", "queue/pause": "pause", "queue/resume": "resume",
+	"queue/purge": "purge", "queue/delete": "delete", "add": "add tasks to",
+	"task/run": "run tasks of", "task/redrive": "redrive tasks of", "task/cancel": "cancel tasks of",
+}
+
+// Request returns what somebody who was refused can send to an administrator.
+func (f *failure) Request(user, namespace string) string {
+	text := fmt.Sprintf("Please give %s the right %s in Switchyard", user, f.Right)
+	if f.Queue != "" {
+		text += fmt.Sprintf(", on the queue %s of the namespace %s", f.Queue, namespace)
+	}
+	return text + "."
 }
 
 // explain returns the page for an error.
@@ -40,7 +61,11 @@ func (r *request) explain(err error) *view {
 	switch e.Code() {
 	case codes.PermissionDenied:
 		f.Heading, v.status = "You may not see this", http.StatusForbidden
-		if r.route.post != nil {
+		// If a field of the request needs the right, only the message explains why.
+		f.Simple = f.Right != "" && f.Queue != "" && e.Meta()["field"] == ""
+		if deed := deeds[r.Path]; deed != "" && f.Simple {
+			f.Heading = "You may not " + deed + " " + f.Queue
+		} else if r.route.post != nil {
 			f.Heading = "You may not make this change"
 		}
 	case codes.NotFound, codes.Unimplemented:
@@ -54,8 +79,8 @@ func (r *request) explain(err error) *view {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
 		// The page comes back by itself when the server does.
 		f.Heading, v.status, v.still = "This is out of reach", http.StatusServiceUnavailable, false
-		if r.May("operate") && !r.live {
-			f.Alerts = r.store().GetAlerts()
+		if f.Outage = true; r.May("operate") && !r.live {
+			f.Store = r.store()
 		}
 	default:
 		f.Heading, v.status = "Something went wrong", http.StatusInternalServerError

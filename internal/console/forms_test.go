@@ -122,7 +122,7 @@ func TestMove_namesTheQueueThatLacksTheRight(t *testing.T) {
 	n := consoletest.Start(t, consoletest.Protected(t))
 	fill(t, n, "mail", 1)
 	b := n.SignIn(n.Key("eve", access.Read|access.Manage|access.Add, "mail").GetSecret())
-	require.Contains(t, b.Submit("tasks/change?queue=mail&select=all&action=move", "to", "other").Text(), "Needed the right add on other")
+	require.Contains(t, b.Submit("tasks/change?queue=mail&select=all&action=move", "to", "other").Text(), `needs the right "add" on queue "other"`)
 }
 
 func TestForms_areNotFilledWithWhatTheyCannotHold(t *testing.T) {

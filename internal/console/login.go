@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/console/session"
 )
 
@@ -16,6 +17,8 @@ import (
 type login struct {
 	// Name is that of the server, and Issuer that of the identity provider, if there is one.
 	Name, Issuer string
+	// Certified is the name in the browser's certificate, with which it can go on to Next without signing in.
+	Certified, Next string
 }
 
 // toLogin sends a stranger to the page for signing in, from which it will come back.
@@ -38,6 +41,12 @@ func loginPage(r *request) (*view, error) {
 	data := login{Name: r.console.opts.Name}
 	if o := r.console.opts.OIDC; o != nil {
 		data.Issuer = o.name()
+	}
+	// A session takes precedence over a certificate.
+	if r.console.sessions.Find(r.cookie(sessionCookie)) == nil {
+		if who, err := r.console.opts.Node.Identify(r.ctx); err == nil && who.Credential == access.Certificate {
+			data.Certified, data.Next = who.Name, ownPage(r.Query.Get("next"))
+		}
 	}
 	v := page("login", "Sign in", data)
 	if r.Query.Has("check") {

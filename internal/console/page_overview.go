@@ -86,6 +86,9 @@ func overviewPage(r *request) (*view, error) {
 	if r.May("operate") {
 		o.Store = r.store()
 	}
+	if share := shareUnreached(o.Store); o.Unreached && share != "" {
+		o.Heading = share + " of the store cannot be reached"
+	}
 	return page("overview", o.Heading, o), nil
 }
 

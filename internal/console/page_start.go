@@ -2,7 +2,12 @@ package console
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
 // firstQueue is the queue in the commands for a fresh server.
@@ -17,14 +22,22 @@ type start struct {
 	Done                      int
 	Languages                 []link
 	Address, Data, Durability string
+	// Key and Certificate say what the commands need to be let in.
+	Key, Certificate bool
+	// Local says that only this machine can connect.
+	Local bool
 }
 
 type step struct {
 	Title, Text string
+	// Page ends the last sentence of Text, if it is set.
+	Page link
 	// Waits and Happened are what is said before and after it.
 	Waits, Happened string
-	Commands        []string
-	Done            bool
+	// Program is a file that the commands need, if any.
+	Program  string
+	Commands []string
+	Done     bool
 	// Link leads to what has happened.
 	Link string
 }
@@ -36,7 +49,7 @@ func startPage(r *request) (*view, error) {
 		return nil, err
 	}
 	o := r.console.opts
-	s := &start{Address: o.Address}
+	s := &start{Address: o.Address, Local: o.Local}
 	if r.May("operate") {
 		s.Data, s.Durability = o.Data, o.Durability
 	}
@@ -61,32 +74,31 @@ func startPage(r *request) (*view, error) {
 	if r.Namespace != defaultNamespace {
 		cli += " --namespace=" + r.Namespace
 	}
-	add := cli + " add " + firstQueue + " cat.jpg"
-	if r.Query.Get("with") == "curl" {
-		base, key := o.Address, ""
-		if !strings.Contains(base, "://") {
-			base = "http://" + base
-		}
-		if r.Who.Credential != "" {
-			key = ` -H "Authorization: Bearer $SWITCHYARD_API_KEY"`
-		}
-		add = "curl" + key + " " + base + "/v1/namespaces/" + r.Namespace + "/queues/" + firstQueue + `/tasks:add --json '{"tasks":[{"kind":"resize","payload":"Y2F0LmpwZw=="}]}'`
+	s.Key = r.Who.Credential != "" && r.Who.Credential != access.Certificate
+	s.Certificate = o.Certified || r.Who.Credential == access.Certificate
+	add, program, with := cli+" add "+firstQueue+" cat.jpg", "", r.Query.Get("with")
+	switch with {
+	case "go":
+		add, program = "go mod init first && go mod tidy && go run .", s.goProgram(r.Namespace)
+	case "curl":
+		add = s.curlCommand(r.Namespace)
+	default:
+		with = ""
 	}
-	s.Languages = []link{
-		{Name: "Shell", URL: r.Here("with", ""), Current: r.Query.Get("with") != "curl"},
-		{Name: "curl", URL: r.Here("with", "curl"), Current: r.Query.Get("with") == "curl"},
+	for _, l := range []fact{{"Shell", ""}, {"Go", "go"}, {"curl", "curl"}} {
+		s.Languages = append(s.Languages, link{Name: l.Name, URL: r.Here("with", l.Value), Current: with == l.Value})
 	}
 	work := cli + " work " + firstQueue + " --exit-when-empty -- sh -c "
 	s.Steps = []step{{
 		Title: "Add a task", Text: "The queue is made with its first task. When the command returns, the server has the task.",
 		Waits: "Waits for the first task", Happened: "A task has arrived", Done: added, Link: r.URL("tasks", "queue", s.Queue),
-		Commands: []string{add},
+		Program: program, Commands: []string{add},
 	}, {
 		Title: "Work it off", Text: "Any program can be the worker. It gets the task on its standard input; exit code 0 completes it, anything else is tried again.",
 		Waits: "Waits for a worker", Happened: "A task is completed", Done: completed, Link: r.URL("queue", "queue", s.Queue),
 		Commands: []string{work + "'echo made $(cat)'"},
 	}, {
-		Title: "Let one fail", Text: "Exit code 65 says that trying again is of no use. The task is kept with its error, and appears under Dead tasks.",
+		Title: "Let one fail", Text: "Exit code 65 says that trying again is of no use. The task is kept with its error, and appears under", Page: link{Name: "Dead tasks", URL: r.URL("dead")},
 		Waits: "Waits for a task to fail", Happened: "A task is dead", Done: dead, Link: r.URL("dead", "queue", s.Queue),
 		Commands: []string{cli + " add " + firstQueue + " broken.txt", work + "'exit 65'"},
 	}}
@@ -95,3 +107,58 @@ func startPage(r *request) (*view, error) {
 	}
 	return page("start", "First steps", s), nil
 }
+
+// curlCommand returns a command that adds the first task.
+func (s *start) curlCommand(namespace string) string {
+	command, base := "curl", s.Address
+	if !strings.Contains(base, "://") {
+		base = "http://" + base
+	}
+	if s.Key {
+		command += ` -H "Authorization: Bearer $SWITCHYARD_API_KEY"`
+	}
+	if s.Certificate {
+		command += ` --cert "$SWITCHYARD_CLIENT_CERT" --key "$SWITCHYARD_CLIENT_KEY"`
+	}
+	return command + " " + base + "/v1/namespaces/" + namespace + "/queues/" + firstQueue + `/tasks:add --json '{"tasks":[{"kind":"resize","payload":"Y2F0LmpwZw=="}]}'`
+}
+
+// goProgram returns a whole program that adds the first task.
+func (s *start) goProgram(namespace string) string {
+	const check = "\tif err != nil {\n\t\tlog.Fatal(err)\n\t}\n"
+	target, encrypted := strings.CutPrefix(s.Address, "https://")
+	imports, before, arguments := []string{"context", "log"}, "", strconv.Quote(target)
+	if namespace != defaultNamespace {
+		arguments += ", switchyard.WithNamespace(" + strconv.Quote(namespace) + ")"
+	}
+	if s.Key {
+		imports = append(imports, "os")
+		arguments += `, switchyard.WithAPIKey(os.Getenv("SWITCHYARD_API_KEY"))`
+	}
+	if s.Certificate {
+		imports = append(imports, "crypto/tls", "os")
+		before = `	cert, err := tls.LoadX509KeyPair(os.Getenv("SWITCHYARD_CLIENT_CERT"), os.Getenv("SWITCHYARD_CLIENT_KEY"))` + "\n" + check
+		arguments += ", switchyard.WithTLS(&tls.Config{Certificates: []tls.Certificate{cert}})"
+	} else if encrypted {
+		arguments += ", switchyard.WithTLS(nil)"
+	}
+	slices.Sort(imports)
+	return fmt.Sprintf(`// main.go
+package main
+
+import (
+	"%s"
+
+	"github.com/switchyard-dev/switchyard"
+)
+
+func main() {
+%s	client, err := switchyard.Dial(%s)
+%s	defer client.Close()
+	task := switchyard.Task{Kind: "resize", Payload: []byte("cat.jpg")}
+	_, err = client.Add(context.Background(), %q, task)
+%[4]s}`, strings.Join(slices.Compact(imports), "\"\n\t\""), before, arguments, check, firstQueue)
+}
+
+// Encrypted reports whether clients connect with TLS.
+func (s *start) Encrypted() bool { return strings.HasPrefix(s.Address, "https://") }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -33,6 +34,8 @@ type taskList struct {
 	// All says that all tasks that match are selected, and Ticked that those of this page are.
 	All, Ticked bool
 	Actions     []taskAction
+	// Newer counts the tasks that loading the page again would bring. Only a refresh sets it.
+	Newer tally
 }
 
 type chip struct {
@@ -76,9 +79,9 @@ func (r *request) TaskURL(queue, id string) string { return r.URL("task", "queue
 func tasksPage(r *request) (*view, error) {
 	list := &taskList{Query: taskquery.Parse(r.Query)}
 	v := page("tasks", "Tasks", list)
-	// The rows stay as they were found, because people tick them. Only the frame is refreshed.
-	if r.live {
-		return v, nil
+	// The rows stay as they were found, because people tick them. A refresh only offers newer ones.
+	if r.live && r.Query.Has("newest") {
+		return v, r.countNewer(list)
 	}
 	if typed := strings.TrimSpace(r.Query.Get("q")); typed != "" {
 		return redirect(r.searchURL("tasks", r.refine(list.Query, typed))), nil
@@ -103,7 +106,45 @@ func tasksPage(r *request) (*view, error) {
 	if e := reason.From(err); e != nil && (e.Code() == codes.InvalidArgument || e.Code() == codes.NotFound) {
 		return rejected(v, invalid("%s", e.Message()))
 	}
+	var newest int64
+	for _, t := range list.tasks {
+		newest = max(newest, list.timeOf(t))
+	}
+	v.memo = []string{"newest", strconv.FormatInt(newest, 10)}
 	return v, err
+}
+
+// timeOf returns the time in the last column, in nanoseconds since 1970.
+func (l *taskList) timeOf(t *v1.Task) int64 {
+	if l.Dead() && t.GetDeadAt() != nil {
+		return t.GetDeadAt().AsTime().UnixNano()
+	}
+	return t.GetAddedAt().AsTime().UnixNano()
+}
+
+// countNewer searches for the first page again, and counts its tasks that are newer than all that are shown.
+func (r *request) countNewer(list *taskList) error {
+	filter, err := list.Query.Filter()
+	if err != nil || r.Query.Has("page") || r.Query.Has("from") {
+		return nil
+	}
+	queue := list.Query.Get("queue")
+	s := scope{queues: []scopedQueue{{name: queue}}}
+	if queue == "" {
+		if s, err = r.scope(""); err != nil {
+			return err
+		}
+	}
+	f, err := r.search(s, filter, queue, "", listedTasks)
+	newest, _ := strconv.ParseInt(r.Query.Get("newest"), 10, 64)
+	for _, t := range f.tasks {
+		if list.timeOf(t) > newest {
+			list.Newer.N++
+		}
+	}
+	list.Newer.AtLeast = f.nextQueue != "" && list.Newer.N == int64(len(f.tasks))
+	list.First = r.searchURL("tasks", list.Query)
+	return err
 }
 
 // refine adds what was typed to a query. A single word that no error has is taken for a kind.

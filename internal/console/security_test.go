@@ -134,7 +134,7 @@ func TestRights_decideWhatIsShownAndDone(t *testing.T) {
 
 	require.Equal(t, http.StatusForbidden, reader.Get("queue?queue=payroll").StatusCode)
 	refused := reader.Submit("queue/purge?queue=mail", "confirm", "mail")
-	require.Contains(t, refused.Text(), "You may not make this change Nothing was changed.")
+	require.Contains(t, refused.Text(), "You may not purge mail Nothing was changed.")
 	require.Contains(t, refused.Text(), "the right manage on mail")
 	require.Equal(t, http.StatusForbidden, reader.Submit("queue/new", "name", "mine").StatusCode)
 	require.EqualValues(t, 1, describeQueue(t, n, "mail").GetCounts().GetReady())

@@ -1,10 +1,12 @@
 package console_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -119,4 +121,31 @@ func TestStreams_ofOneIdentityLeaveRoomForOthers(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestTasks_offerNewerOnesAndKeepTheirRows(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{"tasks", "tasks?queue=mail"} {
+		n := consoletest.Start(t)
+		fill(t, n, "mail", 2)
+		b := n.Browser()
+		p := b.Get(path)
+		require.NotContains(t, p.Text(), "newer")
+		shown := time.Now()
+		await.NoError(t, "the clock has moved on", func() error {
+			if time.Since(shown) < 2*time.Millisecond {
+				return errors.New("tasks of the same millisecond are not newer")
+			}
+			return nil
+		})
+		fill(t, n, "mail", 12)
+		next := b.Watch(p)
+		offer := eventWith(t, next, `id="newer"`)
+		require.Contains(t, offer, ">12 newer<")
+		require.Contains(t, offer, `href="/console/`+path+`"`)
+
+		fill(t, n, "mail", 30)
+		b.Submit("theme") // A post ends the sharing of earlier responses.
+		eventWith(t, next, ">25+ newer<")
+	}
 }

@@ -21,6 +21,9 @@ const (
 	listedTasks = 25
 	// searchTime is when a search begins no further call, and offers to look further instead.
 	searchTime = time.Second
+	// A search that an open page repeats by itself ends after glanceTasks tasks or glanceCalls calls.
+	glanceTasks = 2000
+	glanceCalls = 20
 	// countTime limits the counting of tasks that are not shown.
 	countTime = 3 * time.Second
 )
@@ -94,6 +97,10 @@ type finding struct {
 // search goes through the queues from a position until it has a page of tasks or its time is over.
 func (r *request) search(s scope, filter *v1.TaskFilter, from, token string, limit int) (f finding, _ error) {
 	began, calls := time.Now(), 0
+	var scanLimit int32
+	if r.live {
+		scanLimit = glanceTasks
+	}
 	for _, q := range s.queues {
 		if q.name != from && (q.name < from || !q.mayHave(filter.GetStates())) {
 			continue
@@ -102,13 +109,15 @@ func (r *request) search(s scope, filter *v1.TaskFilter, from, token string, lim
 			token = ""
 		}
 		for more := true; more; more = token != "" {
-			if len(f.tasks) >= limit || calls > 0 && time.Since(began) > searchTime {
+			glanced := r.live && (f.Scanned >= glanceTasks || calls >= glanceCalls)
+			if len(f.tasks) >= limit || glanced || calls > 0 && time.Since(began) > searchTime {
 				f.nextQueue, f.nextToken = q.name, token
 				return f, nil
 			}
 			resp, err := r.tasks.ListTasks(r.ctx, &v1.ListTasksRequest{
 				Namespace: r.Namespace, Queue: q.name, Filter: filter, Reverse: true, PageSize: int32(limit - len(f.tasks)), PageToken: token,
-			})
+				ScanLimit: scanLimit,
+			}, r.seldom())
 			if err != nil {
 				return f, err
 			}

@@ -43,6 +43,8 @@ type view struct {
 	notice   string // what the page at location will say
 	// still keeps the page from being refreshed, because it has a form or is expensive to make.
 	still bool
+	// memo has pairs of names and values that the page's refreshes find in their Query.
+	memo []string
 }
 
 // page returns a view with a file of templates.
@@ -66,7 +68,7 @@ func (v *view) Stream() string {
 	if v.still || v.Who == nil || v.posted() {
 		return ""
 	}
-	return address("live/"+v.Path, v.http.URL.Query(), []string{"shown", v.template})
+	return address("live/"+v.Path, v.http.URL.Query(), append([]string{"shown", v.template}, v.memo...))
 }
 
 // Theme returns "light" or "dark" if the user has chosen one.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"html"
 	"io"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
@@ -44,7 +46,8 @@ type Node struct {
 	Queues v1.QueueServiceClient
 	Keys   v1.AccessServiceClient
 
-	t testing.TB
+	t     testing.TB
+	certs string // the directory of Encrypted
 }
 
 // Protected makes a node ask for credentials.
@@ -72,16 +75,19 @@ func Start(t testing.TB, change ...func(*server.Config)) *Node {
 		require.NoError(t, <-stopped)
 	})
 	await.NoError(t, "the node is ready", s.Ready)
-	conn, err := grpc.NewClient(s.AdminAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+	n, transport := &Node{Server: s, URL: s.ConsoleURL(), t: t}, insecure.NewCredentials()
+	if config.TLS.Cert != "" {
+		n.certs = filepath.Dir(config.TLS.Cert)
+		transport = credentials.NewTLS(n.ClientTLS("test"))
+	}
+	conn, err := grpc.NewClient(s.AdminAddr(), grpc.WithTransportCredentials(transport),
 		grpc.WithUnaryInterceptor(func(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 			return invoke(metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+RootKey), method, req, resp, cc, opts...)
 		}))
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	return &Node{
-		Server: s, URL: s.ConsoleURL(), t: t,
-		Conn: conn, Tasks: v1.NewTaskServiceClient(conn), Queues: v1.NewQueueServiceClient(conn), Keys: v1.NewAccessServiceClient(conn),
-	}
+	n.Conn, n.Tasks, n.Queues, n.Keys = conn, v1.NewTaskServiceClient(conn), v1.NewQueueServiceClient(conn), v1.NewAccessServiceClient(conn)
+	return n
 }
 
 // Key creates a key with some rights on some or all queues of the default namespace. The node must be Protected.
@@ -118,10 +124,13 @@ func (j secureJar) SetCookies(u *url.URL, c []*http.Cookie) { j.CookieJar.SetCoo
 func (j secureJar) Cookies(u *url.URL) []*http.Cookie       { return j.CookieJar.Cookies(secure(u)) }
 
 // Browser returns a browser that has not signed in.
-func (n *Node) Browser() *Browser {
+func (n *Node) Browser() *Browser { return n.BrowserWith(n.ClientTLS("")) }
+
+// BrowserWith is like Browser with other settings for TLS. Like a real one, it offers HTTP/2.
+func (n *Node) BrowserWith(config *tls.Config) *Browser {
 	jar, err := cookiejar.New(nil)
 	require.NoError(n.t, err)
-	b := &Browser{Client: &http.Client{Jar: secureJar{jar}, Transport: &http.Transport{}}, node: n}
+	b := &Browser{Client: &http.Client{Jar: secureJar{jar}, Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}}, node: n}
 	n.t.Cleanup(b.Client.CloseIdleConnections)
 	return b
 }

@@ -1,4 +1,4 @@
-// What scripts add to the console: live numbers, keys, and copying. Every page can be read and used without them.
+// What scripts add to the console: live numbers, questions in a dialog, keys, and copying. Every page can be read and used without them.
 "use strict";
 (() => {
   const $ = (selector, root = document) => root.querySelector(selector);
@@ -47,7 +47,11 @@
     source.addEventListener("stale", () => status("Out of reach", true));
     source.addEventListener("reload", () => {
       disconnect();
-      location.reload();
+      // What somebody is typing into a question must not be lost.
+      const question = $("#question[open]");
+      if (!question) return location.reload();
+      status("Out of date", true);
+      question.addEventListener("close", () => location.reload());
     });
     source.onerror = () => {
       disconnect();
@@ -67,7 +71,10 @@
       deferred.set(next.id, next);
       return;
     }
+    // What grows or shrinks above the row that is in use is made up for by scrolling.
+    const row = $("main :is(tbody > tr, .grp):is(:hover, :focus-within)"), top = row?.getBoundingClientRect().top;
     morph(old, next);
+    if (row?.isConnected) scrollBy(0, row.getBoundingClientRect().top - top);
     htmx.process(old);
     document.dispatchEvent(new Event("console:changed"));
   }
@@ -96,6 +103,7 @@
   function showLamp() {
     const icon = $("#lamp")?.dataset.icon, link = $("link[rel=icon]");
     if (icon && link.getAttribute("href") !== icon) link.href = icon;
+    if (icon) document.title = $("#lamp").dataset.title;
   }
 
   // ----- Pages -----
@@ -105,6 +113,7 @@
     failures = 0;
     if ($("#use-keys")) $("#use-keys").checked = !html.classList.contains("no-keys");
     showLamp();
+    countTicked();
     connect();
     document.dispatchEvent(new Event("console:changed"));
   }
@@ -147,6 +156,45 @@
     }
   });
 
+  function countTicked() {
+    const label = $("[data-ticked]"), n = $$("input[name=task]:checked").length;
+    if (label) label.textContent = n === 0 ? "the tasks that you tick" : n === 1 ? "the ticked task" : `the ${n} ticked tasks`;
+  }
+  document.addEventListener("change", countTicked);
+
+  // ----- Questions -----
+
+  // The server answers with a whole page, as it does without scripts. If that is a question, only the question is shown,
+  // above the page that has led to it. A form that is sent back with a problem arrives in the same way.
+  document.addEventListener("htmx:beforeSwap", event => {
+    const dialog = $("#question"), answer = event.detail.serverResponse;
+    if (!dialog || $("main > [data-question]") || !answer.includes("data-question")) return;
+    const holder = document.createElement("template");
+    holder.innerHTML = answer;
+    const question = $("main > [data-question]", holder.content);
+    if (!question) return;
+    event.detail.shouldSwap = event.detail.isError = false;
+
+    const heading = Object.assign(document.createElement("h2"), {id: "question-title", tabIndex: -1});
+    heading.append(...$("h1", question).childNodes);
+    $("h1", question).replaceWith(heading);
+    const cancel = Object.assign(document.createElement("button"), {type: "button", className: "btn", textContent: $("[data-back]", question).textContent});
+    cancel.addEventListener("click", () => dialog.close());
+    $("[data-back]", question).replaceWith(cancel);
+
+    // The focus returns to where it was, which must still be visible then.
+    for (const menu of $$("details.menu[open]")) {
+      $("summary", menu).focus();
+      menu.open = false;
+    }
+    dialog.replaceChildren(question);
+    htmx.process(dialog);
+    if (!dialog.open) dialog.showModal();
+    // The button never gets the focus, or a second Enter would answer a question that nobody has read.
+    ($("input:not([type=hidden], [type=checkbox]), select, textarea", dialog) ?? heading).focus();
+    dialog.scrollTop = 0;
+  });
+
   // ----- Keys -----
 
   html.classList.toggle("no-keys", document.cookie.includes("switchyard-keys=off"));
@@ -158,8 +206,8 @@
 
   // A row is chosen by giving its link the focus, so Enter opens it and screen readers follow.
   function step(by) {
-    const links = $$("main tbody > tr").map(row => $("th a, a", row)).filter(link => link?.offsetParent);
-    const at = links.findIndex(link => link.closest("tr").contains(document.activeElement));
+    const links = $$("main :is(tbody > tr, .grp)").map(row => $("th a", row) ?? $("a, summary", row)).filter(link => link?.offsetParent);
+    const at = links.findIndex(link => link.closest("tr, .grp").contains(document.activeElement));
     links[at < 0 ? 0 : at + by]?.focus();
   }
 

@@ -120,7 +120,7 @@ func TestKey_madeInTheConsoleHasOnlyItsRights(t *testing.T) {
 		}
 	}
 	s.Open("/task/redrive?queue=hooks&id=" + id)
-	s.See("You may not make this change")
+	s.See("You may not redrive tasks of hooks")
 }
 
 // hostile would run a script, ring a bell and turn the text around if a page let it.
@@ -139,7 +139,7 @@ func (s *scene) fill(suffix string) (paths []string) {
 	s.must(s.Call(s.t.Context(), "/queues/hooks/tasks:update", Object{"all": true, "action": "TASK_ACTION_REDRIVE", "rateLimit": 0.01}, nil))
 	s.Key = s.run("access", "key", "add", "boss", "--can", "admin")
 	return []string{
-		"/", "/start", "/queues", "/queue?queue=hooks", "/queue/settings?queue=hooks", "/queue/purge?queue=hooks", "/tasks", "/tasks?queue=hooks&state=dead&select=all",
+		"/", "/start", "/start?with=go", "/queues", "/queue?queue=hooks", "/queue/settings?queue=hooks", "/queue/purge?queue=hooks", "/tasks", "/tasks?queue=hooks&state=dead&select=all",
 		"/tasks/change?queue=hooks&select=all&action=cancel", "/task?queue=hooks&id=" + id, "/add?queue=hooks&clone=" + id, "/dead", "/schedules",
 		"/workers", "/cluster", "/access?log=1", "/key/new", "/queue?queue=missing", "/login",
 	}

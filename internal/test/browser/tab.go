@@ -187,10 +187,14 @@ func (t *Tab) SignIn(key string) {
 	until[bool](t, "sign in", `() => document.querySelector("nav.tabs") && true`)
 }
 
-// Picture returns the whole page as a PNG.
+// Picture returns the whole page as a PNG. With an open dialog, it returns what the window shows.
 func (t *Tab) Picture() []byte {
 	t.do(chromedp.MouseEvent("mouseMoved", 0, 0))
-	picture, err := run(t, chromedp.FullScreenshot(100))
+	action := chromedp.FullScreenshot(100)
+	if t.Eval(`scrollTo(0, 0); String(!!document.querySelector("dialog[open]"))`) == "true" {
+		action = chromedp.CaptureScreenshot()
+	}
+	picture, err := run(t, action)
 	t.check(err)
 	return picture
 }

@@ -1,0 +1,37 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
+)
+
+func TestOutage_namesTheNodesThatMakeAMajority(t *testing.T) {
+	for states, want := range map[string]string{
+		"unreachable":                         "Start n1 again.",
+		"replica unreachable":                 "Start n2 again.",
+		"unreachable unreachable":             "Start n1 and n2 again.",
+		"unreachable unreachable replica":     "Start n1 or n2 again.",
+		"unreachable unreachable unreachable": "Start two of n1, n2 and n3 again.",
+		"unreachable replica replica":         "", // An election is under way.
+		"":                                    "",
+	} {
+		set := &v1.ReplicaSetStatus{Name: "s1"}
+		for i, state := range strings.Fields(states) {
+			set.Members = append(set.Members, &v1.ReplicaStatus{Id: fmt.Sprint("n", i+1), State: state})
+		}
+		a, _ := adviceFor(set)
+		require.Equal(t, want, a.Do, states)
+	}
+}
+
+func TestOutage_saysHowMuchOfTheStoreIsOutOfReach(t *testing.T) {
+	for lost, want := range map[uint32]string{0: "", 1000: "A third", 1500: "Half", 600: show.Percent(0.2), 3000: ""} {
+		require.Equal(t, want, shareUnreached(&v1.DescribeStoreResponse{BucketCount: 3000, Unreachable: lost}))
+	}
+}
