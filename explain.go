@@ -30,6 +30,7 @@ const (
 	WaitNoWorkerOfKind    WaitCause = "no_worker_of_kind"
 	WaitDead              WaitCause = "dead"
 	WaitExpires           WaitCause = "expires"
+	WaitFailures          WaitCause = "failures"
 )
 
 // Estimate says when something will happen if the present rates continue.

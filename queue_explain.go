@@ -33,7 +33,8 @@ const (
 // QueueExplanation says whether a queue is behind, why, and how many workers it needs.
 type QueueExplanation struct {
 	// Behind says that the oldest ready task has waited longer than
-	// QueueExplainOptions.LateAfter. A paused queue is never behind.
+	// QueueExplainOptions.LateAfter, or that tasks have waited that long for keys
+	// that get more than they complete. A paused queue is never behind.
 	Behind bool
 	// Cause can be set before the queue is behind. Summary is the cause with
 	// its numbers, for people; its wording may change.
@@ -49,10 +50,14 @@ type QueueExplanation struct {
 	// Held tasks wait for their keys or for other tasks, Delayed ones for
 	// their start time, and Retrying ones for the time of another attempt.
 	Held, Delayed, Retrying, Dead int64
+	// Outgoing tasks have left for other queues and not yet arrived. From 1,000
+	// on, it is a lower bound.
+	Outgoing int64
 	// NextStep is a command line that removes the cause or shows more about it, or "".
 	NextStep string
-	// The rates are per second. FailRate includes leases that expired.
-	AddRate, CompleteRate, FailRate float64
+	// The rates are per second. FailRate includes leases that expired, and
+	// ReleaseRate counts tasks that workers release or snooze.
+	AddRate, CompleteRate, FailRate, ReleaseRate float64
 	// DoneIn is when no task will be ready any more at these rates. It is 0 if
 	// there is none, or if their number does not fall.
 	DoneIn  time.Duration
@@ -113,6 +118,7 @@ func queueExplanationOf(e *v1.QueueExplanation) *QueueExplanation {
 		BacklogAge: e.GetBacklogAge().AsDuration(), Ready: e.GetReady(), Leased: e.GetLeased(),
 		Held: e.GetHeld(), Delayed: e.GetDelayed(), Retrying: e.GetRetrying(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
 		AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: e.GetDoneIn().AsDuration(),
+		ReleaseRate: e.GetReleaseRate(), Outgoing: e.GetOutgoing(),
 		Workers: WorkerDemand{
 			Present: int(w.GetPresent()), Wanted: int(w.GetWanted()), RatePerWorker: w.GetRatePerWorker(),
 			ToKeepUp: int(w.GetToKeepUp()), ToFinishInHour: int(w.GetToFinishInHour()), CappedBy: cause(w.GetCappedBy()),

@@ -217,3 +217,7 @@ func (l Limits) Validate() error {
 	}
 	return nil
 }
+
+// CountedOutgoing is up to how many tasks on their way to other queues a partition counts for lists and explanations. A
+// number from this one on is a lower bound.
+const CountedOutgoing = 1000

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
@@ -48,6 +49,8 @@ type queueExplanationView struct {
 	AddRate        float64    `json:"add_rate"`
 	CompleteRate   float64    `json:"complete_rate"`
 	FailRate       float64    `json:"fail_rate"`
+	ReleaseRate    float64    `json:"release_rate,omitempty"`
+	Outgoing       int64      `json:"outgoing,omitempty"`
 	DoneIn         *float64   `json:"done_in_seconds,omitempty"`
 	Workers        demandView `json:"workers"`
 	NextStep       string     `json:"next_step,omitempty"`
@@ -76,6 +79,7 @@ func viewQueueTrend(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMin
 			BacklogAge: e.GetBacklogAge().AsDuration().Seconds(), Ready: e.GetReady(), Leased: e.GetLeased(),
 			Held: e.GetHeld(), Delayed: e.GetDelayed(), Retrying: e.GetRetrying(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
 			AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: viewSeconds(e.GetDoneIn()),
+			ReleaseRate: e.GetReleaseRate(), Outgoing: e.GetOutgoing(),
 			Workers: demandView{w.GetPresent(), w.GetWanted(), w.GetRatePerWorker(), w.ToKeepUp, w.ToFinishInHour, queueCauseName(w.GetCappedBy())},
 		}
 	}
@@ -147,7 +151,14 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	if e.GetDead() > 0 {
 		t.field("Dead", count(e.GetDead()))
 	}
-	t.field("Rates", fmt.Sprintf("%s added, %s completed, %s failed", perSecond(e.GetAddRate()), perSecond(e.GetCompleteRate()), perSecond(e.GetFailRate())))
+	if e.GetOutgoing() > 0 {
+		t.field("On their way", outgoingText(e.GetOutgoing())+" to other queues")
+	}
+	rates := fmt.Sprintf("%s added, %s completed, %s failed", perSecond(e.GetAddRate()), perSecond(e.GetCompleteRate()), perSecond(e.GetFailRate()))
+	if e.GetReleaseRate() > 0 {
+		rates += ", " + perSecond(e.GetReleaseRate()) + " put back"
+	}
+	t.field("Rates", rates)
 	if e.GetDoneIn() != nil {
 		t.field("Done", "in "+spanText(e.GetDoneIn())+" at these rates")
 	} else if e.GetBehind() {
@@ -172,6 +183,14 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		return err
 	}
 	return a.printLastHour(minutes, now)
+}
+
+// outgoingText writes a number of tasks that are on their way. The server stops counting them at some point.
+func outgoingText(n int64) string {
+	if n >= api.CountedOutgoing {
+		return "at least " + count(n)
+	}
+	return count(n)
 }
 
 // trouble returns the word for a queue that needs attention even if it is not behind, or "".

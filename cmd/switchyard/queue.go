@@ -68,7 +68,7 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 			counts := viewCounts(e.GetCounts())
 			if a.json() {
 				q := viewQueue(e.GetQueue())
-				q.Counts = &counts
+				q.Counts, q.OutgoingTasks = &counts, e.GetOutgoing()
 				if err := array.add(q); err != nil {
 					return err
 				}
@@ -79,7 +79,11 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 			}
 			rows++
 			hint.add(e.GetQueue().GetName(), e.GetCounts())
-			t.row(e.GetQueue().GetName(), count(counts.Ready), count(counts.Delayed), count(counts.Retrying), count(counts.Leased), count(counts.Dead), count(counts.Held), queueState(e.GetQueue()))
+			state := queueState(e.GetQueue())
+			if n := e.GetOutgoing(); n > 0 {
+				state += "; " + outgoingText(n) + " on their way to other queues"
+			}
+			t.row(e.GetQueue().GetName(), count(counts.Ready), count(counts.Delayed), count(counts.Retrying), count(counts.Leased), count(counts.Dead), count(counts.Held), state)
 		}
 		if token = resp.GetNextPageToken(); token == "" {
 			break

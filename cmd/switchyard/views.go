@@ -54,6 +54,8 @@ type queueView struct {
 	UpdatedAt *time.Time  `json:"updated_at,omitempty"`
 	Config    configView  `json:"config"`
 	Counts    *countsView `json:"counts,omitempty"`
+	// OutgoingTasks is set in lists.
+	OutgoingTasks int64 `json:"outgoing_tasks,omitempty"`
 
 	WritePartitions int32 `json:"write_partitions"`
 	ReadPartitions  int32 `json:"read_partitions"`

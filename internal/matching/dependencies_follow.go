@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -24,30 +23,29 @@ const postponedPause = 100 * time.Millisecond
 // outcomes are rows, so the next owner postpones them too.
 type follower struct {
 	*runner
-	// released is the number below which no outcome has to wait any more, and seen the one after the last that was postponed.
-	released, seen uint64
-	// awaited are operations that were running after the outcomes below covered had been seen. Later ones cannot have
-	// caused these, so a stream of operations does not postpone them for ever.
-	awaited []uint64
-	covered uint64
-	// first is the lowest number of an outcome that is postponed, if seen is above released.
-	first  uint64
-	checks int // since the last release
+	// awaited has the operations for which outcomes have been postponed, each with the lowest number of these. ended has
+	// some that are known to be over.
+	awaited map[uint64]uint64
+	ended   map[uint64]bool
+	checks  int // since the last release
 }
 
 func (f *follower) round(ctx context.Context, from *uint64) (idle bool, err error) {
 	var next uint64
 	err = f.plan(ctx, func(s depend.Site) (plan depend.Plan, err error) {
 		passed := false
-		s.Postpone = func(number uint64) bool {
-			if number < f.released {
+		s.Postpone = func(o *rows.Outcome) bool {
+			if f.ended[o.Operation] {
 				return false
 			}
-			if f.seen <= f.released || number < f.first {
-				f.first = number
+			if f.awaited == nil {
+				f.awaited, f.ended = map[uint64]uint64{}, map[uint64]bool{}
+			}
+			if first, ok := f.awaited[o.Operation]; !ok || o.Number < first {
+				f.awaited[o.Operation] = o.Number
 			}
 			// A page that has only such outcomes has an empty plan, but others may follow it.
-			passed, f.seen = true, max(f.seen, number+1)
+			passed = true
 			return true
 		}
 		plan, next, err = depend.FollowUp(s, min(*from, rows.SeqEnd-1), pageRows)
@@ -57,7 +55,7 @@ func (f *follower) round(ctx context.Context, from *uint64) (idle bool, err erro
 	if err != nil {
 		return false, err
 	}
-	if *from = next; f.seen <= f.released {
+	if *from = next; len(f.awaited) == 0 {
 		return idle, nil
 	}
 	return false, f.release(ctx, from, idle)
@@ -65,16 +63,22 @@ func (f *follower) round(ctx context.Context, from *uint64) (idle bool, err erro
 
 // release moves from back to the postponed outcomes whose operations have ended. If there are none, an idle job rests.
 func (f *follower) release(ctx context.Context, from *uint64, idle bool) error {
+	// An operation is stored before it removes a task, so one that is missing now has ended.
 	running, err := f.removals(ctx)
 	if err != nil {
 		return err
 	}
-	if f.covered <= f.released {
-		f.awaited, f.covered = running, f.seen
+	// An idle job has dealt with all outcomes of those that had ended before.
+	if idle {
+		clear(f.ended)
 	}
-	if !slices.ContainsFunc(f.awaited, func(number uint64) bool { return slices.Contains(running, number) }) {
-		*from, f.first, f.released, f.checks = min(*from, f.first), f.covered, f.covered, 0
-	} else if idle {
+	for operation, first := range f.awaited {
+		if !slices.Contains(running, operation) {
+			delete(f.awaited, operation)
+			*from, f.ended[operation], f.checks, idle = min(*from, first), true, 0, false
+		}
+	}
+	if idle {
 		// Most operations are over at once, and their callers may be about to look at the dependents.
 		f.checks++
 		pace.Sleep(ctx, min(time.Duration(f.checks)*time.Millisecond, postponedPause))
@@ -88,9 +92,7 @@ func (f *follower) removals(ctx context.Context) ([]uint64, error) {
 		running, err := rows.RunningOperations(v, uid)
 		for _, row := range running {
 			// An operation that cannot be read takes no further step.
-			s, _ := queues.DecodeOperation(row)
-			req := s.GetOperation().GetRequest()
-			if a := req.GetAction(); !req.GetDryRun() && (a == v1.TaskAction_TASK_ACTION_CANCEL || a == v1.TaskAction_TASK_ACTION_DROP) {
+			if s, _ := queues.DecodeOperation(row); queues.RemovesTasks(s.GetOperation()) {
 				numbers = append(numbers, row.Number)
 			}
 		}

@@ -64,6 +64,14 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())
 	if d.Workers != nil {
 		resp.Activity, resp.LeaseExpiryRate = workersProto(*d.Workers), d.Rates[partition.StatLeaseExpired]
+		// This is no report, so the adds are free to be those of the last 30 s without bursts.
+		resp.Activity.Added, resp.ReleaseRate = d.SteadyAdds, d.Rates[partition.StatSnoozed]+d.Rates[partition.StatReleased]
+	}
+	if d.Sending {
+		// A store that fails is when the rest of the description is needed most.
+		resp.Outgoing, _ = viewStored(ctx, e, id, func(v *storage.View, uid uint64) (int64, error) {
+			return rows.CountMoving(v, uid, api.CountedOutgoing)
+		})
 	}
 	if s := o.scaler.Load(); s != nil {
 		resp.Scaling = s.status.Load()
@@ -79,7 +87,8 @@ const expiryWait = 2 * time.Second
 func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.DescribePartitionResponse, error) {
 	type stored struct {
 		rows.Tally
-		rangeID uint64
+		rangeID  uint64
+		outgoing int64
 	}
 	now := e.now()
 	found, err := queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
@@ -88,6 +97,9 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 			return s, err
 		}
 		s.rangeID = m.RangeID
+		if s.outgoing, err = rows.CountMoving(v, m.UID, api.CountedOutgoing); err != nil {
+			return s, err
+		}
 		s.Tally, err = rows.TallyTasks(v, m, now)
 		return s, err
 	})
@@ -109,5 +121,6 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 	failure, _ := e.panics.of(id, e.monotonic())
 	return &v1.DescribePartitionResponse{
 		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure}, Stats: stats,
+		Outgoing: found.outgoing,
 	}, nil
 }

@@ -36,6 +36,7 @@ var statNames = [partition.NumStats]string{
 	partition.StatHeldByKey: "held_by_key",
 	partition.StatMoved:     "moved",
 	partition.StatSnoozed:   "snoozed",
+	partition.StatReleased:  "released",
 
 	partition.StatDependenciesMet: "dependencies_met", partition.StatDependencyFailed: "dependency_failed",
 	partition.StatDropped: "dropped", partition.StatDeadRemoved: "dead_removed",

@@ -34,7 +34,7 @@ type unreported struct {
 	leaseTime float64
 	at        int64
 	// These are the totals of the partition at its last report.
-	added, completed, failed int64
+	added, completed, failed, released int64
 }
 
 // reportActivity asks a partition to report.
@@ -78,7 +78,9 @@ func (o *runner) report(c *partition.Partition, leaving bool) {
 	r.Namespace, r.Queue = o.id.Namespace, o.id.Queue
 	r.Added, r.Completed, r.Failed, r.LeaseSeconds = added-a.added, completed-a.completed, failed-a.failed, a.leaseTime/1e9
 	a.added, a.completed, a.failed, a.leaseTime = added, completed, failed, 0
-	if r.Added+r.Completed+r.Failed > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 {
+	released := events[partition.StatSnoozed] + events[partition.StatReleased]
+	r.Released, a.released = released-a.released, released
+	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 {
 		o.engine.trends.Add(r)
 	}
 }

@@ -21,7 +21,7 @@ func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error
 		if len(p.plan) == 0 {
 			next = o.Number
 		}
-		if o.Fate == rows.EndingSelected.Fate() && s.Postpone != nil && s.Postpone(o.Number) {
+		if o.Fate == rows.EndingSelected.Fate() && s.Postpone != nil && s.Postpone(o) {
 			if len(p.plan) == 0 {
 				next++
 			}

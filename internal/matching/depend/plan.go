@@ -17,7 +17,7 @@ type Site struct {
 	Ordered bool
 	Crowded bool // it has no room for further watches
 	// Postpone, if set, is asked whether FollowUp has to pass over the outcome of a removal by an operation.
-	Postpone func(number uint64) bool
+	Postpone func(*rows.Outcome) bool
 }
 
 func (s *Site) address(id routing.TaskID) rows.Address {

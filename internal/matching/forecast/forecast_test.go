@@ -185,6 +185,7 @@ func TestCause_hasTheNumbersOfTheAPI(t *testing.T) {
 		NoCause: "unspecified", Time: "time", Paused: "paused", RateLimit: "rate_limit", FairnessRateLimit: "fairness_rate_limit", Concurrency: "concurrency",
 		KeyConcurrency: "key_concurrency", Group: "group", Dependency: "dependency", RunAgain: "run_again", Backlog: "backlog",
 		WorkersBusy: "workers_busy", NoWorker: "no_worker", NoWorkerOfKind: "no_worker_of_kind", Dead: "dead", Expires: "expires",
+		Failures: "failures",
 	}
 	require.Len(t, names, len(v1.WaitCause_name))
 	for cause, name := range names {

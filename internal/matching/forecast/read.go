@@ -54,6 +54,7 @@ type reader struct {
 	anchor  *rows.Position
 	headSeq uint64
 	inLine  []uint64 // the first tasks in its line
+	members []uint64 // the same for a group, up to Rows of them
 	// readyAt is when the task became ready or will, in unix nanoseconds.
 	readyAt int64
 	marked  bool  // it has its place in its stream

@@ -64,6 +64,9 @@ func (r *reader) scanLine(from, to rows.Position, limit int) (n int, err error) 
 		if len(r.inLine) < keptLine {
 			r.inLine = append(r.inLine, seq)
 		}
+		if r.Limits.Ordered && len(r.members) < r.Rows {
+			r.members = append(r.members, seq)
+		}
 		n++
 		return n < limit
 	})
@@ -125,6 +128,9 @@ func (r *reader) readGroup(t *Task, low uint64) error {
 		return err
 	}
 	line.Before, line.Cut = int64(n), n == lineRows*r.Rows
+	if err := r.readMembers(line); err != nil {
+		return err
+	}
 	id, head, ok, err := r.headOf(t.Key, seq)
 	if line.Head = id; !ok {
 		return err
@@ -159,13 +165,53 @@ func (r *reader) readGroup(t *Task, low uint64) error {
 	return nil
 }
 
+// readMembers finds out what the tasks between the first of a group and the task in question wait for besides their turns.
+func (r *reader) readMembers(line *Line) error {
+	line.Unsure = int64(len(r.members)) < line.Before
+	members, uid := r.members[1:], r.Meta.UID
+	v := rows.ReadAhead(r.View, len(members), func(v rows.View, i int) { _, _, _ = rows.GetGates(v, uid, members[i]) })
+	var seqs [2]uint64
+	var last [2]Delayed
+	for i, seq := range members {
+		at, reasons, err := rows.GetGates(v, uid, seq)
+		if err != nil {
+			return err
+		}
+		line.Unsure = line.Unsure || reasons&^rows.HeldByKey != 0
+		// Of equal times the earlier task matters, since more have to run after it.
+		switch d := (Delayed{In: r.seconds(rows.WallTime(at, r.Drift)), Tasks: int(line.Before) - 1 - i}); {
+		case at == 0:
+		case d.In > last[0].In:
+			last, seqs = [2]Delayed{d, last[0]}, [2]uint64{seq, seqs[0]}
+		case d.In > last[1].In:
+			last[1], seqs[1] = d, seq
+		}
+	}
+	for i, d := range last {
+		if d.In <= 0 {
+			break
+		}
+		body, _, err := rows.GetBody(r.View, uid, &rows.Location{Deferred: true}, seqs[i])
+		if err != nil {
+			return err
+		}
+		id, err := rows.BodyID(body)
+		if err != nil {
+			return err
+		}
+		d.ID = id.String()
+		line.Delayed = append(line.Delayed, d)
+	}
+	return nil
+}
+
 // readKeys finds out how many tasks wait behind each one that has a slot.
 func (r *reader) readKeys() error {
 	if r.Meta.Counts.Held == 0 {
 		return nil
 	}
 	r.followers = map[string]float64{}
-	var sum, placed float64
+	var sum, placed, lineSlots float64
 	var still []string // keys with a line, of which no task is ready or running
 	err := rows.ScanKeyRows(r.View, r.Meta.UID, func(name []byte, row *rows.KeyRow) bool {
 		var waiting, admitted float64
@@ -175,7 +221,9 @@ func (r *reader) readKeys() error {
 		if slots, limited := r.Limits.slots(string(name)); waiting > 0 && limited && slots <= 0 {
 			r.survey.Stuck = KeyConcurrency
 		} else if admitted > 0 {
-			placed += waiting
+			if placed += waiting; waiting > 0 {
+				lineSlots += float64(slots)
+			}
 		} else if waiting > 0 && len(still) < keptGroups {
 			still = append(still, string(name))
 		}
@@ -187,6 +235,7 @@ func (r *reader) readKeys() error {
 		r.usualFollowers = sum / float64(r.Rows)
 	} else {
 		r.survey.Unplaced = max(float64(r.Meta.Counts.Held)-placed, 0)
+		r.survey.Lined, r.survey.LineSlots = placed, lineSlots
 	}
 	if err != nil || r.Task != nil || !r.Limits.Ordered || r.Limits.SkipDead || r.Meta.Counts.Dead == 0 {
 		return err

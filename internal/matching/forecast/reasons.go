@@ -46,6 +46,10 @@ func (sc *Scene) Explain() Explanation {
 	lasting, t := *sc, *sc.task
 	t.Expires, lasting.task = nil, &t
 	causes := sc.under(change{}).blocks()
+	// No experiment shows how long an operation takes.
+	if sc.Removed != nil && !slices.Contains(causes, Dependency) {
+		causes = append(causes, Dependency)
+	}
 	// One cause can hide another: a task that is delayed may not start when it is made due either. So the search goes on
 	// behind those that have been found. Without workers there is nothing to learn about the rest.
 	for round := 0; round < searches && !slices.Contains(causes, NoWorker); round++ {
@@ -77,6 +81,7 @@ func (sc *Scene) Explain() Explanation {
 			causes = append(causes, full)
 		}
 	}
+	causes = sc.blameTrouble(causes)
 	if e.Start.Never == Expires {
 		causes = append(causes, Expires)
 	}
@@ -171,7 +176,9 @@ type Outcome struct {
 
 // CatchUp returns when no task will be waiting for a worker or for its key any more, after a change. The scene must have
 // no task.
-func (sc *Scene) CatchUp(whatIf WhatIf) Outcome {
+func (sc *Scene) CatchUp(whatIf WhatIf) Outcome { return sc.withTrouble(sc.catchUp(whatIf)) }
+
+func (sc *Scene) catchUp(whatIf WhatIf) Outcome {
 	o := sc.workOff(whatIf)
 	if o.CaughtUp.Never != NoCause {
 		return o
@@ -192,7 +199,7 @@ func (sc *Scene) CatchUp(whatIf WhatIf) Outcome {
 			}
 		}
 	}
-	if timed+unplaced > noticeable*waiting {
+	if o = sc.withLines(o, whatIf); o.CaughtUp.Never == NoCause && timed+unplaced > noticeable*waiting {
 		o.CaughtUp.AtLeast = true
 		if o.LimitedBy == NoCause && timed > 0 {
 			o.LimitedBy = Time

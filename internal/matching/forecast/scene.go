@@ -27,6 +27,7 @@ const (
 	NoWorkerOfKind
 	Dead
 	Expires
+	Failures
 )
 
 // causeSet has a bit for each cause.
@@ -76,6 +77,13 @@ type Scene struct {
 	// Parents are scenes for some of the tasks that the task depends on. Blocked is one that is dead.
 	Parents []*Scene
 	Blocked *Parent
+	// Removed is one that has gone, of which the task may not learn before an operation has ended.
+	Removed *Removal
+	// Head is the scene of the first task of the group, if that waits for other tasks.
+	Head *Scene
+	// Trouble is set if attempts come to nothing. Growing says that more is added than completed.
+	Trouble *Trouble
+	Growing bool
 
 	surveys []*Survey
 	task    *Task // of the first survey
@@ -167,6 +175,7 @@ type change struct {
 	fairnessRate *float64 // of the task's fairness key, over all partitions
 	urgent       bool     // the task has priority 1
 	headReady    bool     // the first task of its group is ready at once
+	memberDue    bool     // and so is the first of Line.Delayed
 }
 
 // world has the numbers of a scene under a change.
@@ -363,6 +372,10 @@ func (sc *Scene) estimate(c change) Estimate {
 	}
 	e := w.simulate(due.Wait)
 	e.AtLeast = e.Never == NoCause && (e.AtLeast || due.AtLeast || slices.ContainsFunc(sc.surveys, func(s *Survey) bool { return s.Partial }))
+	// The simulation lets all attempts succeed, which matters as soon as others go first.
+	if sc.Trouble != nil && e.Never == NoCause && e.Wait > due.Wait+1 {
+		e.AtLeast = true
+	}
 	if t := sc.task; t != nil && t.Expires != nil && e.Never == NoCause && e.Wait > *t.Expires {
 		return Estimate{Never: Expires}
 	}
@@ -380,19 +393,18 @@ func (w *world) due() (due Estimate) {
 	}
 	due.AtLeast = t.RunAgain && !w.without.has(RunAgain)
 	if l := t.Line; l != nil && !w.without.has(Group) && !w.without.has(KeyConcurrency) {
-		due.AtLeast = due.AtLeast || l.Cut || l.HeadState == HeadHeld
+		turn := w.turn(l)
+		if turn.Never != NoCause {
+			return turn
+		}
+		due.Wait, due.AtLeast = max(due.Wait, turn.Wait), due.AtLeast || turn.AtLeast
 	}
 	if t.Open == 0 || w.without.has(Dependency) {
 		return due
 	}
 	due.AtLeast = due.AtLeast || t.Open != int64(len(w.Parents))
 	for _, p := range w.Parents {
-		// Changes of the queue help the parents in it too, but changes of the task do not.
-		var shared change
-		if p.Queue == w.Queue {
-			shared = change{WhatIf: w.WhatIf, without: w.without & causeSet(0).with(Paused, RateLimit, Concurrency, WorkersBusy)}
-		}
-		end := p.end(shared)
+		end := w.endOf(p)
 		if end.Never != NoCause {
 			return Estimate{Never: Dependency}
 		}
@@ -408,6 +420,6 @@ func (sc *Scene) end(c change) Estimate {
 		return Estimate{Wait: w.remaining(t.Age, 1), AtLeast: w.guessed || t.Age > overdue*w.runTime}
 	}
 	e := sc.estimate(c)
-	e.Wait, e.AtLeast = e.Wait+w.runTime, e.AtLeast || w.guessed
+	e.Wait, e.AtLeast = e.Wait+w.runTime, e.AtLeast || w.guessed || sc.Trouble != nil
 	return e
 }

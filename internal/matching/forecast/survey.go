@@ -69,6 +69,8 @@ type Survey struct {
 	// task of the survey. Both are for the forecast of a whole queue.
 	Stuck    Cause   `json:",omitempty"`
 	Unplaced float64 `json:",omitempty"`
+	// Lined tasks wait for keys that have so many LineSlots together. Both are 0 if there are too many keys to tell.
+	Lined, LineSlots float64 `json:",omitempty"`
 	// Few is set if tasks wait for their keys, and there are so few that all can be listed.
 	Few *Few `json:",omitempty"`
 	// Task is the one that was asked about, if it is waiting or leased.
@@ -174,6 +176,18 @@ type Line struct {
 	// Head is the ID of the first task of a group.
 	Head      string
 	HeadState HeadState
+	// Delayed has the two of the group's earlier tasks, apart from the first, whose times come last, in descending order.
+	// Unsure says that some of the earlier tasks wait for others outside of the group, or were not looked at.
+	Delayed []Delayed `json:",omitempty"`
+	Unsure  bool      `json:",omitempty"`
+}
+
+// Delayed is a task of a group whose time comes in so many seconds. Tasks have to run from then on, including itself,
+// before the task in question can.
+type Delayed struct {
+	ID    string
+	In    float64
+	Tasks int
 }
 
 // HeadState says what the first task of a group is doing.

@@ -63,14 +63,22 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		case HeadTimed:
 			offer("make that task due now", sc.Command("task reschedule", head), change{headReady: true})
 		}
+		if sc.Head != nil {
+			sc.addObstacle(&r, sc.Head, ": ")
+		}
+		if len(l.Delayed) > 0 {
+			d := l.Delayed[0]
+			r.Text += fmt.Sprintf("; of the others, %s is delayed for another %s", d.ID, span(d.In))
+			try("make task "+d.ID+" due now", sc.Command("task reschedule", []string{sc.Queue, d.ID}), change{memberDue: true})
+		}
 		if l.Admitted+l.Before == 1 {
-			offer("cancel that task", sc.Command("task cancel", []string{sc.Queue, l.Head}), removed)
+			offer("cancel the first task of the group", sc.Command("task cancel", []string{sc.Queue, l.Head}), removed)
 		}
 	case Dependency:
-		r.Text, r.TaskID = sc.dependencies()
-		if p := sc.Blocked; p != nil {
-			r.Remedies = []Remedy{{"redrive that task", sc.Command("queue redrive", []string{p.Queue, p.ID}), Estimate{AtLeast: true}}}
-		}
+		return sc.dependencyReason()
+	case Failures:
+		r.Text = sc.Trouble.Text + ", and more workers would not help"
+		r.Remedies = []Remedy{{"find the cause and remove it", sc.Trouble.Command, Estimate{AtLeast: true}}}
 	case RunAgain:
 		r.Text = "the task with the same unique value has not ended"
 	case Backlog:

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/api"
 )
 
 // Cause is why the tasks of a queue wait. The numbers are those of the API.
@@ -52,7 +54,11 @@ type Explanation struct {
 	Since     time.Time
 	OrEarlier bool
 	// The rates are per second.
-	AddRate, CompleteRate, FailRate float64
+	AddRate, CompleteRate, FailRate, ReleaseRate float64
+	// Trouble says for people that attempts fail, hang or are put back, whatever the Cause is; otherwise it is empty.
+	// Standstill says that none succeeds, and PutBack that workers release or snooze their tasks.
+	Trouble             string
+	Standstill, PutBack bool
 	// DoneIn is when no task will be ready any more at these rates; 0 if there is none, or if that will never be.
 	DoneIn time.Duration
 	Demand
@@ -98,7 +104,51 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	q.findSince()
 	q.findDemand()
 	q.Cause, q.Summary = q.findCause()
+	q.findTrouble()
+	q.judgeKeys()
 	return q.Explanation
+}
+
+// findTrouble says what a forecast has to know about attempts that come to nothing.
+func (q *queue) findTrouble() {
+	switch {
+	case q.failing:
+		q.Trouble, q.Standstill = q.failureText(), q.failShare == 1
+	case q.stalled && (q.runTime > 0 || q.PutBack || q.vain): // The first tasks of a queue may just be long ones.
+		q.Trouble, q.Standstill = q.stallText(), true
+	}
+}
+
+func (q *queue) failureText() string {
+	switch {
+	case q.PutBack && q.Recent.Failed == 0:
+		return fmt.Sprintf("workers put back %.0f%% of the tasks that they take", 100*q.failShare)
+	case q.PutBack:
+		return fmt.Sprintf("%.0f%% of the attempts fail or are put back", 100*q.failShare)
+	}
+	return fmt.Sprintf("%.0f%% of the attempts fail", 100*q.failShare)
+}
+
+func (q *queue) stallText() string {
+	switch {
+	case q.PutBack:
+		return fmt.Sprintf("workers put their tasks back (%s), and have completed none for %s", rate(q.ReleaseRate), spanText(q.silence))
+	case q.vain || q.Recent.Failed > 0:
+		return "no task has been completed for " + spanText(q.quiet())
+	}
+	return fmt.Sprintf("no task has ended for %s, although workers hold %d", spanText(q.silence), q.Leased)
+}
+
+// judgeKeys finds a queue behind whose keys get more than they complete. The tasks of such a key are held and not ready,
+// so their age is not known. But if more are held than were added within LateAfter, some have waited longer.
+func (q *queue) judgeKeys() {
+	if q.Cause != Held || !q.Keyed || q.Ready+q.Leased == 0 || q.AddRate <= 1.1*q.CompleteRate || q.Held < enough {
+		return
+	}
+	q.Summary = fmt.Sprintf("more is added (%s) than completed (%s), and %s", rate(q.AddRate), rate(q.CompleteRate), q.Summary)
+	if float64(q.Held) > q.addedWithin(q.LateAfter) {
+		q.Behind, q.Since, q.OrEarlier = true, q.Now.Add(-q.LateAfter), true
+	}
 }
 
 // maxSeconds keeps a prediction within a time.Duration.
@@ -169,10 +219,10 @@ func (q *queue) findCause() (Cause, string) {
 		return limit, fmt.Sprintf("held back by its concurrency limit of %d", q.Concurrency)
 	}
 	switch {
-	case q.stalled && !q.failing && (q.vain || q.Recent.Failed > 0):
-		return Stalled, "no task has been completed for " + spanText(q.quiet())
 	case q.stalled && !q.failing:
-		return Stalled, fmt.Sprintf("no task has ended for %s, although workers hold %d", spanText(q.silence), q.Leased)
+		return Stalled, q.stallText()
+	case q.Outgoing > 0 && q.Ready+q.Leased+q.Held+q.Delayed == 0 && attempts(q.Recent) == 0:
+		return Blocked, q.outgoingText() + " waiting to be let into another queue" + q.andDead()
 	case q.Held > 0 && q.Ready+q.Leased == 0 && q.KeysStopped:
 		return Blocked, tasks(q.Held) + " held, and the concurrency of keys is 0"
 	case q.Held > 0 && q.Ready+q.Leased+q.Delayed == 0 && q.Dead > 0 && q.Recent.Completed == 0:
@@ -204,7 +254,7 @@ func (q *queue) findCause() (Cause, string) {
 	}
 	switch {
 	case q.failing:
-		return Failures, fmt.Sprintf("%.0f%% of the attempts fail", 100*q.failShare)
+		return Failures, q.failureText()
 	case q.waiting:
 		return q.compareRates()
 	case q.Held > 0:
@@ -213,10 +263,20 @@ func (q *queue) findCause() (Cause, string) {
 		return None, "keeps up" + q.andDead()
 	case q.Delayed > 0:
 		return None, tasks(q.Delayed) + " delayed or retrying" + q.andDead()
+	case q.Outgoing > 0:
+		return None, q.outgoingText() + " on the way to another queue" + q.andDead()
 	case q.Dead > 0:
 		return None, tasks(q.Dead) + " dead"
 	}
 	return None, "idle"
+}
+
+// outgoingText writes "2 tasks are". The partitions stop counting at some point.
+func (q *queue) outgoingText() string {
+	if q.Outgoing >= api.CountedOutgoing {
+		return "at least " + tasks(q.Outgoing)
+	}
+	return tasks(q.Outgoing)
 }
 
 // lapsed reports whether the workers may be alive although none is seen: they have lost their tasks, and not long ago.

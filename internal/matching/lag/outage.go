@@ -68,7 +68,9 @@ func (q *queue) findStall() {
 	q.vain = q.inVain()
 	// Workers whose attempts have just timed out may be seen before they have the next tasks, and those whose leases have
 	// expired may hang on. One that asks for a task does neither.
-	if q.Leased == 0 && (q.Workers == 0 || !q.waiting || q.Recent.Failed == 0 && (!q.vain || q.Free > 0)) {
+	// Workers that put their tasks back hold them only briefly, but get no further than those that hang.
+	releasing := q.Released >= few && q.Workers > 0 && q.Ready+q.Leased+q.Delayed > 0
+	if !releasing && q.Leased == 0 && (q.Workers == 0 || !q.waiting || q.Recent.Failed == 0 && (!q.vain || q.Free > 0)) {
 		return
 	}
 	places := max(float64(q.Leased+q.Free)/float64(max(q.Workers, 1)), 1)
@@ -83,15 +85,43 @@ func (q *queue) findStall() {
 	if q.Recent.Failed > 0 {
 		holding += time.Duration(q.Recent.Seconds) * time.Second
 	}
-	if q.vain && q.Ready > 0 {
+	if (q.vain || releasing) && q.Ready > 0 {
 		holding = max(holding, q.Age)
+	}
+	if releasing {
+		holding = max(holding, q.busyFor())
 	}
 	q.silence = min(q.quiet(), holding)
 	if q.runTime == 0 {
-		q.unproven, q.stalled = q.waiting, q.waiting && q.silence >= firstPatience
-		return
+		q.unproven, q.stalled = q.waiting, (q.waiting || releasing) && q.silence >= firstPatience
+	} else {
+		q.stalled = q.silence >= leastPatience && q.silence.Seconds() >= patientRuns*q.runTime
 	}
-	q.stalled = q.silence >= leastPatience && q.silence.Seconds() >= patientRuns*q.runTime
+	q.PutBack = releasing && q.stalled
+}
+
+// busyFor returns for how long workers have had tasks in every minute, at least.
+func (q *queue) busyFor() time.Duration {
+	first := len(q.minutes)
+	for first > 0 && q.minutes[first-1].Busy > 0 {
+		first--
+	}
+	if first == len(q.minutes) {
+		return 0
+	}
+	return q.Now.Sub(q.minutes[first].Start) - time.Minute
+}
+
+// mostlyPutBack reports whether workers have begun to put back most of their tasks. Some handlers always snooze a task
+// several times before they complete it. That is ordinary work, which shows in that a worker has never achieved more.
+func (q *queue) mostlyPutBack() bool {
+	if q.Released < enough || q.Released <= 2*q.Recent.Completed || q.Workers == 0 {
+		return false
+	}
+	last := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= q.Recent.Seconds })
+	return slices.ContainsFunc(q.minutes, func(m Minute) bool {
+		return m.Completed >= enough && m.Busy > 0 && last.perSecond(last.Busy)*m.Completed/m.Busy > 3*q.Recent.perSecond(q.Recent.Completed)
+	})
 }
 
 // lostMinutes returns a bit for each minute of an outage: most attempts failed, or it has no completion where the earlier

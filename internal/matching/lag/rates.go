@@ -44,7 +44,51 @@ func (q *queue) findRates() {
 			q.failShare, q.CompleteRate = 1, 0
 		}
 	}
+	q.ReleaseRate = q.Recent.perSecond(q.Released)
+	if !q.stalled && q.Released > q.Recent.Failed && q.mostlyPutBack() {
+		q.PutBack, q.failShare = true, (q.Released+q.Recent.Failed)/(q.Released+attempts(q.Recent))
+	}
 	q.failing = q.failShare > 0
+}
+
+// arrivals returns the adds per second that can be expected to go on. A burst is a backlog, and must not count again as a rate.
+func (q *queue) arrivals() float64 {
+	w := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= arrivalTime.Seconds() })
+	rate := min(q.AddRate, w.Added/max(w.Seconds, arrivalTime.Seconds()))
+	switch {
+	case q.Recent.Added < enough:
+	case q.Burst > q.Recent.Added/2:
+		rate = min(rate, max(q.Recent.perSecond(q.Recent.Added-q.Burst), q.repeated()))
+	case q.Recent.Added > 0.9*w.Added:
+		// So far, the beginning of a flow looks like a burst that takes a while.
+		rate = min(rate, q.repeated())
+	}
+	// As far as the workers get through what is added, it is no burst.
+	return max(rate, min(q.AddRate, q.CompleteRate))
+}
+
+// repeated returns the highest rate of adds that two of the last minutes have had. They must not be neighbours, which may
+// share one burst.
+func (q *queue) repeated() (rate float64) {
+	first, last := q.span(added)
+	for i := first; i < last; i++ {
+		for j := i + 2; j <= last; j++ {
+			rate = max(rate, min(q.minutes[i].Added, q.minutes[j].Added)/60)
+		}
+	}
+	return rate
+}
+
+// addedWithin returns about how many tasks were added within some time, and rather more than fewer.
+func (q *queue) addedWithin(d time.Duration) float64 {
+	// The minutes lack the last seconds.
+	n := q.Recent.Added / 2
+	for i := range q.minutes {
+		m := &q.minutes[i]
+		inside := m.Start.Add(time.Minute).Sub(q.Now.Add(-d)).Seconds()
+		n += m.Added * min(max(inside/max(m.Seconds, 1), 0), 1)
+	}
+	return max(n, q.Recent.Added, q.AddRate*d.Seconds())
 }
 
 // span returns the indexes of the first and the last minute with some events, as far back as rates are followed. If there

@@ -15,13 +15,15 @@ type State struct {
 	// RateLimit is in tasks per second, and Concurrency in leases. Each is NoLimit if it is not set; 0 stops the queue.
 	RateLimit   float64
 	Concurrency int64
-	// KeysStopped says that the concurrency limit of keys is 0.
-	KeysStopped bool
+	// Keyed says that keys have a concurrency limit or are groups, and KeysStopped that this limit is 0.
+	Keyed, KeysStopped bool
 
 	// Held tasks wait for their keys or for other tasks, and Delayed ones for their time or a retry.
 	Ready, Leased, Held, Delayed, Dead int64
 	// Retrying are those of Delayed that wait for a retry.
 	Retrying int64
+	// Outgoing tasks have left for other queues, and have not arrived.
+	Outgoing int64
 	// LongestRun is for how long the oldest lease has been held. Quiet is the time since the last completion, or 0 if
 	// the partitions know of none.
 	LongestRun, Quiet time.Duration
@@ -34,6 +36,8 @@ type State struct {
 	RateLimited, OutOfSlots bool
 	// Recent is what has happened in the last seconds, or zero if only the minutes are known.
 	Recent Work
+	// In the same seconds, workers have put back Released tasks, and Burst of the adds were no part of a steady flow.
+	Released, Burst float64
 }
 
 // Work is what happened in a queue over some time.

@@ -114,11 +114,7 @@ func (q *queue) forBacklog(sure bool) int {
 	wanted := max(2*q.Workers, 1)
 	working, busy := q.Workers, whole(min(q.busyNow(), float64(q.Leased)))
 	if q.PerWorker > 0 {
-		w := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= arrivalTime.Seconds() })
-		arrivals := min(q.AddRate, w.Added/max(w.Seconds, arrivalTime.Seconds()))
-		// As far as the workers get through what is added, it is no burst.
-		arrivals = max(arrivals, min(q.AddRate, q.CompleteRate))
-		need := arrivals/occupancy + float64(q.Ready)/q.DrainTime.Seconds()
+		need := q.arrivals()/occupancy + float64(q.Ready)/q.DrainTime.Seconds()
 		if q.RateLimit > 0 {
 			need = min(need, q.RateLimit/occupancy)
 		}

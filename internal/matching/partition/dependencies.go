@@ -113,7 +113,7 @@ func (c *Partition) failDependent(b *Batch, t taskRef, why string) {
 // noteFate writes one row, however many others the change concerns. A background job does the rest.
 func (c *Partition) noteFate(b *Batch, t taskRef, fate rows.Fate) {
 	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.ties.Has(rows.TieWaits) {
-		b.Change(rows.Put(c.m.UID, &rows.Outcome{Number: c.m.NextSeq, Seq: t.seq, ID: t.id, Fate: fate}))
+		b.Change(rows.Put(c.m.UID, &rows.Outcome{Number: c.m.NextSeq, Seq: t.seq, ID: t.id, Fate: fate, Operation: c.operation}))
 		c.needJob(Job{Kind: FollowUp}, c.m.NextSeq)
 		c.m.NextSeq++
 	}

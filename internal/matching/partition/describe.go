@@ -28,6 +28,10 @@ type Describe struct {
 	Limited  bool              // ready tasks wait for a rate limit
 	// OutOfSlots says that ready tasks wait for the concurrency limit of the queue.
 	OutOfSlots bool
+	// SteadyAdds are those of the last 30 s without bursts.
+	SteadyAdds int64
+	// Sending says that the outbox may have tasks for other queues.
+	Sending bool
 	// Priorities is indexed by priority; element 0 is unused.
 	Priorities [rows.MaxPriority + 1]PriorityInfo
 	Pollers    []PollerInfo // in no order
@@ -96,6 +100,7 @@ func (c *Partition) describe(d *Describe) {
 		d.Rates[i] = c.stats.rate(c.now, stat(i))
 	}
 	d.SyncRate = c.stats.share(c.now, StatSyncMatched, StatDispatched)
+	d.SteadyAdds, d.Sending = c.stats.steady(c.now, StatAdded), c.sendingTasks()
 	if d.Workers != nil {
 		*d.Workers = c.Workers()
 	}

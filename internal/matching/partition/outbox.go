@@ -31,6 +31,16 @@ func (c *Partition) sending(queue string) bool {
 	return false
 }
 
+// sendingTasks reports whether the outbox has tasks for any queue.
+func (c *Partition) sendingTasks() bool {
+	for e := range c.jobs.running {
+		if e.Kind == SendMessages && e.Lane.Tasks {
+			return true
+		}
+	}
+	return false
+}
+
 // DescribeOutbox asks whether the outbox has tasks for a queue, or anything at all if Queue is empty.
 type DescribeOutbox struct {
 	Request

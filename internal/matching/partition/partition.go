@@ -70,6 +70,7 @@ type Partition struct {
 	bounds     bounds
 	unique     uniques
 	watches    watches
+	operation  uint64 // the number of the one whose page is being applied
 	returning  []returned
 	sweeping   bool
 	nextSweep  int64 // monotonic clock

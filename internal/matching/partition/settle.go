@@ -194,6 +194,7 @@ func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 		c.stats.count(c.now, StatSnoozed, 1)
 		return c.reschedule(b, l, l.Attempt-1, c.time()+int64(snooze), l.LastError)
 	}
+	c.stats.count(c.now, StatReleased, 1)
 	// The old place is a time on the wall clock. If that has jumped since, converting it can lead far away: below 1 it
 	// would be outside the range of the partition's times, and beyond the present it would delay the task.
 	at := max(l.ReadyAt-c.drift, 1)

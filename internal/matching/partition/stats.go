@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -27,6 +28,7 @@ const (
 	StatDropped                      // waiting tasks that were removed because of Bounds
 	StatDeadRemoved                  // dead ones
 	StatSnoozed                      // releases with a delay
+	StatReleased                     // releases without one
 	NumStats                         // the number of stats
 )
 
@@ -104,6 +106,18 @@ func (s *stats) rate(now int64, what stat) float64 {
 		n += s.buckets[i][what]
 	}
 	return float64(n) / s.seconds(now)
+}
+
+// steady returns how many events there would have been in 30 s if all buckets that are over were like the middle one.
+// A burst falls into one or two of them, and so does not count.
+func (s *stats) steady(now int64, what stat) int64 {
+	s.turn(now)
+	var over [statBuckets - 1]int64
+	for i := range over {
+		over[i] = s.buckets[(s.slot+1+i)%statBuckets][what]
+	}
+	slices.Sort(over[:])
+	return over[len(over)/2] * statBuckets
 }
 
 // priorityRates is like rate, for all stats of a priority.

@@ -71,7 +71,9 @@ func (c *Partition) updateTasks(u *UpdateTasks) {
 		// The whole page goes into one batch, however large that gets. If a crash could separate a change from the cursor,
 		// the next owner would repeat it.
 		b := c.open()
+		c.operation = u.Part.Number
 		c.applyPage(b, u)
+		c.operation = 0
 		b.Change(rows.Put(c.m.UID, &u.Part))
 		c.touchLookups(partMark(u.Part.Number))
 		for _, old := range u.Forget {

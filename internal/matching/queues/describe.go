@@ -37,12 +37,12 @@ func (q *Queues) describePartition(ctx context.Context, row *v1.StoredQueue, n i
 }
 
 // countTasks returns the counts of each queue. It asks askAtOnce partitions at a time over all queues, and keeps only the sums.
-func (q *Queues) countTasks(ctx context.Context, queues ...*v1.StoredQueue) ([]*v1.QueueCounts, error) {
-	sums, ends := make([]*v1.QueueCounts, len(queues)), make([]int32, len(queues))
+func (q *Queues) countTasks(ctx context.Context, queues ...*v1.StoredQueue) ([]*v1.ListQueuesResponse_Entry, error) {
+	sums, ends := make([]*v1.ListQueuesResponse_Entry, len(queues)), make([]int32, len(queues))
 	var total int32
 	for i, row := range queues {
 		total += CountsOf(row).GetRead()
-		sums[i], ends[i] = &v1.QueueCounts{}, total
+		sums[i], ends[i] = &v1.ListQueuesResponse_Entry{Counts: &v1.QueueCounts{}}, total
 	}
 	var mu sync.Mutex
 	return sums, q.each(ctx, total, func(ctx context.Context, n int32) error {
@@ -53,7 +53,8 @@ func (q *Queues) countTasks(ctx context.Context, queues ...*v1.StoredQueue) ([]*
 		d, err := q.describePartition(ctx, queues[i], ends[i]-1-n, false)
 		mu.Lock()
 		defer mu.Unlock()
-		addCounts(sums[i], d)
+		addCounts(sums[i].Counts, d)
+		sums[i].Outgoing += d.GetOutgoing()
 		return err
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -49,7 +50,7 @@ func (q *Queues) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) 
 	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(row, &state, &e)}
 	// Autoscalers ask every few seconds, so the backlog is read only for those who want a forecast.
 	if req.GetWhatIf() != nil {
-		if resp.Forecast, err = q.forecastQueue(ctx, row, req.GetWhatIf()); err != nil {
+		if resp.Forecast, err = q.forecastQueue(ctx, row, req.GetWhatIf(), &e); err != nil {
 			return nil, err
 		}
 	}
@@ -200,6 +201,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 	if c := row.GetConfig(); c != nil && c.KeyConcurrency != nil {
 		s.KeysStopped = c.GetKeyConcurrency() == 0
 	}
+	s.Keyed = row.GetConfig().GetOrdered() || row.GetConfig().GetKeyConcurrency() > 0 || len(row.GetConfig().GetKeyOverrides()) > 0
 	var mu sync.Mutex
 	workers := &v1.QueueActivity{}
 	err := q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
@@ -220,11 +222,14 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 			s.Recent.Added += d.GetStats().GetAddRate() * rateSeconds
 			s.Recent.Completed += d.GetStats().GetCompleteRate() * rateSeconds
 			s.Recent.Failed += (d.GetStats().GetFailRate() + d.GetLeaseExpiryRate()) * rateSeconds
+			s.Released += d.GetReleaseRate() * rateSeconds
+			s.Outgoing += d.GetOutgoing()
 			trend.Merge(workers, a)
 			return nil
 		})
 	})
 	trend.SetWorkers(&s, workers)
+	s.Burst = max(s.Recent.Added-float64(workers.GetAdded()), 0)
 	s.Now = time.Unix(0, q.now())
 	return s, err
 }
@@ -234,6 +239,7 @@ func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1
 		Behind: e.Behind, Cause: v1.QueueExplanation_Cause(e.Cause), Summary: e.Summary, SinceOrEarlier: e.OrEarlier,
 		BacklogAge: durationpb.New(s.Age), Ready: s.Ready, Leased: s.Leased, AddRate: e.AddRate, CompleteRate: e.CompleteRate, FailRate: e.FailRate,
 		Held: s.Held, Delayed: s.Delayed - s.Retrying, Retrying: s.Retrying, Dead: s.Dead, NextStep: nextStep(row, s, e),
+		ReleaseRate: e.ReleaseRate, Outgoing: s.Outgoing,
 		Workers: &v1.WorkerDemand{Present: int32(s.Workers), Wanted: int32(e.Wanted), RatePerWorker: e.PerWorker, CappedBy: v1.QueueExplanation_Cause(e.CappedBy)},
 	}
 	if e.Behind {
@@ -283,11 +289,12 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 		return raise("--concurrency", "", float64(max(s.Concurrency, 0)))
 	case lag.WorkersGone:
 		return command("queue describe")
-	case lag.Failures:
-		return command("queue errors")
-	case lag.Stalled:
-		return command("task list", "--state", "leased")
+	case lag.Failures, lag.Stalled:
+		return troubleCommand(sc, e)
 	case lag.Blocked:
+		if s.Held == 0 {
+			return command("queue describe") // It names the destinations.
+		}
 		if s.KeysStopped {
 			return raise("--key-concurrency", "", 0)
 		}
@@ -302,6 +309,18 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 		return command("task list", "--state", "delayed,retrying")
 	}
 	return ""
+}
+
+// troubleCommand returns a command that shows the attempts that come to nothing.
+func troubleCommand(sc *forecast.Scene, e *lag.Explanation) string {
+	queue := []string{sc.Queue}
+	switch {
+	case e.PutBack:
+		return sc.Command("task list", queue, "--state", "leased,delayed")
+	case e.Cause == lag.Stalled:
+		return sc.Command("task list", queue, "--state", "leased")
+	}
+	return sc.Command("queue errors", queue)
 }
 
 func minutesProto(minutes []lag.Minute) []*v1.QueueMinute {

@@ -15,6 +15,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -74,13 +75,14 @@ func (q *Queues) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*
 }
 
 // forecastQueue says when a queue will have caught up, as it is and after a change.
-func (q *Queues) forecastQueue(ctx context.Context, row *v1.StoredQueue, change *v1.WhatIf) (*v1.QueueForecast, error) {
+func (q *Queues) forecastQueue(ctx context.Context, row *v1.StoredQueue, change *v1.WhatIf, verdict *lag.Explanation) (*v1.QueueForecast, error) {
 	leave, err := takePlace(ctx, q.forecasts)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
 	sc := newScene(row)
+	addVerdict(sc, verdict)
 	if err := q.surveyOthers(ctx, row, sc, -1); err != nil {
 		return nil, err
 	}
@@ -94,6 +96,14 @@ func (q *Queues) forecastQueue(ctx context.Context, row *v1.StoredQueue, change 
 		return &v1.QueueForecast_Outcome{CaughtUp: estimateProto(o.CaughtUp), LimitedBy: v1.WaitCause(o.LimitedBy), Workers: int32(o.Workers)}
 	}
 	return &v1.QueueForecast{Present: outcome(forecast.WhatIf{}), Changed: outcome(whatIfOf(change)), Basis: basisProto(sc.Basis())}, nil
+}
+
+// addVerdict tells a scene what is known about the whole queue, so that the two never contradict each other.
+func addVerdict(sc *forecast.Scene, e *lag.Explanation) {
+	sc.Growing = e.AddRate > e.CompleteRate
+	if e.Trouble != "" {
+		sc.Trouble = &forecast.Trouble{Text: e.Trouble, Command: troubleCommand(sc, e), Standstill: e.Standstill}
+	}
 }
 
 // takePlace waits until there is room in a semaphore.
@@ -151,7 +161,55 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	if survey.Task.Leased {
 		return sc, v1.TaskState_TASK_STATE_LEASED, nil
 	}
-	return sc, task.GetState(), q.surveyParents(ctx, row, sc, parents)
+	trends := q.trendsIfAny(ctx, row.GetNamespace(), row.GetName())
+	state, err := q.stateOf(ctx, row)
+	if err != nil {
+		return nil, 0, err
+	}
+	verdict := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{})
+	addVerdict(sc, &verdict)
+	if err := q.surveyParents(ctx, row, sc, parents); err != nil {
+		return nil, 0, err
+	}
+	return sc, task.GetState(), q.surveyHead(ctx, row, sc, parents)
+}
+
+// surveyHead adds the scene of the first task of the group, if that waits for tasks outside of it.
+func (q *Queues) surveyHead(ctx context.Context, row *v1.StoredQueue, sc *forecast.Scene, left *int) error {
+	t := sc.Task()
+	if t.Line == nil || t.Line.HeadState != forecast.HeadHeld || *left == 0 {
+		return nil
+	}
+	*left--
+	head, _, err := q.taskScene(ctx, row, t.Line.Head, t.Key, left)
+	if reason.Of(err) == reason.TaskNotFound {
+		return nil
+	}
+	if err == nil && head.Task() != nil {
+		sc.Head = head
+	}
+	return err
+}
+
+// noteRemoval finds the operations that may have removed a dependency. Its dependents learn of that only at their end.
+func (q *Queues) noteRemoval(ctx context.Context, namespace string, p forecast.Parent, sc *forecast.Scene) error {
+	if sc.Removed != nil {
+		return nil
+	}
+	running, err := q.readOperations(ctx, routing.Root(namespace, p.Queue), true)
+	removed := &forecast.Removal{Parent: p}
+	for _, op := range running {
+		if RemovesTasks(op) {
+			removed.Operations, sc.Removed = append(removed.Operations, op.GetId()), removed
+		}
+	}
+	return err
+}
+
+// RemovesTasks reports whether an operation cancels or drops tasks.
+func RemovesTasks(op *v1.Operation) bool {
+	a := op.GetRequest().GetAction()
+	return !op.GetRequest().GetDryRun() && (a == v1.TaskAction_TASK_ACTION_CANCEL || a == v1.TaskAction_TASK_ACTION_DROP)
 }
 
 // surveyParents adds the scenes of some tasks that the task of a scene depends on. Those in queues that the caller may not
@@ -163,7 +221,11 @@ func (q *Queues) surveyParents(ctx context.Context, row *v1.StoredQueue, sc *for
 		}
 		parent, state, err := q.parentScene(ctx, row.GetNamespace(), p, left)
 		switch why := reason.Of(err); {
-		case why == reason.TaskNotFound, why == reason.QueueNotFound: // It has ended, and the news is on its way.
+		case why == reason.QueueNotFound: // It has ended, and the news is on its way.
+		case why == reason.TaskNotFound, err == nil && state == v1.TaskState_TASK_STATE_CANCELLED:
+			if err := q.noteRemoval(ctx, row.GetNamespace(), p, sc); err != nil {
+				return err
+			}
 		case err != nil:
 			return err
 		case state == v1.TaskState_TASK_STATE_DEAD:

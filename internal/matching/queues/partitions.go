@@ -266,7 +266,7 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 		if err != nil {
 			return nil, err
 		}
-		if c := counts[0]; c.GetReady()+c.GetDelayed()+c.GetRetrying()+c.GetLeased()+c.GetDead()+c.GetHeld() > 0 {
+		if c := counts[0].GetCounts(); c.GetReady()+c.GetDelayed()+c.GetRetrying()+c.GetLeased()+c.GetDead()+c.GetHeld() > 0 {
 			return nil, queueNotEmpty(req.GetQueue(), c.GetReady()+c.GetDelayed()+c.GetRetrying()+c.GetLeased()+c.GetDead()+c.GetHeld())
 		}
 	}

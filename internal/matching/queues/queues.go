@@ -248,9 +248,9 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 	if err != nil {
 		return nil, err
 	}
-	resp := &v1.ListQueuesResponse{NextPageToken: found.next}
+	resp := &v1.ListQueuesResponse{Queues: counts, NextPageToken: found.next}
 	for i, row := range found.rows {
-		resp.Queues = append(resp.Queues, &v1.ListQueuesResponse_Entry{Queue: public(row), Counts: counts[i]})
+		resp.Queues[i].Queue = public(row)
 	}
 	return resp, nil
 }

@@ -137,10 +137,24 @@ type Outcome struct {
 	ID     routing.TaskID
 	Fate   Fate
 	Next   uint64 // the token of the first watch that has not been dealt with
+	// Operation is the number of the one that has removed the task. It is stored only with the fate of EndingSelected.
+	Operation uint64
+}
+
+// remover is the end of an Outcome. Being a record of its own, it is asked for its fields after the fate has been read.
+type remover Outcome
+
+func (o *remover) Fields() []any {
+	if o.Fate != EndingSelected.Fate() {
+		return nil
+	}
+	return []any{&o.Operation}
 }
 
 // Fields implements Record.
-func (o *Outcome) Fields() []any { return []any{&o.Number, &o.Seq, &o.ID, (*uint8)(&o.Fate), &o.Next} }
+func (o *Outcome) Fields() []any {
+	return []any{&o.Number, &o.Seq, &o.ID, (*uint8)(&o.Fate), &o.Next, (*remover)(o)}
+}
 
 // Key implements Row.
 func (o *Outcome) Key(uid uint64) (keyspace.Space, []byte) {

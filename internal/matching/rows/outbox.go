@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"errors"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
@@ -177,17 +178,32 @@ func TasksInOutbox(v View, uid uint64) (tasks, size int64, err error) {
 
 // MovingTasks counts the tasks that have left their queue and not yet arrived, by their destination. Unlike TasksInOutbox,
 // it leaves out what schedules send, which has never been a task.
-func MovingTasks(v View, uid uint64) (map[string]int64, error) {
+func MovingTasks(v View, uid uint64) (map[string]int64, error) { return movingTasks(v, uid, seqLimit) }
+
+// CountMoving returns the sum of MovingTasks, or limit if that is less. Damage is for a repair to report, and counts as none.
+func CountMoving(v View, uid, limit uint64) (n int64, err error) {
+	tasks, err := movingTasks(v, uid, limit)
+	if errors.Is(err, ErrCorrupt) {
+		return 0, nil
+	}
+	for _, each := range tasks {
+		n += each
+	}
+	return n, err
+}
+
+func movingTasks(v View, uid, limit uint64) (map[string]int64, error) {
 	tasks := map[string]int64{}
 	lanes, err := Lanes(v, uid)
 	for _, l := range lanes {
-		if l.Tasks && err == nil {
+		if l.Tasks && err == nil && limit > 0 {
 			err = v.Scan(SpaceOutbox, l.messageKey(uid, 0), l.messageKey(uid, seqLimit), false, func(_, value []byte) bool {
 				// A damaged message is for a repair to report. It must not keep the queue from being described.
 				if m, err := DecodeMessage(0, value); err == nil && (m.Kind == MessageMove || m.Kind == MessageReturn) {
 					tasks[l.Queue]++
+					limit--
 				}
-				return true
+				return limit > 0
 			})
 		}
 	}

@@ -1,6 +1,9 @@
 package rows
 
-import "cmp"
+import (
+	"cmp"
+	"encoding/binary"
+)
 
 // Scans for package forecast. None of them reads more than its caller asks for.
 
@@ -55,6 +58,27 @@ func ScanLine(v View, uid uint64, key string, from, to Position, fn func(seq uin
 	return v.Scan(SpaceLines, appendLineKey(nil, uid, key, from), appendLineKey(nil, uid, key, to), false, func(key, _ []byte) bool {
 		return fn(LastSeq(key))
 	})
+}
+
+// GetGates returns what a task waits for without reading its body: a time of the timer index or 0, and why it is held.
+func GetGates(v View, uid, seq uint64) (at int64, reasons HoldReasons, err error) {
+	key := appendSeqKey(nil, uid, seq)
+	value, ok, err := v.Get(SpaceHeld, key)
+	if err == nil && ok {
+		var h Held
+		err = h.decode(value)
+		return h.At, h.Reasons, err
+	}
+	if err == nil {
+		value, ok, err = v.Get(SpaceWhen, key)
+	}
+	if err != nil || !ok {
+		return 0, 0, err
+	}
+	if len(value) != 8 {
+		return 0, 0, Corrupt("time of a timer")
+	}
+	return int64(binary.BigEndian.Uint64(value)), 0, nil
 }
 
 // ScanHeldRows calls fn with the held tasks in the order in which they were added, until it returns false.

@@ -72,11 +72,11 @@ type ring struct {
 	newest, active, first minute
 
 	// The rest is only kept up to date on the keeper: the last count, the last verdict, and the last tick.
-	count                    Count
-	cause                    lag.Cause
-	wanted                   int32
-	rate                     float32
-	added, completed, failed number
+	count                              Count
+	cause                              lag.Cause
+	wanted                             int32
+	rate                               float32
+	added, completed, failed, released number
 }
 
 // at returns the slot of a minute, or nil if that is too old.
@@ -252,7 +252,9 @@ func (b *book) enter(end time.Time, reports activities) {
 			Seconds: 2 * tick.Seconds(), Added: float64(r.added.value() + a.GetAdded()),
 			Completed: float64(r.completed.value() + a.GetCompleted()), Failed: float64(r.failed.value() + a.GetFailed()),
 		}
-		r.added, r.completed, r.failed = pack(a.GetAdded()), pack(a.GetCompleted()), pack(a.GetFailed())
+		state.Released = float64(r.released.value() + a.GetReleased())
+		state.Burst = math.Abs(float64(r.added.value() - a.GetAdded()))
+		r.added, r.completed, r.failed, r.released = pack(a.GetAdded()), pack(a.GetCompleted()), pack(a.GetFailed()), pack(a.GetReleased())
 		if a != nil {
 			SetWorkers(&state, a)
 			// A report is newer than the count, but lacks the partitions that have no owner at the moment.

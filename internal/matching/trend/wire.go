@@ -18,6 +18,7 @@ func Merge(sum, a *v1.QueueActivity) {
 	sum.Added += a.GetAdded()
 	sum.Completed += a.GetCompleted()
 	sum.Failed += a.GetFailed()
+	sum.Released += a.GetReleased()
 	sum.LeaseSeconds += a.GetLeaseSeconds()
 	sum.Leased += a.GetLeased()
 	sum.Free += a.GetFree()

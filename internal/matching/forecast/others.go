@@ -1,0 +1,182 @@
+package forecast
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// What the simulation leaves out: tasks outside of it that the task waits for, attempts that come to nothing, and tasks
+// that keep joining the lines of keys.
+
+// Trouble is that attempts fail, hang or are put back. Command shows them, and Standstill says that none succeeds.
+type Trouble struct {
+	Text, Command string
+	Standstill    bool
+}
+
+// Removal is a dependency that has gone, with the IDs of the running operations that may have removed it.
+type Removal struct {
+	Parent
+	Operations []string
+}
+
+// endOf returns when the task of another scene will be completed.
+func (w *world) endOf(other *Scene) Estimate {
+	// Changes of the queue help the other tasks in it too, but changes of the task do not.
+	var shared change
+	if other.Queue == w.Queue {
+		shared = change{WhatIf: w.WhatIf, without: w.without & causeSet(0).with(Paused, RateLimit, Concurrency, WorkersBusy)}
+	}
+	return other.end(shared)
+}
+
+// turn returns when the earlier tasks of a group will have ended, as far as their own waits decide that.
+func (w *world) turn(l *Line) Estimate {
+	e := Estimate{AtLeast: l.Cut || l.Unsure || l.HeadState == HeadHeld && w.Head == nil}
+	if w.Head != nil {
+		end := w.endOf(w.Head)
+		if end.Never != NoCause {
+			return Estimate{Never: Dependency}
+		}
+		e.Wait, e.AtLeast = end.Wait+float64(l.Before-1)*w.runTime, e.AtLeast || end.AtLeast
+	}
+	for i, d := range l.Delayed {
+		if end := d.In + float64(d.Tasks)*w.runTime; (i > 0 || !w.memberDue) && end > e.Wait {
+			e.Wait, e.AtLeast = end, e.AtLeast || w.guessed
+		}
+	}
+	return e
+}
+
+// obstacle returns what holds a task that another one waits for, if that is more than its turn in a working queue. The
+// remedies are those of the other one, which is in some queue.
+func (sc *Scene) obstacle(queue string) (r Reason, ok bool) {
+	if sc.task.Leased {
+		return r, false
+	}
+	causes := append(sc.under(change{}).blocks(), sc.gates()...)
+	causes = slices.DeleteFunc(causes, func(c Cause) bool { return c == Backlog || c == KeyConcurrency && sc.task.Line.Slots > 0 })
+	if len(causes) == 0 {
+		return r, false
+	}
+	r = sc.reason(causes[0], Estimate{})
+	if sc.Queue != queue {
+		r.Text = strings.Replace(r.Text, "the queue", "that queue", 1)
+	}
+	for i := range r.Remedies {
+		m := &r.Remedies[i]
+		if sc.Queue != queue {
+			m.Text = strings.Replace(m.Text, "the queue", "that queue", 1)
+		}
+		// The task starts after the other one, but how much later has not been simulated.
+		if m.Start.AtLeast = m.Start.Never == NoCause; !m.Start.AtLeast {
+			m.Start.Never = Dependency
+		}
+	}
+	return r, true
+}
+
+// addObstacle adds to a reason what holds another task, and reports whether there is anything.
+func (sc *Scene) addObstacle(r *Reason, other *Scene, lead string) bool {
+	behind, ok := other.obstacle(sc.Queue)
+	if ok {
+		r.Text, r.Remedies = r.Text+lead+behind.Text, append(r.Remedies, behind.Remedies...)
+	}
+	return ok
+}
+
+// dependencyReason says what the task depends on, and what holds that.
+func (sc *Scene) dependencyReason() Reason {
+	r := Reason{Cause: Dependency}
+	r.Text, r.TaskID = sc.dependencies()
+	if p := sc.Blocked; p != nil {
+		r.Remedies = []Remedy{{"redrive that task", sc.Command("queue redrive", []string{p.Queue, p.ID}), Estimate{AtLeast: true}}}
+		return r
+	}
+	var last *Scene
+	var wait float64
+	for _, p := range sc.Parents {
+		end := p.end(change{})
+		if end.Never != NoCause {
+			sc.addObstacle(&r, p, ": ")
+			return r
+		}
+		if last == nil || end.Wait > wait {
+			last, wait = p, end.Wait
+		}
+	}
+	if p := sc.Removed; p != nil {
+		names := make([]string, len(p.Operations))
+		for i, id := range p.Operations {
+			names[i] = fmt.Sprintf("%q", id)
+		}
+		r.TaskID = ""
+		r.Text = fmt.Sprintf("it depends on task %s of queue %q, which is gone; if the operation %s has removed it, this task learns of that when the operation has ended",
+			p.ID, p.Queue, strings.Join(names, " or "))
+		if len(names) == 1 {
+			r.Remedies = []Remedy{{"stop that operation", sc.Command("operation stop", []string{p.Queue, p.Operations[0]}), Estimate{AtLeast: true}}}
+		}
+	} else if last != nil && sc.task.Open == 1 {
+		sc.addObstacle(&r, last, ", which waits because ")
+	} else if last != nil {
+		sc.addObstacle(&r, last, "; "+last.task.ID+" waits because ")
+	}
+	return r
+}
+
+// blameTrouble adds Failures to the causes of a wait. More workers are no cure for that, so it takes their place.
+func (sc *Scene) blameTrouble(causes []Cause) []Cause {
+	if sc.Trouble == nil {
+		return causes
+	}
+	at := slices.IndexFunc(causes, func(c Cause) bool { return c == WorkersBusy || c == Backlog })
+	if at < 0 || len(sc.under(change{}).blocks()) > 0 {
+		at = len(causes)
+	}
+	return slices.DeleteFunc(slices.Insert(causes, at, Failures), func(c Cause) bool { return c == WorkersBusy })
+}
+
+// withTrouble corrects an outcome that rests on attempts that succeed.
+func (sc *Scene) withTrouble(o Outcome) Outcome {
+	// A pause or a limit of 0 comes first, and a queue without work has caught up.
+	if sc.Trouble == nil || o.CaughtUp.Never != NoCause && o.CaughtUp.Never != Backlog || sc.waiting+sc.leased+sc.addRate == 0 {
+		return o
+	}
+	if sc.Trouble.Standstill {
+		return Outcome{Estimate{AtLeast: true}, Failures, o.Workers}
+	}
+	o.CaughtUp.AtLeast = o.CaughtUp.Never == NoCause
+	if slices.Contains([]Cause{NoCause, WorkersBusy, Backlog, Time}, o.LimitedBy) {
+		o.LimitedBy = Failures
+	}
+	return o
+}
+
+// withLines corrects an outcome for the tasks that keep arriving for keys that are behind.
+func (sc *Scene) withLines(o Outcome, whatIf WhatIf) Outcome {
+	var arrivals, lined, slots float64
+	complete := true
+	for n, s := range sc.surveys {
+		scale := sc.standsFor(n)
+		var joining float64
+		for i := range s.Streams {
+			joining += s.Streams[i].HeldArrivals * scale
+		}
+		arrivals, lined, slots = arrivals+joining, lined+s.Lined*scale, slots+s.LineSlots*scale
+		complete = complete && (joining == 0 || s.LineSlots > 0)
+	}
+	// Short lines come and go in a queue that keeps up, and then as many tasks leave them as join.
+	const long = 5
+	w := sc.under(change{WhatIf: whatIf})
+	switch {
+	case arrivals == 0:
+	case sc.Growing && complete && lined >= long*slots && arrivals >= slots/w.runTime && slots <= w.places:
+		o.CaughtUp, o.LimitedBy = Estimate{Never: Backlog}, KeyConcurrency
+	case sc.Growing && arrivals+sc.addRate >= min(w.places/w.runTime, w.rate):
+		o.CaughtUp = Estimate{Never: Backlog}
+	case o.CaughtUp.Wait*arrivals > max(noticeable*sc.waiting, 1):
+		o.CaughtUp.AtLeast = true
+	}
+	return o
+}
