@@ -119,7 +119,7 @@ func examples(text string) []example {
 }
 
 // changing are the fields whose values differ from run to run.
-var changing = regexp.MustCompile(`^(leaseToken|.*At|.*Deadline|serverTime|backlogAge|.*Rate|rangeId|sequence|syncMatchShare|loadedTasks|.*Share)$`)
+var changing = regexp.MustCompile(`^(leaseToken|.*At|.*Deadline|serverTime|backlogAge|.*Rate|rangeId|sequence|syncMatchShare|loadedTasks|lastHour|lastDay|.*Share)$`)
 
 // same compares what came with what the page shows: the same fields with the same
 // values, except where values differ from run to run.

@@ -21,6 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
@@ -159,7 +160,7 @@ func responseBytes(method string, l *api.Limits) int {
 		return 2*api.PageBytes + fanOutBytes
 	case v1.QueueService_DescribeQueue_FullMethodName:
 		// A poller is listed for its partition and for the queue.
-		return api.PageBytes + 2*api.DescribedPollers*(pollerBytes+l.IdentityBytes) + 2*api.DescribedKindBytes
+		return api.PageBytes + 2*api.DescribedPollers*(pollerBytes+l.IdentityBytes) + 2*api.DescribedKindBytes + queues.FairnessCountBytes
 	case v1.NamespaceService_ListNamespaces_FullMethodName, v1.NamespaceService_DescribeNamespace_FullMethodName,
 		v1.NamespaceService_DeleteNamespace_FullMethodName:
 		return api.PageBytes

@@ -107,7 +107,8 @@ func queueState(q *v1.Queue) string {
 }
 
 func newQueueDescribeCommand(a *app) *cobra.Command {
-	return &cobra.Command{
+	var fairnessKeys bool
+	c := &cobra.Command{
 		Use:     "describe QUEUE",
 		Aliases: []string{"get", "show"},
 		Short:   "Show a queue's settings, counts, rates and workers",
@@ -115,7 +116,7 @@ func newQueueDescribeCommand(a *app) *cobra.Command {
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: args[0], IncludeOutgoing: true})
+				resp, err := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: args[0], IncludeOutgoing: true, IncludeFairnessKeys: fairnessKeys})
 				if err != nil {
 					return err
 				}
@@ -129,6 +130,8 @@ func newQueueDescribeCommand(a *app) *cobra.Command {
 			})
 		},
 	}
+	c.Flags().BoolVar(&fairnessKeys, "fairness-keys", false, "also count the ready tasks by fairness key; reads up to about 20,000 tasks")
+	return c
 }
 
 func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
@@ -138,6 +141,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	t.field("Namespace", q.GetNamespace())
 	t.field("State", queueState(q))
 	t.field("Created", viewTimeText(viewTime(q.GetCreatedAt())))
+	changeFields(t, d)
 	a.configFields(t, q.GetConfig(), d.GetSettings())
 	if w, r := q.GetWritePartitions(), q.GetReadPartitions(); w == r {
 		t.field("Partitions", count(w))
@@ -176,6 +180,9 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 		return err
 	}
 	if err := a.printPriorities(d.GetPriorities()); err != nil {
+		return err
+	}
+	if err := a.printFairnessCounts(d.GetFairnessKeys()); err != nil {
 		return err
 	}
 	if len(d.GetPollers()) > 0 {

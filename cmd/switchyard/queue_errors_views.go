@@ -18,19 +18,31 @@ type errorGroupsView struct {
 }
 
 type errorGroupView struct {
-	ID       string          `json:"id"`
-	Pattern  string          `json:"pattern"`
-	Text     string          `json:"text"`
-	Retrying int64           `json:"retrying"`
-	Dead     int64           `json:"dead"`
-	Status   string          `json:"status"`
-	CameBack bool            `json:"came_back,omitempty"`
-	MarkedAt *time.Time      `json:"marked_at,omitempty"`
-	FirstAt  *time.Time      `json:"first_at,omitempty"`
-	NewestAt *time.Time      `json:"newest_at,omitempty"`
-	Sample   errorSampleView `json:"sample"`
-	Kinds    valuesView      `json:"kinds"`
-	Varied   []valuesView    `json:"varied"`
+	ID       string           `json:"id"`
+	Pattern  string           `json:"pattern"`
+	Text     string           `json:"text"`
+	Retrying int64            `json:"retrying"`
+	Dead     int64            `json:"dead"`
+	Status   string           `json:"status"`
+	CameBack bool             `json:"came_back,omitempty"`
+	MarkedAt *time.Time       `json:"marked_at,omitempty"`
+	FirstAt  *time.Time       `json:"first_at,omitempty"`
+	NewestAt *time.Time       `json:"newest_at,omitempty"`
+	Sample   errorSampleView  `json:"sample"`
+	Kinds    valuesView       `json:"kinds"`
+	Varied   []valuesView     `json:"varied"`
+	LastHour errorHistoryView `json:"last_hour"`
+	LastDay  errorHistoryView `json:"last_day"`
+}
+
+type errorHistoryView struct {
+	Start *time.Time `json:"start,omitempty"`
+	Step  *float64   `json:"step_seconds,omitempty"`
+	Tasks []int64    `json:"tasks,omitempty"`
+}
+
+func viewErrorHistory(h *v1.ErrorGroup_History) errorHistoryView {
+	return errorHistoryView{viewTime(h.GetStart()), viewSeconds(h.GetStep()), h.GetTasks()}
 }
 
 type errorSampleView struct {
@@ -62,6 +74,7 @@ func viewErrorGroups(r *v1.ListErrorGroupsResponse) errorGroupsView {
 			MarkedAt: viewTime(g.GetMarkedAt()), FirstAt: viewTime(g.GetFirstAt()), NewestAt: viewTime(g.GetNewestAt()),
 			Sample: errorSampleView{s.GetTaskId(), s.GetKind(), s.GetError(), s.GetAttempts(), s.GetWorkerIdentity()},
 			Kinds:  viewValues(g.GetKinds()), Varied: []valuesView{},
+			LastHour: viewErrorHistory(g.GetLastHour()), LastDay: viewErrorHistory(g.GetLastDay()),
 		}
 		for _, values := range g.GetVaried() {
 			group.Varied = append(group.Varied, viewValues(values))

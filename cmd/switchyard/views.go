@@ -50,6 +50,8 @@ type queueView struct {
 	Namespace string      `json:"namespace"`
 	Name      string      `json:"name"`
 	Paused    bool        `json:"paused"`
+	PausedAt  *time.Time  `json:"paused_at,omitempty"`
+	PausedBy  string      `json:"paused_by,omitempty"`
 	CreatedAt *time.Time  `json:"created_at,omitempty"`
 	UpdatedAt *time.Time  `json:"updated_at,omitempty"`
 	Config    configView  `json:"config"`
@@ -87,6 +89,7 @@ type partitionView struct {
 	LoadedTasks  int64      `json:"loaded_tasks"`
 	WaitingPolls int32      `json:"waiting_polls"`
 
+	Node       string         `json:"node,omitempty"`
 	Loaded     bool           `json:"loaded"`
 	Failure    string         `json:"failure,omitempty"`
 	Stats      *statsView     `json:"stats,omitempty"`
@@ -104,7 +107,9 @@ type descriptionView struct {
 	// Settings are those in force; config has those that the queue sets itself.
 	Settings configView `json:"settings"`
 	// Outgoing counts the tasks that are on their way, by destination.
-	Outgoing map[string]int64 `json:"outgoing,omitempty"`
+	Outgoing           map[string]int64    `json:"outgoing,omitempty"`
+	LastChange         *settingsChangeView `json:"last_change,omitempty"`
+	ReadyByFairnessKey *fairnessCountsView `json:"ready_by_fairness_key,omitempty"`
 }
 
 type taskView struct {
@@ -138,6 +143,10 @@ type taskView struct {
 	BatchMembers int64  `json:"batch_members,omitempty"`
 	BlockedBy    string `json:"blocked_by,omitempty"`
 
+	// LeaseTime and Retry are set only if the task has its own.
+	LeaseTime *float64   `json:"lease_time_seconds,omitempty"`
+	Retry     *retryView `json:"retry,omitempty"`
+
 	Attempts []attemptView `json:"attempts,omitempty"`
 }
 
@@ -167,6 +176,8 @@ func viewQueue(q *v1.Queue) queueView {
 		Namespace: q.GetNamespace(),
 		Name:      q.GetName(),
 		Paused:    q.GetPaused(),
+		PausedAt:  viewTime(q.GetPausedAt()),
+		PausedBy:  q.GetPausedBy(),
 		CreatedAt: viewTime(q.GetCreatedAt()),
 		UpdatedAt: viewTime(q.GetUpdatedAt()),
 
@@ -187,16 +198,21 @@ func viewQueue(q *v1.Queue) queueView {
 		v.Config.RateLimit, v.Config.KeyRateLimit = c.RateLimit, c.KeyRateLimit
 		v.Config.limitsView = viewLimits(c)
 	}
-	if r := c.GetRetry(); r != nil {
-		v.Config.Retry = &retryView{
-			InitialBackoff: viewSeconds(r.GetInitialBackoff()),
-			MaxBackoff:     viewSeconds(r.GetMaxBackoff()),
-			Multiplier:     r.GetMultiplier(),
-			Jitter:         r.Jitter,
-			NoBackoff:      r.GetNoBackoff(),
-		}
-	}
+	v.Config.Retry = viewRetry(c.GetRetry())
 	return v
+}
+
+func viewRetry(r *v1.RetryPolicy) *retryView {
+	if r == nil {
+		return nil
+	}
+	return &retryView{
+		InitialBackoff: viewSeconds(r.GetInitialBackoff()),
+		MaxBackoff:     viewSeconds(r.GetMaxBackoff()),
+		Multiplier:     r.GetMultiplier(),
+		Jitter:         r.Jitter,
+		NoBackoff:      r.GetNoBackoff(),
+	}
 }
 
 func viewStats(s *v1.QueueStats) statsView {
@@ -234,10 +250,11 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 		Outgoing:   d.GetOutgoing(),
 	}
 	v.Counts = &counts
+	v.LastChange, v.ReadyByFairnessKey = viewSettingsChange(d.GetLastChange()), viewFairnessCounts(d.GetFairnessKeys())
 	for _, p := range d.GetPartitions() {
 		w := partitionView{
 			Partition: p.GetPartition(), Counts: viewCounts(p.GetCounts()), RangeID: p.GetRangeId(),
-			LoadedTasks: p.GetLoadedTasks(), WaitingPolls: p.GetWaitingPolls(), Loaded: p.GetLoaded(), Failure: p.GetFailure(),
+			LoadedTasks: p.GetLoadedTasks(), WaitingPolls: p.GetWaitingPolls(), Loaded: p.GetLoaded(), Failure: p.GetFailure(), Node: p.GetNode(),
 		}
 		if p.GetLoaded() {
 			stats := viewStats(p.GetStats())
@@ -258,6 +275,7 @@ func viewTask(t *v1.Task) taskView {
 		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
 		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), Attempts: viewAttempts(t.GetAttempts()),
+		LeaseTime: viewSeconds(t.GetLeaseTime()), Retry: viewRetry(t.GetRetry()),
 	}
 	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {
 		v.HeldBy = strings.ToLower(strings.TrimPrefix(by.String(), "HOLD_REASON_"))

@@ -4,7 +4,7 @@ import "context"
 
 type viewerKey struct{}
 
-// WithViewer returns a context in which lists leave out what id may not see, and operations record id as their starter.
+// WithViewer returns a context in which lists leave out what id may not see, and changes record id as their author.
 func WithViewer(ctx context.Context, id *Identity) context.Context {
 	return context.WithValue(ctx, viewerKey{}, id)
 }

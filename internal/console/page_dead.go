@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"html/template"
 	"slices"
 	"strings"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
 )
@@ -44,8 +46,10 @@ type errorRow struct {
 	Open         bool
 	// Toggle, See, Change and Trial are addresses.
 	Toggle, See, Change, Trial string
-	// From and Width place the time from the first to the newest failure on an axis of 360.
-	From, Width float64
+	// Strip draws when its tasks have failed last.
+	Strip template.HTML
+	// Struggle is the time from the first attempt of the sample to the end of its last, or 0 if that is not known.
+	Struggle time.Duration
 }
 
 // groupCall is the call for the errors of one queue in one state.
@@ -148,24 +152,23 @@ func (r *request) arrangeErrors(l *errorList) {
 	}
 	l.Groups = l.Groups[:kept]
 
-	span, layout := time.Hour, "15:04"
-	if slices.ContainsFunc(l.Groups, func(g *errorRow) bool { return r.Now.Sub(g.GetFirstAt().AsTime()) > span }) {
-		span, layout = 24*time.Hour, "Mon 15:04"
+	// All errors share one axis, which is an hour long if that shows all their tasks.
+	span, layout, history, period := time.Hour, "15:04", (*errorRow).GetLastHour, "hour"
+	if slices.ContainsFunc(l.Groups, func(g *errorRow) bool { return sumOf(g.GetLastHour().GetTasks()) < g.Tasks }) {
+		span, layout, history, period = 24*time.Hour, "Mon 15:04", (*errorRow).GetLastDay, "24 hours"
 	}
 	l.Axis = [3]string{r.Now.Add(-span).Format(layout), r.Now.Add(-span / 2).Format("15:04"), "now"}
-	place := func(t time.Time) float64 { return min(max(360-360*r.Now.Sub(t).Seconds()/span.Seconds(), 0), 355) }
 
 	for i, g := range l.Groups {
 		if g.Failing() {
 			l.Failing++
 		}
 		g.Share = (100*g.Tasks + l.Tasks.N/2) / max(l.Tasks.N, 1)
-		g.From = place(g.GetFirstAt().AsTime())
-		g.Width = place(g.GetNewestAt().AsTime()) - g.From + 5
+		g.Strip = failureStrip(history(g).GetTasks(), period, l.Retrying)
 		key := g.Id + g.Queue
 		g.Open = r.Query.Get("open") == key || i == 0 && !r.Query.Has("open")
 		if g.Toggle = r.Here("open", key); g.Open {
-			g.Toggle = r.Here("open", "none")
+			g.Toggle, g.Struggle = r.Here("open", "none"), r.struggleOf(g)
 		}
 		// The group's count is that of the search, so the change has the same text to look for.
 		q := taskquery.Query{}.With("queue", g.Queue).With("error-group", g.Id).With("error", r.Query.Get("error"))
@@ -181,6 +184,58 @@ func (r *request) arrangeErrors(l *errorList) {
 	}
 }
 
+func sumOf(counts []int64) (sum int64) {
+	for _, n := range counts {
+		sum += n
+	}
+	return sum
+}
+
+// failureStrip draws the history of an error. Each error has its own scale, so that a rare one has a shape too.
+func failureStrip(tasks []int64, period string, retrying bool) template.HTML {
+	class, did := byte('d'), "died"
+	if retrying {
+		class, did = 'b', "last failed"
+	}
+	var bars [show.Minutes]show.Bar
+	most := slices.Max(append([]int64{1}, tasks...))
+	// A history ends in the present, and begins with its first failure.
+	tasks = tasks[max(len(tasks)-len(bars), 0):]
+	for i, n := range tasks {
+		if n > 0 {
+			bars[len(bars)-len(tasks)+i] = show.Bar{Height: float64(n) / float64(most), Class: class}
+		}
+	}
+	return show.Strip(fmt.Sprintf("%s %s within the last %s", show.Plural(sumOf(tasks), "task"), did, period), bars[:])
+}
+
+// struggleOf returns for how long the sample of a group was tried, or 0 if its first attempt is forgotten.
+func (r *request) struggleOf(g *errorRow) time.Duration {
+	if g.GetSample().GetAttempts() < 2 {
+		return 0
+	}
+	ctx, cancel := r.briefly()
+	defer cancel()
+	// The sample is of use without this.
+	resp, _ := r.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: g.Queue, Id: g.GetSample().GetTaskId()}, r.seldom())
+	all, n := resp.GetTask().GetAttempts(), int(g.GetSample().GetAttempts())
+	if len(all) < n || all[0].GetNumber() != 1 || all[n-1].GetEndedAt() == nil {
+		return 0
+	}
+	return all[n-1].GetEndedAt().AsTime().Sub(all[0].GetStartedAt().AsTime())
+}
+
+// Mended returns the largest error that has become quiet, or nil.
+func (l *errorList) Mended() *errorRow {
+	if i := slices.IndexFunc(l.Groups, (*errorRow).Quiet); i >= 0 && !l.Retrying {
+		return l.Groups[i]
+	}
+	return nil
+}
+
+// Day writes a time.Time or a Timestamp like show.Day, and a dash for none.
+func (r *request) Day(t any) template.HTML { return r.writeTime(t, show.Day) }
+
 // Heading is the verdict of the page.
 func (l *errorList) Heading() string {
 	state := "dead"
@@ -194,7 +249,11 @@ func (l *errorList) Heading() string {
 		return "No " + state + " tasks"
 	}
 	errors := tally{int64(len(l.Groups) + l.Hidden), l.Others > 0}
-	return strings.Replace(l.Tasks.Tasks(), "task", state+" task", 1) + ", " + strings.Replace(errors.Tasks(), "task", "error", 1)
+	kinds := strings.Replace(errors.Tasks(), "task", "error", 1)
+	if !errors.AtLeast {
+		kinds = strings.Replace(kinds, show.Count(errors.N), word(int(errors.N)), 1)
+	}
+	return strings.Replace(l.Tasks.Tasks(), "task", state+" task", 1) + ", " + kinds
 }
 
 // Failing, Quiet, Resolved and Ignored tell the status.

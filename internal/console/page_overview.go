@@ -32,11 +32,9 @@ type overview struct {
 	Named []queueRow
 	Rest  string
 	// Unreached says that some queues are out of reach, so that sums are too low.
-	Unreached bool
-	Rows      []queueRow
-	More      bool
-	// Pauses has the event that has paused a queue, by its name, if the caller may see that.
-	Pauses       map[string]*v1.AuditEvent
+	Unreached    bool
+	Rows         []queueRow
+	More         bool
 	Flow         *flow
 	Ready, Rates show.Plot
 	Fails        []failingQueue
@@ -50,8 +48,8 @@ type failingQueue struct {
 	Name  string
 	Share float64
 	Strip template.HTML
-	// Error is the most frequent one among its newest failed tasks, if there are any.
-	Error string
+	// Error is the most frequent one among its newest failed tasks, if there are any, and Kind the most frequent kind with it.
+	Error, Kind string
 }
 
 func overviewPage(r *request) (*view, error) {
@@ -65,13 +63,10 @@ func overviewPage(r *request) (*view, error) {
 	if len(rows) == 0 && r.May("add", firstQueue) {
 		return redirect(r.URL("start")), nil
 	}
-	o := &overview{Rows: rows, More: more, Flow: flowOf(rows...), Fails: r.failing(rows), Pauses: map[string]*v1.AuditEvent{}}
+	o := &overview{Rows: rows, More: more, Flow: flowOf(rows...), Fails: r.failing(rows)}
 	o.judge()
 	for _, q := range rows {
 		o.Dead += q.Counts.GetDead()
-		if q.Paused() {
-			o.Pauses[q.Name] = r.lastChange(q.Name, "PauseQueue")
-		}
 	}
 	plot := show.Plot{Height: 130, Axis: true, Now: r.Now}
 	if len(rows) > 0 && rows[0].Behind() && !rows[0].Explanation.GetSinceOrEarlier() {
@@ -80,7 +75,7 @@ func overviewPage(r *request) (*view, error) {
 	}
 	o.Rates = o.Flow.ratesPlot(plot)
 	if !plot.Mark.IsZero() {
-		plot.MarkText += " " + rows[0].Name + " falls behind"
+		plot.MarkText += " " + rows[0].Name + ": " + rows[0].onset()
 	}
 	o.Ready = o.Flow.readyPlot(plot)
 	if r.May("operate") {
@@ -140,6 +135,8 @@ func (o *overview) judge() {
 	case n > len(o.Named):
 		o.Rest = "More are below."
 	case o.More || len(others) == 0:
+	case len(others) == all-n && len(others) > 1:
+		o.Rest = "The other " + word(len(others)) + " are on time."
 	case len(others) == 1:
 		o.Rest = "One is on time."
 	default:
@@ -187,7 +184,9 @@ func (r *request) failing(rows []queueRow) (fails []failingQueue) {
 		// The share is worth showing without the error.
 		list, _ := r.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{Namespace: r.Namespace, Queue: f.Name, MaxGroups: 1, MaxTasks: sampledFailures}, seldom)
 		for _, g := range list.GetGroups() {
-			f.Error = g.GetText()
+			if f.Error = g.GetText(); len(g.GetKinds().GetTop()) > 0 {
+				f.Kind = g.GetKinds().GetTop()[0].GetValue()
+			}
 		}
 	})
 	return fails

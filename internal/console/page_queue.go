@@ -2,7 +2,7 @@ package console
 
 import (
 	"cmp"
-	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
@@ -15,7 +15,11 @@ const (
 	shownPollers    = 5
 	shownKeys       = 10
 	shownPartitions = 32
+	shownChanges    = 3
 )
+
+// awaitedTasks is the longest backlog whose fairness keys are counted before the page is sent.
+const awaitedTasks = 500
 
 // oneQueue is the data of the page of a queue.
 type oneQueue struct {
@@ -26,11 +30,19 @@ type oneQueue struct {
 	Rates, Waiting, Present show.Plot
 	// The lists of the description, cut to what is shown. MorePollers and its like count what is left out.
 	ShownPollers                          []*v1.Poller
-	ShownKeys                             []*v1.FairnessKey
+	ShownKeys                             []fairnessRow
 	ShownPartitions                       []*v1.PartitionDescription
 	MorePollers, MoreKeys, MorePartitions int
-	// Changed is the last change of the settings that this node remembers, if the caller may see it.
-	Changed *v1.AuditEvent
+	// Gone are the workers that hold nothing and no longer poll, by name, and GoneAt is the last poll of any of them.
+	Gone   []*v1.Poller
+	GoneAt time.Time
+	// Keys is nil if the ready tasks could not be counted by fairness key.
+	Keys *v1.FairnessKeyCounts
+	// Changed has the first settings of the last change, and MoreChanged counts the others.
+	Changed     []settingChange
+	MoreChanged int
+	// HasNodes says that the owners of the partitions are known.
+	HasNodes bool
 }
 
 // stateCount is the number of tasks in a state.
@@ -41,11 +53,11 @@ type stateCount struct {
 
 func queuePage(r *request) (*view, error) {
 	name := r.Query.Get("queue")
-	d, err := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: name})
+	d, err := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeWorkers: true})
 	if err != nil {
 		return nil, err
 	}
-	q := &oneQueue{queueRow: queueRow{Name: name}, DescribeQueueResponse: d, Changed: r.lastChange(name, "UpdateQueue")}
+	q := &oneQueue{queueRow: queueRow{Name: name, Record: d.GetQueue()}, DescribeQueueResponse: d, Keys: r.countKeys(d)}
 	if err := r.explainQueue(&q.queueRow); err != nil {
 		return nil, err
 	}
@@ -73,21 +85,25 @@ func queuePage(r *request) (*view, error) {
 	if q.Behind() && !q.Explanation.GetSinceOrEarlier() {
 		since = q.Explanation.GetSince().AsTime().In(r.Now.Location())
 	}
-	q.Rates = q.Flow.ratesPlot(show.Plot{Height: 110, Now: r.Now, Mark: since, MarkText: since.Format("15:04") + " falls behind"})
+	q.Rates = q.Flow.ratesPlot(show.Plot{Height: 110, Now: r.Now, Mark: since, MarkText: since.Format("15:04") + " " + q.onset()})
 	q.Waiting = q.Flow.agePlot(show.Plot{Height: 80, Now: r.Now, Mark: since})
 	q.Present = q.Flow.workersPlot(show.Plot{Height: 56, Now: r.Now, Mark: since, Axis: true})
 
-	// Workers that still poll come first. Within both kinds they go by name, so that rows do not jump with every poll.
-	pollers := slices.SortedFunc(slices.Values(d.GetPollers()), func(a, b *v1.Poller) int {
-		if x, y := r.Silent(a), r.Silent(b); x && !y {
-			return 1
-		} else if y && !x {
-			return -1
+	// The workers come by name, so rows do not jump with every poll. Those that are gone share one row.
+	var present []*v1.Poller
+	for _, p := range d.GetPollers() {
+		if !r.Silent(p) || p.GetLoad().GetHeld() > 0 {
+			present = append(present, p)
+			continue
 		}
-		return cmp.Compare(a.GetIdentity(), b.GetIdentity())
-	})
-	q.ShownPollers, q.MorePollers = firstOf(pollers, shownPollers)
-	q.ShownKeys, q.MoreKeys = firstOf(d.GetQueue().GetConfig().GetFairnessKeys(), shownKeys)
+		if q.Gone = append(q.Gone, p); p.GetLastPollAt().AsTime().After(q.GoneAt) {
+			q.GoneAt = p.GetLastPollAt().AsTime()
+		}
+	}
+	q.ShownPollers, q.MorePollers = firstOf(present, shownPollers)
+	q.ShownKeys, q.MoreKeys = firstOf(fairnessRows(d.GetQueue().GetConfig(), q.Keys), shownKeys)
+	q.Changed, q.MoreChanged = firstOf(changedSettings(d), shownChanges)
+	q.HasNodes = slices.ContainsFunc(d.GetPartitions(), func(p *v1.PartitionDescription) bool { return p.GetNode() != "" })
 	q.ShownPartitions, q.MorePartitions = firstOf(d.GetPartitions(), shownPartitions)
 	return page("queue", name, q), nil
 }
@@ -116,19 +132,70 @@ func (q *oneQueue) Capped() bool {
 	return q.Explanation.GetWorkers().GetCappedBy() > v1.QueueExplanation_CAUSE_NONE
 }
 
-// lastChange returns the newest successful call of a method on a queue that is in this node's audit log, or nil.
-func (r *request) lastChange(queue, method string) *v1.AuditEvent {
-	if !r.May("admin") {
+// InAnHour returns the time by which the workers of ToFinishInHour would be done.
+func (r *request) InAnHour() time.Time { return r.Now.Add(time.Hour) }
+
+// OtherGone returns the number of workers that are gone besides the first.
+func (q *oneQueue) OtherGone() int { return len(q.Gone) - 1 }
+
+// UndoID names the last change of the settings in the address that undoes it.
+func (q *oneQueue) UndoID() string { return changeID(q.GetLastChange()) }
+
+// fairnessRow is a fairness key with its ready tasks and its settings.
+type fairnessRow struct {
+	Key   string
+	Ready int64
+	// Weight is 0 if the tasks have their own, and Limit is empty if there is none.
+	Weight float64
+	Limit  string
+	// Counted is false for a key that has settings, and may have tasks that the count has missed or not listed.
+	Counted bool
+}
+
+// PutsOffKeys reports whether the backlog is so long that the page does not wait for its count. Its first refresh has that.
+func (r *request) PutsOffKeys(d *v1.DescribeQueueResponse) bool {
+	return d.GetCounts().GetReady() > awaitedTasks && !r.live && !r.Query.Has("keys")
+}
+
+// countKeys asks for the ready tasks by fairness key. It returns nil if there is no answer soon, or if the count is put off.
+func (r *request) countKeys(d *v1.DescribeQueueResponse) *v1.FairnessKeyCounts {
+	if d.GetCounts().GetReady() == 0 {
+		return &v1.FairnessKeyCounts{}
+	}
+	if r.PutsOffKeys(d) {
 		return nil
 	}
-	// The page does without the name of who it was.
-	log, _ := r.keys.ListAuditEvents(r.ctx, &v1.ListAuditEventsRequest{Last: 200}, lately)
-	for _, e := range slices.Backward(log.GetEvents()) {
-		var about struct{ Namespace, Queue string }
-		if e.GetMethod() == method && e.GetAllowed() && e.GetReason() == "" && json.Unmarshal([]byte(e.GetRequest()), &about) == nil &&
-			about.Queue == queue && cmp.Or(about.Namespace, defaultNamespace) == r.Namespace {
-			return e
+	ctx, cancel := r.briefly()
+	defer cancel()
+	// The count reads tasks, so it is a call of its own, whose answer many refreshes share.
+	counted, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: d.GetQueue().GetName(), IncludeFairnessKeys: true}, seldom)
+	return counted.GetFairnessKeys()
+}
+
+// fairnessRows returns the keys with the most ready tasks, and then the others that have settings.
+func fairnessRows(config *v1.QueueConfig, counts *v1.FairnessKeyCounts) (rows []fairnessRow) {
+	listed := int64(0)
+	for _, c := range counts.GetTop() {
+		rows, listed = append(rows, fairnessRow{Key: c.GetKey(), Ready: c.GetReady(), Counted: true}), listed+c.GetReady()
+	}
+	// A queue whose tasks have no keys does not use fairness.
+	if len(rows) == 1 && rows[0].Key == "" && len(config.GetFairnessKeys()) == 0 {
+		return nil
+	}
+	counted, complete := len(rows), counts != nil && !counts.GetStoppedEarly() && listed == counts.GetCounted()
+	for _, k := range config.GetFairnessKeys() {
+		i := slices.IndexFunc(rows[:counted], func(row fairnessRow) bool { return row.Key == k.GetKey() })
+		if i < 0 {
+			i, rows = len(rows), append(rows, fairnessRow{Key: k.GetKey(), Counted: complete})
+		}
+		if rows[i].Weight = k.GetWeight(); k.RateLimit != nil {
+			rows[i].Limit = fmt.Sprintf("%g/s", k.GetRateLimit())
 		}
 	}
-	return nil
+	for i := range rows {
+		if row := &rows[i]; row.Limit == "" && config != nil && config.KeyRateLimit != nil {
+			row.Limit = fmt.Sprintf("%.6g/s", config.GetKeyRateLimit()*cmp.Or(row.Weight, 1))
+		}
+	}
+	return rows
 }

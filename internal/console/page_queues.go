@@ -53,7 +53,7 @@ var queueFilters = []struct {
 }{
 	{"", "All", func(queueRow) bool { return true }},
 	{"behind", "Behind", queueRow.Behind},
-	{"failing", "Failing", queueRow.Failing},
+	{"failing", "Failing", queueRow.ShownAsFailing},
 	{"paused", "Paused", queueRow.Paused},
 	{"unattended", "No workers", queueRow.Unattended},
 }
@@ -132,32 +132,33 @@ func queuesPage(r *request) (*view, error) {
 	return page("queues", "Queues", list), nil
 }
 
-// queuesByNeed returns the queues that need attention most, with their counts, and whether there are more.
-func (r *request) queuesByNeed(prefix string, limit int32) (rows []queueRow, more bool, err error) {
-	list, err := r.queues.ListQueueHistories(r.ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Prefix: prefix, Limit: limit})
+// queuesByNeed returns the queues that need attention most, with their counts, and whether there are more. Their names
+// contain part.
+func (r *request) queuesByNeed(part string, limit int32) (rows []queueRow, more bool, err error) {
+	list, err := r.queues.ListQueueHistories(r.ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Contains: part, Limit: limit})
 	if err != nil {
 		return nil, false, err
 	}
 	rows = r.rowsOf(list)
-	if prefix == "" {
+	if part == "" {
 		r.queuesLevel = "green"
 		for _, q := range rows {
 			r.queuesLevel = show.Worse(r.queuesLevel, q.Level())
 		}
 	}
 	// If these are all queues, one call counts their tasks, and loads no partition for that.
-	counts := map[string]*v1.QueueCounts{}
-	if prefix == "" && !list.GetMore() && !slices.ContainsFunc(rows, queueRow.Unreached) {
+	listed := map[string]*v1.ListQueuesResponse_Entry{}
+	if part == "" && !list.GetMore() && !slices.ContainsFunc(rows, queueRow.Unreached) {
 		all, _ := r.queues.ListQueues(r.ctx, &v1.ListQueuesRequest{Namespace: r.Namespace, PageSize: limit})
 		for _, e := range all.GetQueues() {
-			counts[e.GetQueue().GetName()] = e.GetCounts()
+			listed[e.GetQueue().GetName()] = e
 		}
 	}
 	each(rows, func(q *queueRow) {
 		// A queue that is out of reach would only make the page wait once more.
-		if q.Counts = counts[q.Name]; q.Counts == nil && !q.Unreached() {
+		if q.Counts, q.Record = listed[q.Name].GetCounts(), listed[q.Name].GetQueue(); q.Counts == nil && !q.Unreached() {
 			d, _ := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: q.Name})
-			q.Counts = d.GetCounts()
+			q.Counts, q.Record = d.GetCounts(), d.GetQueue()
 		}
 	})
 	return rows, list.GetMore(), nil
@@ -170,7 +171,7 @@ func (r *request) queuesByName(token string) (rows []queueRow, next string, err 
 		return nil, "", err
 	}
 	for _, e := range list.GetQueues() {
-		rows = append(rows, queueRow{Name: e.GetQueue().GetName(), Counts: e.GetCounts()})
+		rows = append(rows, queueRow{Name: e.GetQueue().GetName(), Counts: e.GetCounts(), Record: e.GetQueue()})
 	}
 	each(rows, func(q *queueRow) { _ = r.explainQueue(q) }) // The row says that it is out of reach.
 	return rows, list.GetNextPageToken(), nil

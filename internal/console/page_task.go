@@ -2,7 +2,9 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"html/template"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,6 +63,8 @@ type taskDetail struct {
 	// Group is the ID of the group of its last error.
 	Group   string
 	Command string
+	// Defaults has the settings of its queue. It is nil in a refresh, and if the queue is out of reach.
+	Defaults *v1.QueueConfig
 }
 
 func (r *request) namedTask(id string) (*v1.Task, error) {
@@ -82,6 +86,10 @@ func taskPage(r *request) (*view, error) {
 	}
 	if !r.live {
 		d.Shown = taskview.Show(t.GetPayload(), r.Query.Get("as"))
+		ctx, cancel := r.briefly()
+		defer cancel()
+		queue, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: t.GetQueue()}, lately)
+		d.Defaults = queue.GetSettings()
 	}
 	if d.Status.Waiting() {
 		// The page says what the task is even if no forecast can be made.
@@ -93,6 +101,33 @@ func taskPage(r *request) (*view, error) {
 // Next returns the number of the next attempt, and Left how many there can still be, or 0 if there is no limit.
 func (d *taskDetail) Next() int32 { return d.GetAttempt() + 1 }
 func (d *taskDetail) Left() int32 { return max(d.GetMaxAttempts()-d.GetAttempt(), 0) }
+
+// Repeats returns how many of the last attempts have failed with the same error.
+func (d *taskDetail) Repeats() (n int32) {
+	for _, a := range slices.Backward(d.GetAttempts()) {
+		if a.GetOutcome() != v1.Attempt_OUTCOME_FAILED || a.GetError() != d.GetLastError() {
+			break
+		}
+		n++
+	}
+	return n
+}
+
+// Backoff describes the waits between the attempts, or returns "" if they are not known.
+func (d *taskDetail) Backoff() string {
+	own, queue := d.GetRetry(), d.Defaults.GetRetry()
+	first := cmp.Or(own.GetInitialBackoff(), queue.GetInitialBackoff())
+	switch factor := cmp.Or(own.GetMultiplier(), queue.GetMultiplier()); {
+	case own.GetNoBackoff(), first == nil && queue.GetNoBackoff():
+		return "no time"
+	case first == nil:
+		return ""
+	case factor == 0:
+		return show.Duration(first.AsDuration())
+	default:
+		return fmt.Sprintf("%s, then ×%g", show.Duration(first.AsDuration()), factor)
+	}
+}
 
 // Reasons returns what holds the task besides its time, which the verdict has already.
 func (d *taskDetail) Reasons() (reasons []*v1.WaitReason) {

@@ -31,6 +31,8 @@ type queueRow struct {
 	Error       string
 	// Counts is nil if they are not known.
 	Counts *v1.QueueCounts
+	// Record is nil if it is not known. It says who has paused the queue.
+	Record *v1.Queue
 	hour   hour
 }
 
@@ -106,6 +108,21 @@ func (q queueRow) State() string {
 // Cause returns why tasks wait, to begin a sentence with.
 func (q queueRow) Cause() string { return capital(q.Explanation.GetSummary()) }
 
+// onset says what happened when the queue fell behind, for the mark on a plot.
+func (q queueRow) onset() string {
+	switch q.Explanation.GetCause() {
+	case v1.QueueExplanation_CAUSE_WORKERS_GONE:
+		return "workers leave"
+	case v1.QueueExplanation_CAUSE_SLOWER_TASKS:
+		return "tasks take longer"
+	case v1.QueueExplanation_CAUSE_MORE_ADDED:
+		return "more is added"
+	case v1.QueueExplanation_CAUSE_FAILURES:
+		return "attempts fail"
+	}
+	return "falls behind"
+}
+
 // Waits returns the age for a table, and AgeClass the class that marks it.
 func (q queueRow) Waits() string {
 	if q.Explanation.GetReady() == 0 {
@@ -142,13 +159,16 @@ func (q queueRow) FailShare() float64 {
 // FailsOften reports whether that share deserves a look.
 func (q queueRow) FailsOften() bool { return q.FailShare() >= failingShare }
 
+// ShownAsFailing reports whether the list of queues calls it failing. That takes fewer failures than being the cause of a wait.
+func (q queueRow) ShownAsFailing() bool { return q.Failing() || q.FailsOften() && !q.Paused() }
+
 // Strip draws the age over the last hour.
 func (q queueRow) Strip() template.HTML {
 	var bars [show.Minutes]show.Bar
 	for i, m := range q.hour {
 		switch {
 		case m == nil:
-		case q.Paused():
+		case q.Paused() && m.GetStart().AsTime().Add(time.Minute).After(q.Record.GetPausedAt().AsTime()):
 			bars[i] = show.Bar{Height: 1, Class: 'p'}
 		case m.GetReady()+m.GetAdded()+m.GetCompleted()+m.GetFailed() > 0:
 			bars[i] = show.AgeBar(m.GetBacklogAge().AsDuration())

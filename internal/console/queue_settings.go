@@ -45,11 +45,15 @@ type settingsForm struct {
 	Settings []setting
 }
 
-// settingAt returns the message and the field that a path names. Only with create does it change the configuration.
+// settingAt returns the message and the field that a path names, if there is one. Only with create does it change the
+// configuration.
 func settingAt(config *v1.QueueConfig, path string, create bool) (protoreflect.Message, protoreflect.FieldDescriptor) {
 	m := config.ProtoReflect()
 	if outer, inner, nested := strings.Cut(path, "."); nested {
 		field := m.Descriptor().Fields().ByName(protoreflect.Name(outer))
+		if field == nil {
+			return m, nil
+		}
 		if path = inner; create {
 			m = m.Mutable(field).Message()
 		} else {
@@ -72,6 +76,11 @@ func readSetting(config *v1.QueueConfig, path string) string {
 	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
 }
 
+// parseDuration reads a duration as Go writes it, or as the console does: "1m30s", "1 min 30 s".
+func parseDuration(text string) (time.Duration, error) {
+	return time.ParseDuration(strings.NewReplacer(" ", "", "min", "m").Replace(text))
+}
+
 // write puts what the user has typed into a configuration. The server checks the ranges.
 func (s setting) write(config *v1.QueueConfig) error {
 	if s.Value == "" {
@@ -80,7 +89,7 @@ func (s setting) write(config *v1.QueueConfig) error {
 	m, field := settingAt(config, s.Path, true)
 	switch field.Kind() {
 	case protoreflect.MessageKind:
-		d, err := time.ParseDuration(strings.NewReplacer(" ", "", "min", "m").Replace(s.Value))
+		d, err := parseDuration(s.Value)
 		if err != nil {
 			return invalid("%s: %.40q is not a duration, such as 30s, 5m or 24h", s.Label, s.Value)
 		}

@@ -29,6 +29,7 @@ func routes() map[string]route {
 		"queue":          {tab: "queues", get: queuePage},
 		"queue/new":      {tab: "queues", get: newQueuePage, post: createQueue},
 		"queue/settings": {tab: "queues", get: settingsPage, post: updateQueue},
+		"queue/undo":     confirmed("queues", askUndo, undoSettings),
 		"queue/pause":    confirmed("queues", askPause, pauseQueue),
 		"queue/resume":   confirmed("queues", askResume, resumeQueue),
 		"queue/purge":    confirmed("queues", askPurge, purgeQueue),

@@ -123,7 +123,7 @@ func TestDead_redrivesOnlyTheTasksOfOneError(t *testing.T) {
 	n := consoletest.Start(t)
 	twoErrors(t, n)
 	b := n.Browser()
-	p := awaitText(t, b, "dead", "45 dead tasks, 2 errors")
+	p := awaitText(t, b, "dead", "45 dead tasks, two errors")
 	require.Contains(t, p.Text(), "40 89 % dial tcp address: connection refused")
 
 	// A form that is sent twice redrives ten, not twenty.
@@ -187,9 +187,9 @@ func TestTask_saysWhyItWaitsAndCanBeRunAndCancelled(t *testing.T) {
 	n := consoletest.Start(t)
 	id := failTasks(t, n, "mail", &v1.TaskSpec{Kind: "send"}, 1, false, func(int) string { return "mailbox is full" })[0]
 	b := n.Browser()
-	awaitText(t, b, "dead?state=retrying", "1 retrying task, 1 error")
+	awaitText(t, b, "dead?state=retrying", "1 retrying task, one error")
 	p := b.Get("task?queue=mail&id=" + id)
-	require.Regexp(t, `Retrying Failed once. The next attempt is due in \d+ min; 24 attempts left`, p.Text())
+	require.Regexp(t, `Retrying Failed once. The next attempt is due in \d+ min, at [\d:]+; 24 are left`, p.Text())
 	require.Contains(t, p.Text(), "worker-1 mailbox is full")
 
 	b.Submit("queue/pause?queue=mail")

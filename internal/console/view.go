@@ -87,6 +87,7 @@ func (c *Console) parseTemplates() (map[string]*template.Template, error) {
 		"count":        func(n any) string { return show.Count(integer(n)) },
 		"plural":       func(n any, noun string) string { return show.Plural(integer(n), noun) },
 		"duration":     func(d any) string { return show.Duration(duration(d)) },
+		"wholePercent": show.WholePercent, "word": func(n any) string { return word(int(integer(n))) },
 		"placeholders": show.Placeholders,
 		"asset":        c.assetURL,
 	}).ParseFS(templateFiles, "templates/frame/*.html")

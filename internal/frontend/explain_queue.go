@@ -31,6 +31,9 @@ func (f *Frontend) GetQueueHistory(ctx context.Context, req *v1.GetQueueHistoryR
 	})
 }
 
+// maxContainsBytes limits the text that is looked for in the names of queues.
+const maxContainsBytes = 255
+
 // ListQueueHistories implements v1.QueueServiceServer.
 func (f *Frontend) ListQueueHistories(ctx context.Context, req *v1.ListQueueHistoriesRequest) (*v1.ListQueueHistoriesResponse, error) {
 	return serve(ctx, f, mListQueueHistories, req, f.backend.ListQueueHistories, func() error {
@@ -42,6 +45,9 @@ func (f *Frontend) ListQueueHistories(ctx context.Context, req *v1.ListQueueHist
 			return invalid(reason.InvalidRequest, "limit", "limit is %d; use 1 to %d, or 0 for %d", req.Limit, api.ListedHistories, defaultListedHistories)
 		}
 		req.Limit = cmp.Or(req.Limit, defaultListedHistories)
+		if len(req.Contains) > maxContainsBytes {
+			return invalid(reason.InvalidRequest, "contains", "contains has %d bytes; at most %d are allowed", len(req.Contains), maxContainsBytes)
+		}
 		if strings.Trim(req.Prefix, ".") == "" && len(req.Prefix) <= 2 { // Names may begin with these, but not be them.
 			return nil
 		}

@@ -250,7 +250,8 @@ func serve[Req, Resp any](ctx context.Context, f *Frontend, m method, req *Req,
 	if err := check(); err != nil {
 		return nil, err
 	}
-	if m == mListQueues || m == mListQueueHistories || m == mListSchedules || m == mListOperations || m == mUpdateTasks || m == mExplainTask {
+	switch m {
+	case mListQueues, mListQueueHistories, mListSchedules, mListOperations, mUpdateTasks, mExplainTask, mDescribeQueue, mUpdateQueue, mPauseQueue:
 		ctx = access.WithViewer(ctx, c.identity)
 	}
 	if r, ok := any(req).(*v1.ListTasksRequest); ok && !c.identity.May(access.Payloads, r.Namespace, r.Queue) {

@@ -143,6 +143,23 @@ func retryOf(r *v1.RetryPolicy) rows.RetryPolicy {
 	return p
 }
 
+// describeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses retryOf.
+func describeOwnSettings(b *rows.Body, t *v1.Task) {
+	unlessZero := func(d time.Duration) *durationpb.Duration {
+		if d <= 0 {
+			return nil
+		}
+		return durationpb.New(d)
+	}
+	t.LeaseTime = unlessZero(time.Duration(b.LeaseTime))
+	if p := b.Retry; p != nil {
+		t.Retry = &v1.RetryPolicy{InitialBackoff: unlessZero(p.Initial), MaxBackoff: unlessZero(p.Max), Multiplier: p.Multiplier, NoBackoff: p.Initial == rows.NoBackoff}
+		if p.Jitter >= 0 {
+			t.Retry.Jitter = &p.Jitter
+		}
+	}
+}
+
 // taskProto is the task as users see it.
 func taskProto(f *rows.Found, o *runner, now int64) *v1.Task {
 	return queues.TaskProto(f, o.id, o.settings.Load().MaxAttempts, o.clockAt(now))

@@ -359,6 +359,7 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 			return nil, queues.TaskNotFound(req.GetQueue(), req.GetId())
 		}
 		task := taskProto(&f, o, e.now())
+		describeOwnSettings(&f.Body, task)
 		if task.Attempts, err = queues.AttemptsProto(v, o.uid, &f, o.clockAt(e.now())); err != nil {
 			return nil, err
 		}

@@ -164,7 +164,7 @@ type ErrorGroup struct {
 	MarkedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=marked_at,json=markedAt,proto3" json:"marked_at,omitempty"`
 	// A task has failed like this after the group was resolved.
 	CameBack bool `protobuf:"varint,13,opt,name=came_back,json=cameBack,proto3" json:"came_back,omitempty"`
-	// 60 steps each, of a minute and of 24 minutes.
+	// Up to 60 steps each, of a minute and of 24 minutes.
 	LastHour      *ErrorGroup_History `protobuf:"bytes,14,opt,name=last_hour,json=lastHour,proto3" json:"last_hour,omitempty"`
 	LastDay       *ErrorGroup_History `protobuf:"bytes,15,opt,name=last_day,json=lastDay,proto3" json:"last_day,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -742,7 +742,7 @@ type ErrorGroup_History struct {
 	// The start of the first step, and the length of each.
 	Start *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
 	Step  *durationpb.Duration   `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
-	// The number of tasks in each step, the oldest first. The last step is not over yet.
+	// The number of tasks in each step, from the first that has any to the present one.
 	Tasks         []int64 `protobuf:"varint,3,rep,packed,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -71,7 +71,10 @@ func Rate(r float64) string {
 // Percent writes a share of 1: "12.4 %".
 func Percent(share float64) string { return strconv.FormatFloat(100*share, 'f', 1, 64) + " %" }
 
-// Duration writes a duration as exactly as a reader cares: "0.3 s", "42 s", "3 min 5 s", "26 min", "2 h 52 min", "3 d 4 h".
+// WholePercent writes a share of 1 without a decimal: "25 %".
+func WholePercent(share float64) string { return strconv.FormatFloat(100*share, 'f', 0, 64) + " %" }
+
+// Duration writes a duration as exactly as a reader cares: "20 ms", "0.3 s", "42 s", "3 min 5 s", "26 min", "2 h 52 min", "3 d 4 h".
 func Duration(d time.Duration) string {
 	const day = 24 * time.Hour
 	two := func(large time.Duration, largeUnit string, small time.Duration, smallUnit string) string {
@@ -83,6 +86,8 @@ func Duration(d time.Duration) string {
 	switch {
 	case d <= 0:
 		return "0 s"
+	case d < 50*time.Millisecond:
+		return fmt.Sprintf("%d ms", max(d/time.Millisecond, 1))
 	case d < 10*time.Second && d%time.Second != 0:
 		return fmt.Sprintf("%.1f s", d.Seconds())
 	case d < time.Minute:

@@ -42,6 +42,12 @@ func TestPieces_markValuesAndKeys(t *testing.T) {
 	require.Equal(t, "{\n  «\"a\"»: \"b\\\": c\"\n}", marked(Show([]byte(`{"a":"b\": c"}`), "").Pieces))
 }
 
+func TestShow_foldsShortObjects(t *testing.T) {
+	long := strings.Repeat("x", 70)
+	want := "{\n  «\"a\"»: [\n    { «\"b\"»: \"{\", «\"c\"»: [] },\n    [\n      \"" + long + "\"\n    ]\n  ]\n}"
+	require.Equal(t, want, marked(Show([]byte(`{"a":[{"b":"{","c":[]},["`+long+`"]]}`), "").Pieces))
+}
+
 func TestShow_isBoundedForAnyPayload(t *testing.T) {
 	require.Equal(t, []string{"Hex"}, Show([]byte{0xff}, "JSON").Forms)
 	for _, payload := range []string{strings.Repeat("é", 1<<19), strings.Repeat("[", 9000) + strings.Repeat("]", 9000), strings.Repeat("\xff", 1<<20)} {

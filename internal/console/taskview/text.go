@@ -17,11 +17,15 @@ type Piece struct {
 	Marked bool
 }
 
-// split marks what the first group of each match covers, and drops the rest of the match unless keep is set.
+// split marks what the first group of each match covers, and drops the rest of the match unless keep is set. Matches
+// without that group stay as they are.
 func split(text string, pattern *regexp.Regexp, keep bool) []Piece {
 	var pieces []Piece
 	at := 0
 	for _, m := range pattern.FindAllStringSubmatchIndex(text, -1) {
+		if m[2] < 0 {
+			continue
+		}
 		if keep {
 			m[0], m[1] = m[2], m[3]
 		}
@@ -33,7 +37,8 @@ func split(text string, pattern *regexp.Regexp, keep bool) []Piece {
 
 var (
 	placeholder = regexp.MustCompile(`<(number|id|address|path|time|name)>`)
-	indentedKey = regexp.MustCompile(`(?m)^ +("(?:[^"\\]|\\.)*"):`)
+	// Strings that are no keys match too, so that nothing within them is taken for one.
+	jsonKey = regexp.MustCompile(`("(?:[^"\\]|\\.)*"):|"(?:[^"\\]|\\.)*"`)
 )
 
 // Placeholders marks the placeholders in the text of an error group, without their brackets.
@@ -91,13 +96,42 @@ func Show(payload []byte, form string) Payload {
 	case "JSON":
 		var indented bytes.Buffer
 		_ = json.Indent(&indented, payload, "", "  ") // It is valid.
-		p.Pieces = split(strings.ToValidUTF8(string(cut(indented.Bytes(), 2*MaxShown)), ""), indentedKey, true)
+		p.Pieces = split(strings.ToValidUTF8(string(cut([]byte(foldShort(indented.String())), 2*MaxShown)), ""), jsonKey, true)
 	case "Text":
 		p.Pieces = []Piece{{Text: strings.ToValidUTF8(string(cut(payload, MaxShown)), "")}}
 	default:
 		p.Pieces = []Piece{{Text: hex.Dump(cut(payload, MaxShown/4))}}
 	}
 	return p
+}
+
+// foldedWidth is the longest line that foldShort makes, in bytes.
+const foldedWidth = 72
+
+// foldShort puts the innermost objects and arrays of indented JSON on one line each, if they are short.
+func foldShort(indented string) string {
+	var lines []string
+	// A string has no line break and ends with a quote, so brackets at the ends of lines belong to the structure.
+	opened := 0
+	for line := range strings.SplitSeq(indented, "\n") {
+		lines = append(lines, line)
+		switch bare := strings.Trim(line, " ,"); {
+		case strings.HasSuffix(bare, "{"), strings.HasSuffix(bare, "["):
+			opened = len(lines) - 1
+		case (bare == "}" || bare == "]") && opened > 0:
+			folded := lines[opened]
+			for _, part := range lines[opened+1:] {
+				if folded += " " + strings.TrimLeft(part, " "); len(folded) > foldedWidth {
+					break
+				}
+			}
+			if len(folded) <= foldedWidth {
+				lines = append(lines[:opened], folded)
+			}
+			opened = 0
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // Headline returns an error without its stack trace.

@@ -1,10 +1,13 @@
 package taskview
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
 // Try is one attempt.
@@ -38,6 +41,19 @@ func (s Stop) Longest() (d time.Duration) {
 		d = max(d, t.Took())
 	}
 	return d
+}
+
+// Took says for how long the attempts have run: "0.3 to 0.5 s".
+func (s Stop) Took() string {
+	shortest := show.Duration(slices.MinFunc(s.Tries, func(a, b Try) int { return cmp.Compare(a.Took(), b.Took()) }).Took())
+	longest := show.Duration(s.Longest())
+	switch {
+	case shortest == longest:
+		return longest
+	case s.Longest() < time.Minute:
+		return strings.TrimSuffix(shortest, " s") + " to " + longest
+	}
+	return "up to " + longest // Both ends would not fit.
 }
 
 // Workers returns the number of different workers.

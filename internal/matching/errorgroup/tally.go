@@ -8,7 +8,7 @@ import (
 
 const (
 	// TallyBytes is about the most memory that a tally needs with the limits below, if errors have up to 4 KiB.
-	TallyBytes = 5 << 20
+	TallyBytes = 5<<20 + MaxGroups*2*8*HistorySteps
 	// MaxGroups is the number of groups that a tally keeps.
 	MaxGroups = 256
 	// keptValues is the number of values that are counted for one place of a pattern.
@@ -35,7 +35,9 @@ type Group[T any] struct {
 	Oldest T
 	// Earliest is the lowest Failure.At.
 	Earliest int64
-	Kinds    Counter
+	// Hour and Day count the tasks by Failure.At.
+	Hour, Day History
+	Kinds     Counter
 	// Variables has an element for each value of the pattern.
 	Variables []Variable
 
@@ -69,6 +71,8 @@ func (g *Group[T]) Text() string {
 
 // Tally sorts failures into groups. The zero value is empty. It is not safe for concurrent use.
 type Tally[T any] struct {
+	// Now is where the histories of the groups end, in unix nanoseconds.
+	Now int64
 	// Ungrouped is the number of tasks whose groups had no room.
 	Ungrouped int64
 
@@ -82,6 +86,7 @@ func (t *Tally[T]) Add(f Failure[T]) {
 	g := t.byShape[p.Shape]
 	if g == nil {
 		g = &Group[T]{ID: p.ID(), Newest: f, Oldest: f.Task, Earliest: f.At, shape: p.Shape, oldestAdded: f.AddedAt}
+		g.Hour, g.Day = historyUntil(t.Now, HourStep), historyUntil(t.Now, DayStep)
 		for _, v := range p.Values {
 			g.Variables = append(g.Variables, Variable{Class: v.Class})
 		}
@@ -99,6 +104,8 @@ func (t *Tally[T]) Add(f Failure[T]) {
 		g.Oldest, g.oldestAdded = f.Task, f.AddedAt
 	}
 	g.Earliest = min(g.Earliest, f.At)
+	g.Hour.add(f.At)
+	g.Day.add(f.At)
 	g.Kinds.add(f.Kind)
 	for i, v := range p.Values {
 		if len(v.Text) > maxValueBytes {

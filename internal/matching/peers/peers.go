@@ -73,7 +73,10 @@ type Peers struct {
 	once  sync.Once
 }
 
-var _ queues.Peers = (*Peers)(nil)
+var (
+	_ queues.Peers      = (*Peers)(nil)
+	_ queues.OwnerNamer = (*Peers)(nil)
+)
 
 // snapshot is what an owner is found with. It never changes.
 type snapshot struct {
@@ -171,6 +174,12 @@ func (p *Peers) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, err
 func (p *Peers) Owns(id routing.Partition) bool {
 	name, err := p.owner(p.now.Load(), id)
 	return err == nil && name == p.self
+}
+
+// OwnerName implements queues.OwnerNamer.
+func (p *Peers) OwnerName(id routing.Partition) string {
+	name, _ := p.owner(p.now.Load(), id) // It is empty after an error.
+	return name
 }
 
 // owner is the name of the node that owns a partition.

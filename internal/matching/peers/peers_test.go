@@ -21,6 +21,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/membership"
@@ -265,6 +266,32 @@ func startMember(t *testing.T, ctx context.Context, store *router.Router, name s
 func (m *member) sees(t *testing.T, n int) {
 	t.Helper()
 	await.True(t, "the ring has all nodes", func() bool { return m.peers.now.Load().ring.Len() == n })
+}
+
+func TestDescribeQueue_names_the_owners_of_partitions_to_operators_only(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*waitLimit)
+	defer cancel()
+	store := newStore(t, ctx)
+	a := startMember(t, ctx, store, "a")
+	b := startMember(t, ctx, store, "b", a.members.Address())
+	a.sees(t, 2)
+	b.sees(t, 2)
+	_, err := a.engine.CreateQueue(ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{Partitions: 4}})
+	require.NoError(t, err)
+	partitions := func(rights access.Right) []*v1.PartitionDescription {
+		viewer := &access.Identity{Grants: []access.Grant{{Rights: rights, Namespace: "default"}}}
+		d, err := a.engine.DescribeQueue(access.WithViewer(ctx, viewer), &v1.DescribeQueueRequest{Namespace: "default", Queue: "q"})
+		require.NoError(t, err)
+		require.Len(t, d.GetPartitions(), 4)
+		return d.GetPartitions()
+	}
+	for _, p := range partitions(access.Read | access.Operate) {
+		ofB := b.peers.Owns(routing.Partition{Namespace: "default", Queue: "q", Number: p.GetPartition()})
+		require.Equal(t, map[bool]string{false: "a", true: "b"}[ofB], p.GetNode())
+	}
+	for _, p := range partitions(access.Read) {
+		require.Empty(t, p.GetNode())
+	}
 }
 
 func TestQueue_outlives_a_node_that_leaves(t *testing.T) {

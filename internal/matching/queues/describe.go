@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -80,6 +81,24 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 	resp.Scaling = all[0].GetScaling()
 	resp.Settings = inForce(resp.GetQueue().GetConfig())
 	resp.Settings.Partitions = resp.GetQueue().GetWritePartitions()
+	resp.LastChange = row.GetLastChange()
+	// Names of nodes belong to the state of the cluster, which not every reader of a queue may see.
+	names, _ := q.peers.(OwnerNamer)
+	var backlogs []routing.Partition
+	for _, p := range resp.Partitions {
+		id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: p.GetPartition()}
+		if p != nil && names != nil && access.Viewer(ctx).Has(access.Operate) {
+			p.Node = names.OwnerName(id)
+		}
+		if p.GetCounts().GetReady() > 0 {
+			backlogs = append(backlogs, id)
+		}
+	}
+	if req.GetIncludeFairnessKeys() {
+		if resp.FairnessKeys, err = q.countFairnessKeys(ctx, backlogs); err != nil {
+			return nil, err
+		}
+	}
 	if req.GetIncludeOutgoing() {
 		if resp.Outgoing, err = q.outgoing(ctx, row); err != nil {
 			return nil, err

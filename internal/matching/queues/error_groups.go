@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -47,7 +48,7 @@ func (q *Queues) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReq
 		return nil, err
 	}
 	scans := append(failureScans(ids, req.GetFilter()), letters...)
-	var tally errorgroup.Tally[failedTask]
+	tally := errorgroup.Tally[failedTask]{Now: q.now()}
 	resp := &v1.ListErrorGroupsResponse{}
 	resp.Tasks, resp.StoppedEarly, err = q.countFailures(ctx, &tally, scans, cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
 	if err != nil {
@@ -243,12 +244,21 @@ func errorGroupProto(g *errorGroup, first int64, mark errorgroup.Mark, now int64
 		Sample: &v1.ErrorGroup_Sample{TaskId: newest.Task.task.ID.String(), Kind: newest.Kind, Error: validText(newest.Error),
 			Attempts: newest.Task.task.EndedAttempts(), WorkerIdentity: newest.Task.worker},
 	}
+	p.LastHour, p.LastDay = historyProto(g.Hour), historyProto(g.Day)
 	for i := range g.Variables {
 		if v := &g.Variables[i]; v.Varies() {
 			p.Varied = append(p.Varied, valuesProto(string(v.Class), &v.Counter))
 		}
 	}
 	return p
+}
+
+func historyProto(h errorgroup.History) *v1.ErrorGroup_History {
+	tasks := h.Tasks[:]
+	for len(tasks) > 0 && tasks[0] == 0 {
+		tasks, h.Start = tasks[1:], h.Start+int64(h.Step)
+	}
+	return &v1.ErrorGroup_History{Start: Timestamp(h.Start), Step: durationpb.New(h.Step), Tasks: tasks}
 }
 
 func valuesProto(name string, c *errorgroup.Counter) *v1.ErrorGroup_Values {

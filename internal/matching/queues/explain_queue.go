@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -129,12 +130,12 @@ func (q *Queues) chooseQueues(ctx context.Context, req *v1.ListQueueHistoriesReq
 	ns, limit, viewer := req.GetNamespace(), int(req.GetLimit()), access.Viewer(ctx)
 	// One more than the limit shows whether there are more.
 	choose := func(names []string, name string) []string {
-		if len(names) <= limit && viewer.May(access.Read, ns, name) && !slices.Contains(names, name) {
+		if len(names) <= limit && strings.Contains(name, req.GetContains()) && viewer.May(access.Read, ns, name) && !slices.Contains(names, name) {
 			return append(names, name)
 		}
 		return names
 	}
-	rank := &v1.RankQueuesRequest{Namespace: ns, Prefix: req.GetPrefix(), LateAfter: req.GetLateAfter()}
+	rank := &v1.RankQueuesRequest{Namespace: ns, Prefix: req.GetPrefix(), Contains: req.GetContains(), LateAfter: req.GetLateAfter()}
 	for left := true; left && len(names) <= limit; {
 		var page *v1.RankQueuesResponse
 		err := q.callOwner(ctx, trend.Home, func(keeper v1.MatchingServiceServer) (err error) {

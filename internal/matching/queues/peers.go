@@ -14,3 +14,9 @@ type Peers interface {
 	// reason NOT_READY.
 	Owner(id routing.Partition) (service v1.MatchingServiceServer, local bool, err error)
 }
+
+// OwnerNamer is implemented by Peers whose nodes have names.
+type OwnerNamer interface {
+	// OwnerName returns the name of the node that owns a partition, or "" if there is none at the moment.
+	OwnerName(id routing.Partition) string
+}

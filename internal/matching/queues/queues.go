@@ -118,7 +118,7 @@ func checkPartitions(n int32) error {
 func public(row *v1.StoredQueue) *v1.Queue {
 	return &v1.Queue{Namespace: row.GetNamespace(), Name: row.GetName(), Config: row.GetConfig(), Paused: row.GetPaused(),
 		CreatedAt: row.GetCreatedAt(), UpdatedAt: row.GetUpdatedAt(), WritePartitions: row.GetWritePartitions(),
-		ReadPartitions: row.GetReadPartitions(), Deleting: row.GetDeleting()}
+		ReadPartitions: row.GetReadPartitions(), Deleting: row.GetDeleting(), PausedAt: row.GetPausedAt(), PausedBy: row.GetPausedBy()}
 }
 
 // setPartitions follows a change of the configured number. More partitions are
@@ -160,6 +160,11 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		if err != nil {
 			return err
 		}
+		// A call that changes nothing, such as a repeated one, must not hide the change before it.
+		if change := changeOf(row, config); change != nil {
+			change.ChangedAt, change.ChangedBy = Timestamp(q.now()), callerName(ctx)
+			row.LastChange = change
+		}
 		row.Config = config
 		q.setPartitions(row)
 		if to := row.GetConfig().GetDeadLetterQueue(); to != deadLetters {
@@ -178,7 +183,12 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 
 // PauseQueue stops handing out tasks; see QueueService.
 func (q *Queues) PauseQueue(ctx context.Context, req *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error) {
-	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(q *v1.StoredQueue) error { q.Paused = true; return nil })
+	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
+		if !row.GetPaused() {
+			row.Paused, row.PausedAt, row.PausedBy = true, Timestamp(q.now()), callerName(ctx)
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +197,10 @@ func (q *Queues) PauseQueue(ctx context.Context, req *v1.PauseQueueRequest) (*v1
 
 // ResumeQueue hands out tasks again; see QueueService.
 func (q *Queues) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*v1.ResumeQueueResponse, error) {
-	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(q *v1.StoredQueue) error { q.Paused = false; return nil })
+	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
+		row.Paused, row.PausedAt, row.PausedBy = false, nil, ""
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -107,7 +107,7 @@ func updatePath(to, from protoreflect.Message, path string) error {
 	name, rest, nested := strings.Cut(path, ".")
 	field := to.Descriptor().Fields().ByName(protoreflect.Name(name))
 	switch {
-	case field == nil, nested && (field.Message() == nil || field.IsList() || field.Message().ParentFile().Package() != to.Descriptor().ParentFile().Package()):
+	case field == nil, nested && !hasPaths(field):
 		return reason.New(codes.InvalidArgument, reason.InvalidUpdateMask, map[string]string{"path": path}, "update_mask has the unknown path %q", path)
 	case nested:
 		return updatePath(to.Mutable(field).Message(), from.Get(field).Message(), rest)
