@@ -249,8 +249,15 @@ func (r *run) learn(now time.Time) (again bool, err error) {
 			}
 		}
 	}
-	if len(r.polls) == 0 || !r.q.open() || len(r.q.ready(now)) == 0 {
+	if len(r.polls) == 0 || len(r.q.ready(now)) == 0 {
 		return false, nil
+	}
+	if !r.q.open() {
+		// Under a rate limit, a poll need not get the task now, but it may be just about to. The next operation would then
+		// race with it.
+		n := len(r.polls)
+		err := r.pass(0)
+		return len(r.polls) < n, err
 	}
 	for begin := time.Now(); time.Since(begin) < waitLimit; {
 		n := len(r.polls)
