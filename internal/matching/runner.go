@@ -41,6 +41,8 @@ type runner struct {
 	configured  int64
 	configuring sync.Mutex
 	revision    atomic.Pointer[queues.Revision] // of that row; nil while loading
+	// moveOrders has a *bulk.Order for the number of each move that is under way here.
+	moveOrders sync.Map
 
 	mu      sync.Mutex
 	calls   []any // from outside

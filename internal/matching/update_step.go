@@ -3,6 +3,7 @@ package matching
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -77,7 +78,16 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		}
 	}
 	plan.Before, plan.TimeToLive, plan.Ordered = req.GetPart().GetBefore(), int64(req.GetTimeToLive().AsDuration()), o.settings.Load().Ordered
-	plan.Sticky = o.id.Sticky != ""
+	plan.Sticky, plan.SkipDead = o.id.Sticky != "", o.settings.Load().SkipDead
+	if plan.Action == bulk.Move {
+		order, _ := o.moveOrders.LoadOrStore(req.GetNumber(), &bulk.Order{})
+		plan.Order = order.(*bulk.Order)
+		defer func() {
+			if part.Done || stopping || errors.Is(err, errOperationEnded) {
+				o.moveOrders.Delete(req.GetNumber())
+			}
+		}()
+	}
 	type lookup struct {
 		bulk.Page
 		stored *rows.OperationPart   // nil before the first step

@@ -20,6 +20,9 @@
 //   - a part is created only while the root says that the operation runs, and deleted only when it says that it has
 //     ended. So a late request of a former root cannot start it again.
 //
+// A move takes the tasks of a key in the order in which they were added, because its destination may be ordered. Where no
+// index has that order, an Order supplies it.
+//
 // The dependents of a task that an operation removes are told only when it has ended (rows.EndingSelected). Until then
 // they stay as they are, so it selects the same ones as its dry run, in whatever order it reaches them.
 package bulk

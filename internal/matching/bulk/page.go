@@ -1,7 +1,6 @@
 package bulk
 
 import (
-	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -103,11 +102,7 @@ func (r *reader) indexOrZero() rows.Index {
 
 // resolve makes the named tasks of this partition pending, in the order in which they were added.
 func (r *reader) resolve() error {
-	type named struct {
-		seq uint64
-		id  routing.TaskID
-	}
-	var all []named
+	var all []added
 	v := rows.ReadAhead(r.v, len(r.IDs), func(v rows.View, i int) { _, _, _, _ = rows.ResolveID(v, r.uid, r.IDs[i]) })
 	for _, id := range r.IDs {
 		id, row, ok, err := rows.ResolveID(v, r.uid, id)
@@ -115,10 +110,10 @@ func (r *reader) resolve() error {
 			return err
 		}
 		if ok {
-			all = append(all, named{row.Seq, id})
+			all = append(all, added{row.Seq, id})
 		}
 	}
-	slices.SortFunc(all, func(a, b named) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortFunc(all, bySeq)
 	var pending []byte
 	// An id can be named twice, and the ids of merged adds lead to the same task.
 	for _, t := range slices.Compact(all) {
@@ -145,6 +140,10 @@ func (r *reader) pending() error {
 // scan looks at the next rows of the phase, and reports whether there were any.
 func (r *reader) scan() (bool, error) {
 	x, ok := r.index(r.Part.Phase)
+	// Callers may choose ids, so those of a key can have any order. Only a move passes its own order on to the tasks.
+	if ok && x == rows.IndexIDs && r.Action == Move && !r.DryRun {
+		return r.scanAsAdded()
+	}
 	if !ok || r.Part.End != "" && r.Part.Cursor >= r.Part.End {
 		return false, nil
 	}
@@ -158,6 +157,32 @@ func (r *reader) scan() (bool, error) {
 		}
 		return rows.Found{}, false, nil
 	}, func(i int) { r.Part.Cursor = found[i].Key + "\x00" })
+}
+
+// scanAsAdded is scan for all tasks in the order in which they were added. Its cursor is the next sequence number.
+func (r *reader) scanAsAdded() (bool, error) {
+	var from uint64
+	if len(r.Part.Cursor) == 8 {
+		from = binary.BigEndian.Uint64([]byte(r.Part.Cursor))
+	}
+	if from >= r.Before {
+		return false, nil
+	}
+	continueAt := func(seq uint64) { r.Part.Cursor = string(binary.BigEndian.AppendUint64(nil, seq)) }
+	tasks, to, err := r.Order.list(r.v, r.uid, from, r.Before, r.Part.End)
+	if err != nil || to == 0 {
+		r.rows = pageRows // The ids have used up what this page may read.
+		return true, err
+	}
+	if len(tasks) == 0 {
+		continueAt(to)
+		return true, nil
+	}
+	return true, r.each(min(len(tasks), r.chunk()), func(v rows.View, i int) (rows.Found, bool, error) {
+		f, ok, err := rows.FindTask(v, r.uid, tasks[i].id)
+		// The task may have ended since it was listed, and another one may have its id.
+		return f, ok && !f.Gone && f.Seq == tasks[i].seq, err
+	}, func(i int) { continueAt(tasks[i].seq + 1) })
 }
 
 // each judges the tasks at n places until the page is full, and calls passed for each place that it has dealt with.

@@ -37,7 +37,10 @@ type Plan struct {
 	// StartedAt is when it started, by the clock of the root.
 	StartedAt int64
 	Ordered   bool // the queue has groups
+	SkipDead  bool // its dead tasks leave their groups
 	Sticky    bool // the partition is a sticky queue
+	// Order is needed for a move. It must be the same from step to step while the partition keeps its owner.
+	Order *Order
 	search.Clock
 }
 
@@ -159,8 +162,9 @@ func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
 	case p.DryRun || x == rows.IndexDead:
 		return x, false
 	case p.Action == Move:
-		// Ids need not be in the order of their group.
-		return rows.IndexGroups, p.Ordered && x == rows.IndexIDs
+		// Taking one group after another gives workers the least time to lease a task from the middle of one. But the groups
+		// would overtake the dead tasks that they have skipped.
+		return rows.IndexGroups, p.Ordered && !p.SkipDead && x == rows.IndexIDs
 	}
 	// Removing the tasks before them in their groups would release the held ones to the workers.
 	return rows.IndexHeld, p.Action == Cancel || p.Action == Drop

@@ -18,6 +18,7 @@ type operation struct {
 }
 
 func newOperation(r *partitiontest.Runner, number uint64, plan bulk.Plan) (*operation, error) {
+	plan.Order = &bulk.Order{}
 	m, err := r.Queue.Store.Meta(r.ID)
 	plan.Before = m.NextSeq
 	return &operation{plan, number}, err
