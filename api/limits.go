@@ -54,6 +54,7 @@ const (
 )
 
 // DescribedPollers is how many pollers the partitions of a queue list together. Each has an equal share, and at least one.
+// With their loads, it is half as many.
 const DescribedPollers = 2000
 
 // ListedHistories is the most queues in one answer of ListQueueHistories.

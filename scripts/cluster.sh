@@ -3,7 +3,7 @@
 # said), every node with all roles, in the directory CLUSTER (./switchyard-cluster). The first
 # start makes the store, a later one finds it. Ctrl-C stops the nodes one after the other.
 # Node i listens for clients on PORT+10(i-1) (7480), and on the two ports after it for other
-# nodes. Its admin port is 5 above the first. Needs Go and a shell.
+# nodes. Its admin port is 5 above the first, and its console 6. Needs Go and a shell.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -35,6 +35,8 @@ while [ "$i" -lt "$nodes" ]; do
 	cat >"$dir/n$i.yaml" <<EOF
 listen: 127.0.0.1:$at
 data_dir: $dir/n$i
+console:
+  listen: 127.0.0.1:$((at + 6))
 node:
   name: n$i
 cluster:
@@ -130,6 +132,7 @@ The cluster runs. Logs and data are in $dir. In another terminal:
   $dir/switchyard add hello world
   $dir/switchyard work hello -- cat
 
+The console is at http://127.0.0.1:$((port + 6))/console/
 Ctrl-C stops it.
 EOF
 for pid in $pids; do

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -44,7 +45,7 @@ func (s *Server) newConsole(g gate, logger *slog.Logger) (*console.Console, erro
 	if s.ConsoleURL() == "" {
 		return nil, nil
 	}
-	node := &consoleNode{gate: g, methods: map[string]consoleMethod{}}
+	node := &consoleNode{gate: g, methods: map[string]consoleMethod{}, logger: logger}
 	r := registerAPI(node, s.frontend, g, logger)
 	g.register(r)
 	if operators := s.operators(); operators != nil {
@@ -118,24 +119,30 @@ func turnAway(l net.Listener) error {
 type consoleNode struct {
 	gate    gate
 	methods map[string]consoleMethod // by full name
+	logger  *slog.Logger
 }
 
 type consoleMethod struct {
 	service any
+	// It has one of these.
 	handler grpc.MethodHandler
+	stream  grpc.StreamHandler
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
 func (n *consoleNode) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	for _, m := range desc.Methods {
-		n.methods["/"+desc.ServiceName+"/"+m.MethodName] = consoleMethod{impl, m.Handler}
+		n.methods["/"+desc.ServiceName+"/"+m.MethodName] = consoleMethod{service: impl, handler: m.Handler}
+	}
+	for _, s := range desc.Streams {
+		n.methods["/"+desc.ServiceName+"/"+s.StreamName] = consoleMethod{service: impl, stream: s.Handler}
 	}
 }
 
 // Invoke implements console.Node.
 func (n *consoleNode) Invoke(ctx context.Context, method string, req, resp any, _ ...grpc.CallOption) error {
-	m, ok := n.methods[method]
-	if !ok {
+	m := n.methods[method]
+	if m.handler == nil {
 		return unknownMethodError(ctx, method)
 	}
 	// The guard weighs and checks a request in its encoded form.
@@ -162,6 +169,32 @@ func (n *consoleNode) Invoke(ctx context.Context, method string, req, resp any, 
 	})
 	return nil
 }
+
+// Stream implements console.Node.
+func (n *consoleNode) Stream(ctx context.Context, method string, req proto.Message, each func(proto.Message) error) error {
+	m := n.methods[method]
+	if m.stream == nil {
+		return unknownMethodError(ctx, method)
+	}
+	info := &grpc.StreamServerInfo{FullMethod: method, IsServerStream: true}
+	return recoverStream(n.logger)(m.service, consoleStream{ctx, req, each}, info, func(service any, stream grpc.ServerStream) error {
+		return n.gate.stream(service, stream, info, m.stream)
+	})
+}
+
+// consoleStream is the grpc.ServerStream of a call with one request and many responses. It has no metadata.
+type consoleStream struct {
+	ctx  context.Context
+	req  proto.Message
+	each func(proto.Message) error
+}
+
+func (s consoleStream) Context() context.Context   { return s.ctx }
+func (s consoleStream) SendMsg(m any) error        { return s.each(m.(proto.Message)) }
+func (s consoleStream) RecvMsg(m any) error        { proto.Merge(m.(proto.Message), s.req); return nil }
+func (consoleStream) SetHeader(metadata.MD) error  { return nil }
+func (consoleStream) SendHeader(metadata.MD) error { return nil }
+func (consoleStream) SetTrailer(metadata.MD)       {}
 
 // auditAdd records that somebody has added tasks by hand. The adds of programs are too many for the log.
 func (n *consoleNode) auditAdd(ctx context.Context, method string, req *v1.AddTasksRequest, resp any, err error) {

@@ -151,13 +151,14 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 	if err := n.openQueues(security, reg, spans); err != nil {
 		return nil, err
 	}
-	n.cluster, err = admin.New(admin.Options{
+	operators, err := admin.New(admin.Options{
 		Router: n.router, Members: n.members, ClusterID: c.Cluster.ID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
 		RepairQueue: n.queues.RepairQueue,
 	})
 	if err != nil {
 		return nil, err
 	}
+	n.cluster = operators
 	v1.RegisterClusterServiceServer(n.grpc, n.cluster)
 	if n.keys, err = openKeys(c, n.router, logger); err != nil {
 		return nil, err
@@ -172,6 +173,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 	look, stop := context.WithCancel(context.Background())
 	n.stopLooking = stop
 	n.looking.Go(func() { n.lookAround(look) })
+	n.looking.Go(func() { operators.Watch(look) })
 	n.looking.Go(func() { n.watchMajorities(look) })
 	if n.storage != nil {
 		n.looking.Go(func() { n.watchNamesake(look) })

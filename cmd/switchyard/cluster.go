@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -52,6 +53,14 @@ type nodeView struct {
 	ReplicaSet  string   `json:"replica_set,omitempty"`
 	State       string   `json:"state"`
 	MemberState string   `json:"member_state,omitempty"`
+	Uptime      float64  `json:"uptime_seconds,omitempty"`
+	SyncTime    float64  `json:"sync_seconds,omitempty"`
+}
+
+type eventView struct {
+	Time *time.Time `json:"time"`
+	Kind string     `json:"kind"`
+	Text string     `json:"text"`
 }
 
 func newClusterMembersCommand(a *app) *cobra.Command {
@@ -87,9 +96,14 @@ func (a *app) printNodes(resp *v1.DescribeClusterResponse) error {
 	if a.json() {
 		nodes := []nodeView{}
 		for _, n := range resp.GetNodes() {
-			nodes = append(nodes, nodeView{n.GetName(), n.GetRoles(), n.GetZone(), n.GetPublicAddress(), n.GetInternalAddress(), n.GetReplicaSet(), n.GetState(), n.GetMemberState()})
+			nodes = append(nodes, nodeView{n.GetName(), n.GetRoles(), n.GetZone(), n.GetPublicAddress(), n.GetInternalAddress(), n.GetReplicaSet(), n.GetState(), n.GetMemberState(),
+				n.GetUptime().AsDuration().Seconds(), n.GetSyncTime().AsDuration().Seconds()})
 		}
-		return a.printJSON(map[string]any{"cluster_id": resp.GetClusterId(), "bucket_count": resp.GetBucketCount(), "answered_by": resp.GetSelf(), "nodes": nodes})
+		events := []eventView{}
+		for _, e := range resp.GetEvents() {
+			events = append(events, eventView{viewTime(e.GetTime()), e.GetKind(), e.GetText()})
+		}
+		return a.printJSON(map[string]any{"cluster_id": resp.GetClusterId(), "bucket_count": resp.GetBucketCount(), "answered_by": resp.GetSelf(), "nodes": nodes, "events": events})
 	}
 	t := a.newTable("NODE", "STATE", "ROLES", "REPLICA SET", "MEMBER", "ZONE", "PUBLIC", "INTERNAL")
 	for _, n := range resp.GetNodes() {

@@ -107,7 +107,7 @@ func queueState(q *v1.Queue) string {
 }
 
 func newQueueDescribeCommand(a *app) *cobra.Command {
-	var fairnessKeys bool
+	var fairnessKeys, workers bool
 	c := &cobra.Command{
 		Use:     "describe QUEUE",
 		Aliases: []string{"get", "show"},
@@ -116,7 +116,7 @@ func newQueueDescribeCommand(a *app) *cobra.Command {
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
-				resp, err := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: args[0], IncludeOutgoing: true, IncludeFairnessKeys: fairnessKeys})
+				resp, err := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: args[0], IncludeOutgoing: true, IncludeFairnessKeys: fairnessKeys, IncludeWorkers: workers})
 				if err != nil {
 					return err
 				}
@@ -131,6 +131,7 @@ func newQueueDescribeCommand(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&fairnessKeys, "fairness-keys", false, "also count the ready tasks by fairness key; reads up to about 20,000 tasks")
+	c.Flags().BoolVar(&workers, "workers", false, "show what each worker holds and finishes, and the workers of the last hour")
 	return c
 }
 
@@ -187,9 +188,18 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	}
 	if len(d.GetPollers()) > 0 {
 		fmt.Fprintln(a.stdout)
-		t = a.newTable("WORKER", "LAST POLL", "WAITING", "KINDS")
+		columns := []string{"WORKER", "LAST POLL", "WAITING", "KINDS"}
+		loads := d.GetPollers()[0].GetLoad() != nil
+		if loads {
+			columns = slices.Insert(columns, 3, "HELD", "FREE", "FINISHED")
+		}
+		t = a.newTable(columns...)
 		for _, p := range d.GetPollers() {
-			t.row(printable(p.GetIdentity(), 80), viewTimeText(viewTime(p.GetLastPollAt())), count(p.GetWaiting()), printable(strings.Join(p.GetKinds(), ", "), 200))
+			cells := []string{printable(p.GetIdentity(), 80), viewTimeText(viewTime(p.GetLastPollAt())), count(p.GetWaiting()), printable(strings.Join(p.GetKinds(), ", "), 200)}
+			if l := p.GetLoad(); loads {
+				cells = slices.Insert(cells, 3, count(l.GetHeld()), count(l.GetFree()), perSecond(l.GetFinishRate()))
+			}
+			t.row(cells...)
 		}
 		if err := t.flush(); err != nil {
 			return err

@@ -80,6 +80,15 @@ type pollerView struct {
 	LastPollAt *time.Time `json:"last_poll_at,omitempty"`
 	Waiting    int32      `json:"waiting"`
 	Kinds      []string   `json:"kinds,omitempty"`
+	Load       *loadView  `json:"load,omitempty"`
+}
+
+type loadView struct {
+	Held       int32   `json:"held"`
+	Free       int32   `json:"free"`
+	HeldMillis []int64 `json:"held_millis,omitempty"`
+	FinishRate float64 `json:"finish_rate"`
+	LostLeases int32   `json:"lost_leases"`
 }
 
 type partitionView struct {
@@ -232,7 +241,11 @@ func viewStats(s *v1.QueueStats) statsView {
 func viewPollers(pollers []*v1.Poller) []pollerView {
 	out := []pollerView{}
 	for _, p := range pollers {
-		out = append(out, pollerView{Identity: p.GetIdentity(), LastPollAt: viewTime(p.GetLastPollAt()), Waiting: p.GetWaiting(), Kinds: p.GetKinds()})
+		v := pollerView{Identity: p.GetIdentity(), LastPollAt: viewTime(p.GetLastPollAt()), Waiting: p.GetWaiting(), Kinds: p.GetKinds()}
+		if l := p.GetLoad(); l != nil {
+			v.Load = &loadView{l.GetHeld(), l.GetFree(), l.GetHeldMillis(), l.GetFinishRate(), l.GetLostLeases()}
+		}
+		out = append(out, v)
 	}
 	return out
 }

@@ -60,6 +60,7 @@ func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapCluster
 			if err := s.make(ctx, p, setNames{listed: names}); err != nil {
 				return nil, fmt.Errorf("replica set %s was not created; run the same command again to continue: %w", p.Name, err)
 			}
+			s.journal.changed("Replica set %s was created", p.Name)
 			s.log.Info("replica set created", "replica_set", p.Name, "members", len(p.Members), "buckets", len(p.Buckets), "weight", p.Weight)
 		}
 		return resp, nil
@@ -300,6 +301,7 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 		if err := s.make(ctx, p, names); err != nil {
 			return nil, err
 		}
+		s.journal.changed("Replica set %s joined the store", p.Name)
 		s.log.Info("replica set added", "replica_set", p.Name, "members", len(p.Members), "weight", weight)
 		return &v1.AddReplicaSetResponse{ReplicaSet: p.message()}, nil
 	})

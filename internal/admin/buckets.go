@@ -42,18 +42,23 @@ func (s *Service) UpdateBuckets(ctx context.Context, req *v1.UpdateBucketsReques
 		if err != nil {
 			return nil, err
 		}
-		resp := &v1.UpdateBucketsResponse{Buckets: uint32(len(buckets))}
 		switch change := req.GetChange(); change {
 		case v1.BucketChange_BUCKET_CHANGE_FORCE_CREATE, v1.BucketChange_BUCKET_CHANGE_FORCE_DROP:
 			if err := s.checkSet(req.GetReplicaSet()); err != nil {
 				return nil, err
 			}
 			s.log.Warn("forced change of buckets", "change", change.String(), "replica_set", req.GetReplicaSet(), "buckets", len(buckets))
-			return resp, s.change(ctx, req.GetReplicaSet(), buckets, change)
+			err = s.change(ctx, req.GetReplicaSet(), buckets, change)
 		case v1.BucketChange_BUCKET_CHANGE_PIN, v1.BucketChange_BUCKET_CHANGE_UNPIN, v1.BucketChange_BUCKET_CHANGE_READ_ONLY, v1.BucketChange_BUCKET_CHANGE_READ_WRITE:
-			return resp, s.changeOwned(ctx, buckets, change)
+			err = s.changeOwned(ctx, buckets, change)
+		default:
+			err = invalid("unknown change %v", change)
 		}
-		return nil, invalid("unknown change %v", req.GetChange())
+		if err != nil {
+			return nil, err
+		}
+		s.journal.changed("%s %s", bucketsWere(len(buckets)), bucketChanges[req.GetChange()])
+		return &v1.UpdateBucketsResponse{Buckets: uint32(len(buckets))}, nil
 	})
 }
 
@@ -231,6 +236,9 @@ func (s *Service) moveBuckets(ctx context.Context, req *v1.MoveBucketsRequest, t
 	m.mu.Lock()
 	if err == nil && m.moved == 0 && m.same {
 		err = m.first
+	}
+	if m.moved > 0 {
+		s.journal.changed("%s moved to %s", bucketsWere(int(m.moved)), m.to)
 	}
 	s.log.Info("buckets moved", "to", m.to, "asked", m.total, "moved", m.moved, "already", already)
 	m.mu.Unlock()

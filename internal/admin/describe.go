@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -208,7 +209,10 @@ func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequ
 		for _, n := range s.nodes() {
 			byName[n.Name] = clusterNode(n, time.Now())
 		}
-		for _, set := range s.describeStore(s.router.Info(ctx)).GetReplicaSets() {
+		// Members answer at once, but the call may wait for one that does not.
+		asked := time.Now()
+		info := s.router.Info(ctx)
+		for _, set := range s.describeStore(info).GetReplicaSets() {
 			for _, m := range set.GetMembers() {
 				node := byName[m.GetId()]
 				if node == nil {
@@ -223,6 +227,17 @@ func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequ
 				}
 			}
 		}
+		for _, set := range info.ReplicaSets {
+			for _, m := range set.Members {
+				if node := byName[m.ID]; node != nil && m.Uptime > 0 {
+					node.Uptime = durationpb.New(m.Uptime.Truncate(time.Second))
+					if m.SyncTime > 0 {
+						node.SyncTime = durationpb.New(m.SyncTime)
+					}
+				}
+			}
+		}
+		resp.Events = s.journal.list(info, asked)
 		for _, n := range byName {
 			resp.Nodes = append(resp.Nodes, n)
 		}

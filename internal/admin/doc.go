@@ -1,9 +1,10 @@
 // Package admin implements v1.ClusterService, the interface for operators of a cluster.
 //
-// A Service has no state of its own. It queries the members of the replica sets through the node's
-// router, and the membership for the list of nodes. Every node therefore gives the same answers for
-// the whole cluster, even before the store exists. Changes use operations of the masters that are
-// safe at any time, so two operators on different nodes cannot do harm.
+// A Service has no state of its own but a journal of the latest events, which is only for people.
+// It queries the members of the replica sets through the node's router, and the membership for the
+// list of nodes. Every node therefore gives the same answers for the whole cluster, even before the
+// store exists. Changes use operations of the masters that are safe at any time, so two operators
+// on different nodes cannot do harm.
 //
 // # Bootstrapping
 //

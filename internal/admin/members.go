@@ -68,6 +68,7 @@ func (s *Service) AddReplica(ctx context.Context, req *v1.AddReplicaRequest) (*v
 			return err
 		})
 		if err == nil {
+			s.journal.changed("%s was added to %s", n.Name, req.GetReplicaSet())
 			s.log.Info("member added", "replica_set", req.GetReplicaSet(), "node", n.Name, "voter", !req.GetWithoutVote())
 		}
 		return &v1.AddReplicaResponse{}, err
@@ -118,6 +119,7 @@ func (s *Service) RemoveReplica(ctx context.Context, req *v1.RemoveReplicaReques
 			return err
 		})
 		if err == nil {
+			s.journal.changed("%s was removed from %s", req.GetNode(), req.GetReplicaSet())
 			s.log.Info("member removed", "replica_set", req.GetReplicaSet(), "node", req.GetNode())
 		}
 		return &v1.RemoveReplicaResponse{}, err
@@ -161,6 +163,7 @@ func (s *Service) ChangeMaster(ctx context.Context, req *v1.ChangeMasterRequest)
 				return resp, nil // it was handed over; who has it is not known in time
 			}
 		}
+		s.journal.changed("%s was asked to hand %s over", was, set)
 		s.log.Info("mastership handed over", "replica_set", set, "from", was, "to", resp.GetMaster())
 		return resp, nil
 	})

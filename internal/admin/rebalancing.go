@@ -18,6 +18,7 @@ func (s *Service) SetRebalancing(ctx context.Context, req *v1.SetRebalancingRequ
 		if err != nil {
 			return nil, err
 		}
+		s.journal.changed("Rebalancing was turned %s", map[bool]string{true: "on", false: "off"}[req.GetOn()])
 		s.log.Info("rebalancing setting changed", "on", req.GetOn(), "untold", len(untold))
 		return &v1.SetRebalancingResponse{Untold: slices.Sorted(maps.Keys(untold))}, nil
 	})

@@ -56,6 +56,7 @@ type Service struct {
 	internal  func(string) bool
 	repair    RepairFunc
 	log       *slog.Logger
+	journal   journal
 
 	retrier, sendRetrier *retry.Retrier
 }

@@ -64,6 +64,12 @@ func (s *Service) UpdateReplicaSet(ctx context.Context, req *v1.UpdateReplicaSet
 		}
 		err := s.retry(ctx, func() error { return s.changeSet(ctx, req.GetName(), set) })
 		if err == nil {
+			if req.Weight != nil {
+				s.journal.changed("The weight of %s was set to %v", req.GetName(), req.GetWeight())
+			}
+			if req.Locked != nil {
+				s.journal.changed("Replica set %s was %s", req.GetName(), map[bool]string{true: "locked", false: "unlocked"}[req.GetLocked()])
+			}
 			s.log.Info("replica set changed", "replica_set", req.GetName(), "change", req.String())
 		}
 		return &v1.UpdateReplicaSetResponse{}, err
@@ -102,6 +108,7 @@ func (s *Service) RemoveReplicaSet(ctx context.Context, req *v1.RemoveReplicaSet
 			s.log.Warn("cannot notify other nodes that a replica set was removed", "replica_set", name, "err", err)
 		}
 		s.forget(name)
+		s.journal.changed("Replica set %s was removed", name)
 		s.log.Info("replica set removed", "replica_set", name)
 		return &v1.RemoveReplicaSetResponse{}, nil
 	})

@@ -42,6 +42,7 @@ func (s *Service) StartBucketSplit(ctx context.Context, _ *v1.StartBucketSplitRe
 		if err := s.router.StartSplit(ctx, count); err != nil {
 			return nil, err
 		}
+		s.journal.changed("The split into %d buckets began", 2*count)
 		s.log.Info("started to double bucket_count", "bucket_count", count, "doubled", 2*count)
 		return &v1.StartBucketSplitResponse{BucketCount: count, Doubled: 2 * count}, nil
 	})
@@ -128,6 +129,7 @@ func (s *Service) FinishBucketSplit(ctx context.Context, req *v1.FinishBucketSpl
 		if err := s.router.FinishSplit(ctx, count, req.GetForce()); err != nil {
 			return nil, err
 		}
+		s.journal.changed("The split into %d buckets was finished", 2*count)
 		s.log.Info("finished doubling bucket_count", "bucket_count", 2*count)
 		return &v1.FinishBucketSplitResponse{BucketCount: 2 * count}, nil
 	})

@@ -7,8 +7,10 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/console/session"
@@ -22,6 +24,8 @@ const Root = "/console/"
 type Node interface {
 	// Invoke makes a unary call of the API as if it had arrived on the request's connection.
 	Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error
+	// Stream is like Invoke for a call with many responses. It passes each to a function, one at a time, whose error ends the call.
+	Stream(ctx context.Context, method string, req proto.Message, each func(proto.Message) error) error
 	// Identify returns who makes the request.
 	Identify(ctx context.Context) (*access.Identity, error)
 	// Audit records what the console itself has allowed or refused. who may be nil.
@@ -65,6 +69,7 @@ type Console struct {
 	streams   streams
 	recent    recent
 	sent      sentForms
+	checking  sync.Mutex // held while the store is checked
 	life      context.Context
 	stop      context.CancelFunc
 }

@@ -18,6 +18,8 @@ type entry struct {
 	Inputs []input
 	// Hidden has what was decided when the question was asked, such as the tasks that it is about.
 	Hidden url.Values
+	// Instead leads to another change of the same thing. It may be nil.
+	Instead *link
 }
 
 // input is a field of an entry. It is a line of text, unless it has Lines, Options or Boxes.

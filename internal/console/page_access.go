@@ -38,6 +38,8 @@ type accessState struct {
 	Keys   []keyRow
 	Rights []string
 	Events []auditRow
+	// SSO says that people can sign in at an identity provider.
+	SSO bool
 	// Next is the address of further keys.
 	Next string
 	// Made is the key that this request has created.
@@ -81,26 +83,51 @@ func rightNamed(name string) v1.Right {
 
 type auditRow struct{ *v1.AuditEvent }
 
+// auditVerbs has what a method does, to be followed by what it does it to.
 var auditVerbs = map[string]string{
-	"AddTasks": "adds a task to", "CreateQueue": "creates the queue", "UpdateQueue": "changes the settings of", "DeleteQueue": "deletes the queue", "PauseQueue": "pauses the queue",
-	"ResumeQueue": "resumes the queue", "PurgeQueue": "purges the queue", "RedriveDeadTasks": "redrives tasks of", "UpdateTasks": "changes tasks of",
-	"StopOperation": "stops an operation on", "CancelTask": "cancels a task of", "RescheduleTask": "reschedules a task of",
-	"UpdateErrorGroup": "marks an error of", "EndWorkerPolls": "ends a worker’s polls of", "PutSchedule": "sets the schedule",
-	"PauseSchedule": "pauses the schedule", "ResumeSchedule": "resumes the schedule", "RunSchedule": "runs the schedule",
-	"DeleteSchedule": "deletes the schedule", "CreateKey": "creates the key", "RevokeKey": "revokes the key",
+	"AddTasks": "add a task to", "CreateQueue": "create the queue", "UpdateQueue": "change the settings of", "DeleteQueue": "delete the queue", "PauseQueue": "pause the queue",
+	"ResumeQueue": "resume the queue", "PurgeQueue": "purge the queue", "RedriveDeadTasks": "redrive tasks of", "UpdateTasks": "change tasks of",
+	"StopOperation": "stop an operation on", "CancelTask": "cancel a task of", "RescheduleTask": "reschedule a task of",
+	"UpdateErrorGroup": "mark an error of", "EndWorkerPolls": "end a worker’s polls of", "PutSchedule": "set the schedule",
+	"PauseSchedule": "pause the schedule", "ResumeSchedule": "resume the schedule", "RunSchedule": "run the schedule",
+	"DeleteSchedule": "delete the schedule", "CreateKey": "create the key", "RevokeKey": "revoke the key",
+	"PollTasks": "poll", "RepairQueue": "repair the queue", "AddReplicaSet": "add the replica set", "RemoveReplicaSet": "remove the replica set",
+	"UpdateReplicaSet": "change the replica set", "AddReplica": "add a member to", "RemoveReplica": "remove a member from",
+	"ChangeMaster": "change the master of", "MoveBuckets": "move buckets to",
+}
+
+// auditPhrases is the same for methods that need no object.
+var auditPhrases = map[string]string{
+	"SignIn": "sign in", "BootstrapCluster": "create the store", "CheckStore": "check the store", "UpdateBuckets": "change the state of buckets",
+	"CancelMoves": "cancel moves of buckets", "ReloadConfig": "reload the configuration", "StartBucketSplit": "start to split the buckets",
+	"FinishBucketSplit": "complete the split of the buckets",
 }
 
 // What says what was done or tried. Without words for a method, it is its name.
 func (e auditRow) What() string {
-	var about struct{ Name, Queue, ID string }
-	_ = json.Unmarshal([]byte(e.GetRequest()), &about) // A long request is cut off, and then names nothing.
-	subject := cmp.Or(about.Name, about.Queue, about.ID)
-	if verb := auditVerbs[e.GetMethod()]; verb != "" && subject != "" {
-		return verb + " " + subject
-	} else if e.GetMethod() == "SignIn" {
-		return "signs in"
+	var about struct {
+		Name, Queue, ID, ReplicaSet string
+		On                          bool
 	}
-	return strings.TrimSpace(e.GetMethod() + " " + subject)
+	// A long request is cut off, and then names nothing.
+	_ = json.Unmarshal([]byte(e.GetRequest()), &about)
+	subject, phrase := cmp.Or(about.Name, about.Queue, about.ID, about.ReplicaSet), auditPhrases[e.GetMethod()]
+	switch verb := auditVerbs[e.GetMethod()]; {
+	case verb != "" && subject != "":
+		phrase = verb + " " + subject
+	case e.GetMethod() == "SetRebalancing" && !e.GetAllowed():
+		phrase = "start or stop rebalancing"
+	case e.GetMethod() == "SetRebalancing" && about.On:
+		phrase = "start rebalancing"
+	case e.GetMethod() == "SetRebalancing":
+		phrase = "stop rebalancing"
+	case phrase == "":
+		return strings.TrimSpace(e.GetMethod() + " " + subject)
+	}
+	if !e.GetAllowed() {
+		return "may not " + phrase
+	}
+	return strings.Replace(phrase, " ", "s ", 1)
 }
 
 func (r *request) accessState() (*accessState, error) {
@@ -116,7 +143,7 @@ func (r *request) accessState() (*accessState, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, all := &accessState{}, keys.GetKeys()
+	a, all := &accessState{SSO: r.console.opts.OIDC != nil}, keys.GetKeys()
 	for _, right := range rightWords {
 		a.Rights = append(a.Rights, strings.TrimSuffix(sentence(right.Name), "."))
 	}

@@ -1,11 +1,15 @@
 package console
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"html/template"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
@@ -18,6 +22,7 @@ type clusterState struct {
 	// Rebalancing is nil if the rebalancer does not answer, or if there is only one replica set.
 	Rebalancing *v1.DescribeRebalancingResponse
 	Sets        []setRow
+	Alerts      []clusterAlert
 	// Scale is the number of buckets for which a square stands.
 	Scale int
 }
@@ -28,43 +33,120 @@ type setRow struct {
 	scale int
 }
 
+// rebalancerTime is how long the page waits for the rebalancer, which takes seconds if a replica set has no master.
+const rebalancerTime = time.Second
+
 func clusterPage(r *request) (*view, error) {
+	// Each of the calls waits for a member that hangs, so they are made at once.
 	c := &clusterState{}
-	var err error
-	if c.Cluster, err = r.cluster.DescribeCluster(r.ctx, &v1.DescribeClusterRequest{}); err != nil {
+	var asking sync.WaitGroup
+	var nodesErr, storeErr error
+	asking.Go(func() { c.Cluster, nodesErr = r.cluster.DescribeCluster(r.ctx, &v1.DescribeClusterRequest{}) })
+	if c.Store, storeErr = r.cluster.DescribeStore(r.ctx, &v1.DescribeStoreRequest{}); len(c.Store.GetReplicaSets()) > 1 {
+		ctx, cancel := context.WithTimeout(r.ctx, rebalancerTime)
+		defer cancel()
+		c.Rebalancing, _ = r.cluster.DescribeRebalancing(ctx, &v1.DescribeRebalancingRequest{})
+	}
+	asking.Wait()
+	if err := cmp.Or(nodesErr, storeErr); err != nil {
 		return nil, err
 	}
-	if c.Store, err = r.cluster.DescribeStore(r.ctx, &v1.DescribeStoreRequest{}); err != nil {
-		return nil, err
-	}
-	if len(c.Store.GetReplicaSets()) > 1 {
-		c.Rebalancing, _ = r.cluster.DescribeRebalancing(r.ctx, &v1.DescribeRebalancingRequest{})
-	}
+	c.arrange()
+	return page("cluster", "Cluster", c), nil
+}
+
+// arrange derives the rest of the state from the responses.
+func (c *clusterState) arrange() {
 	most := 0
 	for _, s := range c.Store.GetReplicaSets() {
 		in := func(state string) int { return int(s.GetBuckets()[state]) }
 		yard := show.Yard{Pinned: in("PINNED"), Staying: in("ACTIVE"), Leaving: in("READONLY") + in("SENDING"), Arriving: in("RECEIVING")}
 		c.Sets, most = append(c.Sets, setRow{ReplicaSetStatus: s, yard: yard}), max(most, yard.Buckets(), int(s.GetTarget()))
 	}
+	c.Alerts = c.alerts()
 	c.Scale = show.YardScale(most)
 	for i := range c.Sets {
 		c.Sets[i].scale = c.Scale
 	}
-	return page("cluster", "Cluster", c), nil
+}
+
+// Waiting says what the rebalancer waits for, without the details that the alerts have.
+func (c *clusterState) Waiting() string {
+	what, _, _ := strings.Cut(c.Rebalancing.GetReason(), ": ")
+	return what
 }
 
 // Heading is the verdict of the page.
 func (c *clusterState) Heading() string {
 	lost, problems := int64(c.Store.GetUnreachable()+c.Store.GetUnknown()), int64(len(c.Store.GetAlerts())+len(c.Cluster.GetWarnings()))
+	var leaderless []string
+	var down, behind int
+	for _, s := range c.Sets {
+		if s.GetMaster() == "" && s.GetBootstrapped() {
+			leaderless = append(leaderless, s.GetName())
+		}
+		for _, m := range s.GetMembers() {
+			if m.GetState() == "unreachable" {
+				down++
+			} else if c.Lags(m) {
+				behind++
+			}
+		}
+	}
+	// Nothing may sound reassuring while there is a red alert.
+	served := c.Store.GetLevel() != "red" && c.Store.GetReadWrite() == c.Store.GetBucketCount()
 	switch {
-	case lost > 0:
+	case lost > 0 && c.Store.GetLevel() == "red":
 		return show.Count(lost) + " of " + show.Plural(int64(c.Store.GetBucketCount()), "bucket") + " out of reach"
+	case len(leaderless) > 0:
+		return listed(leaderless) + verb(len(leaderless), " has", " have") + " no master"
+	case down > 0 && served:
+		return number(down, "member is", "members are") + " down, all buckets are in service"
+	case behind > 0 && served:
+		return number(behind, "replica is", "replicas are") + " behind, all buckets are in service"
 	case problems == 1:
 		return "One thing needs a look"
 	case problems > 1:
 		return show.Count(problems) + " things need a look"
 	}
 	return "Cluster"
+}
+
+func verb(n int, one, many string) string {
+	if n == 1 {
+		return one
+	}
+	return many
+}
+
+// number begins a heading: "One member is", "2 members are".
+func number(n int, one, many string) string {
+	return verb(n, "One "+one, show.Count(int64(n))+" "+many)
+}
+
+// Receivers names the replica sets to which the rebalancer is moving buckets, if any.
+func (c *clusterState) Receivers() string {
+	var names []string
+	for _, s := range c.Sets {
+		if c.Rebalancing.GetPhase() == "moving" && s.Owned() < int(s.GetTarget()) {
+			names = append(names, s.GetName())
+		}
+	}
+	return listed(names)
+}
+
+// AllRoles reports whether every node that is there has every role.
+func (c *clusterState) AllRoles() bool {
+	return len(c.Cluster.GetNodes()) == 1 || !slices.ContainsFunc(c.Cluster.GetNodes(), func(n *v1.ClusterNode) bool { return n.GetState() != "gone" && len(n.GetRoles()) < 3 })
+}
+
+// Events returns the latest events, or all of them.
+func (c *clusterState) Events(all bool) []*v1.ClusterEvent {
+	events := c.Cluster.GetEvents()
+	if all {
+		return events
+	}
+	return events[:min(len(events), fewEvents)]
 }
 
 // Owned returns the number of buckets that it serves.
@@ -82,7 +164,9 @@ func (s setRow) Yard() template.HTML {
 
 // Size returns about how much its rows take on disk.
 func (s setRow) Size() string {
-	if mib := s.GetStateBytes() >> 20; mib < 10<<10 {
+	if mib := s.GetStateBytes() >> 20; mib == 0 {
+		return "< 1 MiB"
+	} else if mib < 10<<10 {
 		return show.Count(mib) + " MiB"
 	}
 	return show.Count(s.GetStateBytes()>>30) + " GiB"
@@ -92,19 +176,24 @@ func (s setRow) Size() string {
 func (s setRow) Doing() string {
 	var said []string
 	switch {
-	case s.GetMaster() == "":
-		said = append(said, "No master answers.")
-	case !s.GetBootstrapped():
+	case !s.GetBootstrapped() && slices.ContainsFunc(s.GetMembers(), func(m *v1.ReplicaStatus) bool { return m.GetError() == "" }):
 		said = append(said, "It is not part of the store.")
+	case s.GetMaster() == "":
+		said = append(said, "No master answers, so its buckets cannot be written.")
 	case s.GetLocked():
 		said = append(said, "It is locked, so it neither sends nor receives buckets.")
 	}
-	to := map[string]int64{}
+	to := map[string][]uint32{}
 	for _, m := range s.GetMoves() {
-		to[m.GetDestination()]++
+		to[m.GetDestination()] = append(to[m.GetDestination()], m.GetBucket())
 	}
 	for _, name := range slices.Sorted(maps.Keys(to)) {
-		said = append(said, "Sends "+show.Plural(to[name], "bucket")+" to "+name+".")
+		// Moves are ordered by bucket.
+		buckets, span := to[name], ""
+		if first, last := int64(buckets[0]), int64(buckets[len(buckets)-1]); last > first && last-first+1 == int64(len(buckets)) {
+			span = ", " + show.Count(first) + " to " + show.Count(last)
+		}
+		said = append(said, "Sends "+show.Plural(int64(len(buckets)), "bucket")+" to "+name+span+".")
 	}
 	if s.yard.Arriving > 0 {
 		said = append(said, "Receives "+show.Plural(int64(s.yard.Arriving), "bucket")+".")
@@ -112,11 +201,11 @@ func (s setRow) Doing() string {
 	return strings.Join(said, " ")
 }
 
-// Level returns the level of one of its members.
-func (setRow) Level(m *v1.ReplicaStatus) string {
+// Level returns the level of a member.
+func (c *clusterState) Level(m *v1.ReplicaStatus) string {
 	switch m.GetState() {
 	case "master", "replica":
-		if m.GetWarning() == "" {
+		if m.GetWarning() == "" && !c.Lags(m) {
 			return "green"
 		}
 		return "yellow"

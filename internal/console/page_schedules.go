@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,15 +27,19 @@ type scheduleList struct {
 	Rows []scheduleRow
 	// Soonest is the one that fires next, if any.
 	Soonest *scheduleRow
-	Axis    []string
-	Next    string
+	// Fires counts those of the next day.
+	Fires tally
+	Axis  []string
+	Next  string
 }
 
 type scheduleRow struct {
 	*v1.Schedule
 	// Last is the state of its last task, or 0 if that is not known.
 	Last taskState
-	now  time.Time
+	// Ended says that the last task has ended so long ago that the server has forgotten how.
+	Ended bool
+	now   time.Time
 }
 
 func schedulesPage(r *request) (*view, error) {
@@ -60,11 +63,14 @@ func schedulesPage(r *request) (*view, error) {
 			s.Schedule = more.GetSchedule()
 		}
 		if s.LastTaskId != "" {
-			last, _ := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: s.Queue, Id: s.LastTaskId, Key: s.GetSpec().GetTask().GetKey()}, r.seldom())
+			last, err := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: s.Queue, Id: s.LastTaskId, Key: s.GetSpec().GetTask().GetKey()}, r.seldom())
 			s.Last = taskState(last.GetTask().GetState())
+			s.Ended = err != nil && reason.From(err).Code() == codes.NotFound
 		}
 	})
 	for i, s := range list.Rows {
+		fires := s.Ribbon().fires
+		list.Fires.N, list.Fires.AtLeast = list.Fires.N+fires.N, list.Fires.AtLeast || fires.AtLeast
 		if len(s.NextFires) > 0 && (list.Soonest == nil || s.NextFires[0].AsTime().Before(list.Soonest.NextFires[0].AsTime())) {
 			list.Soonest = &list.Rows[i]
 		}
@@ -90,6 +96,7 @@ type ribbon struct {
 	Label, Fires string
 	// Band is for fires that are too close to tell apart, and Unknown for the time after the last fire that is known.
 	Band, Unknown string
+	fires         tally
 }
 
 // Ribbon returns the fires of the next day.
@@ -100,11 +107,14 @@ func (s scheduleRow) Ribbon() ribbon {
 			places = append(places, max(x, 0))
 		}
 	}
-	b := ribbon{Label: show.Plural(int64(len(places)), "fire") + " in the next 24 hours"}
+	b := ribbon{fires: tally{N: int64(len(places)), AtLeast: len(places) == knownFires}}
 	// A schedule that treats all hours alike goes on as it has begun. Of any other, only the known fires are drawn.
 	fields := strings.Fields(s.GetSpec().GetCron())
 	steady := s.GetSpec().GetEndAt() == nil && (len(fields) == 0 || len(fields) >= 5 && strings.Join(fields[len(fields)-4:], "") == "****")
-	if len(places) == knownFires {
+	if b.fires.AtLeast && steady {
+		b.fires = s.steadyFires()
+	}
+	if b.Label = show.Plural(b.fires.N, "fire") + " in the next 24 hours"; b.fires.AtLeast {
 		b.Label = "At least " + b.Label
 	}
 	if len(places) > bandFires && steady {
@@ -118,6 +128,39 @@ func (s scheduleRow) Ribbon() ribbon {
 		b.Unknown = fmt.Sprintf("M%.0f 12H1000", slices.Max(places))
 	}
 	return b
+}
+
+// steadyFires counts the fires of the next day of a schedule that treats all hours alike, and has more than are known.
+func (s scheduleRow) steadyFires() tally {
+	first := s.NextFires[0].AsTime()
+	left := s.now.Add(ribbonSpan).Sub(first)
+	if every := s.GetSpec().GetEvery().AsDuration(); every > 0 {
+		return tally{N: int64(left/every) + 1}
+	}
+	// Each fire of the first hour comes again every hour.
+	var n int64
+	for _, at := range s.NextFires {
+		after := at.AsTime().Sub(first)
+		if after >= time.Hour {
+			return tally{N: n}
+		} else if after <= left {
+			n += int64((left-after)/time.Hour) + 1
+		}
+	}
+	return tally{N: n, AtLeast: true}
+}
+
+// Outcome says what has become of its last task.
+func (s scheduleRow) Outcome() string {
+	switch running := s.Last.is(v1.TaskState_TASK_STATE_LEASED); {
+	case s.Last.is(v1.TaskState_TASK_STATE_DEAD):
+		return "Its task died"
+	case running && s.GetSpec().GetOverlap() == v1.ScheduleSpec_OVERLAP_SKIP:
+		return "Still running: fires are skipped"
+	case running:
+		return "Still running"
+	}
+	return s.Last.String()
 }
 
 // askAboutSchedule returns the question before a change of the schedule that the URL names.
@@ -165,42 +208,4 @@ func resumeSchedule(r *request) (*view, error) {
 func deleteSchedule(r *request) (*view, error) {
 	_, err := r.schedules.DeleteSchedule(r.ctx, &v1.DeleteScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name")})
 	return r.afterSchedule("Deleted", err)
-}
-
-func askNewSchedule(r *request) (*entry, error) {
-	return &entry{
-		question: question{Title: "New schedule", Text: "Each time that it fires, it adds one task to its queue.", Button: "Create the schedule", Back: r.URL("schedules")},
-		Inputs: slices.Concat([]input{
-			{Name: "name", Label: "Name", Required: true},
-			{Name: "queue", Label: "Queue", Value: r.Query.Get("queue"), Required: true},
-			{Name: "when", Label: "When", Hint: "Cron, such as 30 2 * * *, or an interval, such as 15m", Required: true},
-			{Name: "zone", Label: "Time zone", Hint: "For cron, such as Europe/Berlin. Empty: UTC"},
-			{Name: "kind", Label: "Kind of the task", Required: true, Wide: true},
-		}, payloadInputs(nil), []input{
-			{Name: "overlap", Label: "If the last task has not ended", Options: []fact{
-				{"OVERLAP_ALLOW", "Add the new one anyway"}, {"OVERLAP_SKIP", "Add none"}, {"OVERLAP_REPLACE", "Cancel the last one"},
-			}},
-		}),
-	}, r.need("manage")
-}
-
-func createSchedule(r *request, _ *entry) (*view, error) {
-	task, err := r.typedTask()
-	if err != nil {
-		return nil, err
-	}
-	spec := &v1.ScheduleSpec{Task: task, TimeZone: r.typed("zone"), Overlap: v1.ScheduleSpec_Overlap(v1.ScheduleSpec_Overlap_value[r.Form.Get("overlap")])}
-	if spec.Every, err = r.typedDuration("when"); err != nil {
-		spec.Cron = r.typed("when")
-	}
-	// The call would replace a schedule of this name, with settings that the form does not have.
-	queue, name := r.typed("queue"), r.typed("name")
-	_, err = r.schedules.GetSchedule(r.ctx, &v1.GetScheduleRequest{Namespace: r.Namespace, Queue: queue, Name: name})
-	if err == nil || reason.From(err).Code() != codes.NotFound {
-		return nil, cmp.Or(err, invalid("%s already has a schedule with this name", queue))
-	}
-	if _, err := r.schedules.PutSchedule(r.ctx, &v1.PutScheduleRequest{Namespace: r.Namespace, Queue: queue, Name: name, Spec: spec}); err != nil {
-		return nil, err
-	}
-	return r.done(r.URL("schedules"), "Created %s.", name), nil
 }

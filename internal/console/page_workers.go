@@ -7,19 +7,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
 const (
-	// workedQueues limits the queues whose workers a page shows, and seenLeases the tasks that it reads of each.
-	workedQueues = 20
-	seenLeases   = 500
-	// timedLeases limits the tasks for which a page asks since when they are held, which takes a call for each.
-	timedLeases   = 100
+	// workedQueues limits the queues whose workers a page shows, and seenLeases the tasks that it reads for an open row.
+	workedQueues  = 20
+	seenLeases    = 500
 	listedWorkers = 25
-	// shownLeases is the number of squares in a row, and of tasks below it.
+	// shownLeases is the number of squares in a row, and of tasks below it. At first, only fewLeases are listed.
 	shownLeases = 24
+	fewLeases   = 3
 	// A worker is gone if it holds nothing and has not polled for goneAfter. A task is held for long from heldLong on.
 	goneAfter = 30 * time.Second
 	heldLong  = 20 * time.Second
@@ -30,75 +30,89 @@ type workerList struct {
 	Rows    []*workerRow
 	Filters []link
 	// Missed has the queues whose tasks wait because workers are missing.
-	Missed []queueRow
+	Missed []queueWorkers
 	// Present counts the workers that are not gone, and Held their tasks.
 	Present int
 	Held    tally
-	// Partial says that there are more queues, and Untimed that there are too many tasks to ask since when each is held.
-	Partial, Untimed bool
+	// Partial says that there are more queues.
+	Partial bool
 	// The rows are From to To of Total. Back and Next are the addresses of other pages.
 	From, To, Total int
 	Back, Next      string
 }
 
+// Heading is the verdict of the page.
+func (l *workerList) Heading() string {
+	if len(l.Missed) == 0 {
+		return "Workers"
+	} else if len(l.Missed) > 1 {
+		return strconv.Itoa(len(l.Missed)) + " queues are short of workers"
+	}
+	switch q := l.Missed[0]; len(q.Gone) {
+	case 0:
+		return q.Name + " is short of workers"
+	case 1:
+		return "One worker of " + q.Name + " is gone"
+	default:
+		return show.Count(int64(len(q.Gone))) + " workers of " + q.Name + " are gone"
+	}
+}
+
 // workerRow is a worker in one queue.
 type workerRow struct {
-	Name, Queue string
-	// Poller is nil if the worker holds tasks, but has not polled lately.
-	Poller *v1.Poller
-	// Leases has the one that is held longest first.
-	Leases []*heldTask
-	Gone   bool
+	*v1.Poller
+	Queue string
+	Gone  bool
+	// Tasks are listed if the row is Open, the one that is held longest first. Toggle opens or closes it.
+	Tasks  []*heldTask
 	Open   bool
 	Toggle string
 }
 
 type heldTask struct {
 	*v1.Task
-	// For is how long it has been held, or 0 if that is not known.
-	For time.Duration
-	// young says that it was added too recently to have been held for long.
-	young bool
+	// Since is when it was leased, and For how long ago that is. Both are zero if that is not known.
+	Since time.Time
+	For   time.Duration
 }
 
-// Class marks a task that is held for long.
-func (t *heldTask) Class() string {
-	switch {
-	case t.For > show.Late:
-		return "c"
-	case t.For > heldLong:
-		return "b"
-	}
-	return "a"
-}
+// Slow reports whether it has been held for more than a minute.
+func (t *heldTask) Slow() bool { return t.For > show.Late }
+
+// Places returns how many tasks it holds or asks for.
+func (w *workerRow) Places() int { return int(w.GetLoad().GetHeld()) + int(w.GetLoad().GetFree()) }
 
 // Longest returns for how long it has held its oldest task.
 func (w *workerRow) Longest() time.Duration {
-	if len(w.Leases) == 0 {
-		return 0
+	if ages := w.GetLoad().GetHeldMillis(); len(ages) > 0 {
+		return time.Duration(ages[0]) * time.Millisecond
 	}
-	return w.Leases[0].For
-}
-
-// Oldest says the same in words, as exactly as it is known.
-func (w *workerRow) Oldest() string {
-	untimed := func(young bool) bool {
-		return slices.ContainsFunc(w.Leases, func(t *heldTask) bool { return t.For == 0 && t.young == young })
-	}
-	switch {
-	case w.Longest() < heldLong && untimed(true) && !untimed(false):
-		return "under " + show.Duration(heldLong)
-	case w.Longest() == 0:
-		return "–"
-	}
-	return show.Duration(w.Longest())
+	return 0
 }
 
 // Slow reports whether it has held a task for more than a minute.
 func (w *workerRow) Slow() bool { return w.Longest() > show.Late }
 
-// Shown returns the tasks for which there is room.
-func (w *workerRow) Shown() []*heldTask { return w.Leases[:min(len(w.Leases), shownLeases)] }
+// Unlisted returns the number of its tasks that the open row does not list.
+func (w *workerRow) Unlisted() int { return max(int(w.GetLoad().GetHeld())-len(w.Tasks), 0) }
+
+// Cells returns the classes of its squares: one for each task, and then one for each free place, as far as there is room.
+func (w *workerRow) Cells() (cells []string) {
+	for _, millis := range w.GetLoad().GetHeldMillis() {
+		switch age := time.Duration(millis) * time.Millisecond; {
+		case age > show.Late:
+			cells = append(cells, "c")
+		case age > heldLong:
+			cells = append(cells, "b")
+		default:
+			cells = append(cells, "a")
+		}
+	}
+	for len(cells) < min(w.Places(), shownLeases) {
+		cells = append(cells, "free")
+	}
+	return cells
+}
 
 // X returns the position of a square.
 func (*workerRow) X(i int) int { return 11 * i }
@@ -106,8 +120,42 @@ func (*workerRow) X(i int) int { return 11 * i }
 // queueWorkers is what was found out about one queue.
 type queueWorkers struct {
 	queueRow
+	// Gone are the workers that are gone, by name. Their last polls were From to To, and they have Lost so many leases.
+	Gone     []*workerRow
+	From, To time.Time
+	Lost     int64
+
 	workers    []*workerRow
 	incomplete bool
+}
+
+// Names names the workers that are gone, or the first of them.
+func (q queueWorkers) Names() string {
+	const named = 3
+	var names []string
+	for _, w := range q.Gone[:min(len(q.Gone), named)] {
+		names = append(names, cmp.Or(w.GetIdentity(), "(no name)"))
+	}
+	if more := len(q.Gone) - named; more > 0 {
+		names = append(names, show.Count(int64(more))+" more")
+	}
+	return listed(names)
+}
+
+// listed joins words as a sentence does: "a, b and c".
+func listed(words []string) string {
+	if last := len(words) - 1; last > 0 {
+		return strings.Join(words[:last], ", ") + " and " + words[last]
+	}
+	return strings.Join(words, "")
+}
+
+// Within returns how far apart the last polls of those that are gone were, or 0 if they did not go together.
+func (q queueWorkers) Within() time.Duration {
+	if d := q.To.Sub(q.From); d < time.Minute {
+		return d.Truncate(time.Second) + time.Second
+	}
+	return 0
 }
 
 func workersPage(r *request) (*view, error) {
@@ -133,105 +181,100 @@ func workersPage(r *request) (*view, error) {
 	present := map[string]bool{}
 	for _, q := range queues {
 		if q.because(v1.QueueExplanation_CAUSE_WORKERS_GONE) || q.Unattended() {
-			list.Missed = append(list.Missed, q.queueRow)
+			list.Missed = append(list.Missed, q)
 		}
 		list.Held.AtLeast = list.Held.AtLeast || q.incomplete
 		for _, w := range q.workers {
-			all, list.Held.N = append(all, w), list.Held.N+int64(len(w.Leases))
+			all, list.Held.N = append(all, w), list.Held.N+int64(w.GetLoad().GetHeld())
 			if !w.Gone {
-				present[w.Name] = true
+				present[w.GetIdentity()] = true
 			}
 		}
 	}
 	list.Present = len(present)
-	all = slices.DeleteFunc(all, func(w *workerRow) bool { return !strings.Contains(w.Name, strings.TrimSpace(r.Query.Get("name"))) })
-	list.Untimed = !r.timeLeases(all)
+	all = slices.DeleteFunc(all, func(w *workerRow) bool {
+		return !strings.Contains(w.GetIdentity(), strings.TrimSpace(r.Query.Get("name")))
+	})
 	r.arrangeWorkers(list, all)
+	for _, w := range list.Rows {
+		key := w.Queue + " " + w.GetIdentity()
+		if w.Open = r.Query.Get("open") == key && w.GetLoad().GetHeld() > 0; w.Open {
+			key, w.Tasks = "", r.heldTasks(w)
+		}
+		w.Toggle = r.Here("open", key, "all", "")
+	}
 	return page("workers", "Workers", list), nil
 }
 
-// findWorkers joins the pollers of a queue with its leased tasks.
+// findWorkers asks a queue for its workers.
 func (r *request) findWorkers(q *queueWorkers) {
 	// A queue that is out of reach would only make the page wait once more.
 	if q.incomplete = q.Explanation == nil; q.incomplete {
 		return
 	}
-	d, err := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: q.Name}, r.seldom())
-	var leased *v1.ListTasksResponse
-	if d.GetCounts().GetLeased() > 0 {
-		leased, err = r.tasks.ListTasks(r.ctx, &v1.ListTasksRequest{
-			Namespace: r.Namespace, Queue: q.Name, PageSize: seenLeases, Filter: &v1.TaskFilter{States: []v1.TaskState{v1.TaskState_TASK_STATE_LEASED}},
-		}, r.seldom())
-	}
-	q.incomplete = err != nil || leased.GetNextPageToken() != ""
-	byName := map[string]*workerRow{}
-	worker := func(name string) *workerRow {
-		if byName[name] == nil {
-			byName[name] = &workerRow{Name: name, Queue: q.Name}
-			q.workers = append(q.workers, byName[name])
-		}
-		return byName[name]
-	}
+	d, err := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: q.Name, IncludeWorkers: true}, r.seldom())
+	// A partition lists only its share of very many workers.
+	q.incomplete = err != nil || slices.ContainsFunc(d.GetPartitions(), func(p *v1.PartitionDescription) bool {
+		return len(p.GetPollers()) >= max(1, api.DescribedPollers/len(d.GetPartitions())/2)
+	})
 	for _, p := range d.GetPollers() {
-		// Without all leases, a silent worker may just be busy.
-		w := worker(p.GetIdentity())
-		w.Poller, w.Gone = p, !q.incomplete && p.GetWaiting() == 0 && r.Now.Sub(p.GetLastPollAt().AsTime()) > goneAfter
-	}
-	for _, t := range leased.GetTasks() {
-		w := worker(t.GetWorkerIdentity())
-		w.Leases, w.Gone = append(w.Leases, &heldTask{Task: t, young: r.Now.Sub(t.GetAddedAt().AsTime()) < heldLong}), false
+		last := p.GetLastPollAt().AsTime()
+		w := &workerRow{Poller: p, Queue: q.Name, Gone: p.GetLoad().GetHeld() == 0 && p.GetWaiting() == 0 && r.Now.Sub(last) > goneAfter}
+		if q.workers = append(q.workers, w); !w.Gone {
+			continue
+		}
+		if len(q.Gone) == 0 || last.Before(q.From) {
+			q.From = last
+		}
+		if last.After(q.To) {
+			q.To = last
+		}
+		q.Gone, q.Lost = append(q.Gone, w), q.Lost+int64(p.GetLoad().GetLostLeases())
 	}
 }
 
-// timeLeases finds out for how long tasks have been held: those of the open row, and the others that are not young. It reports
-// false if these are too many.
-func (r *request) timeLeases(workers []*workerRow) bool {
-	var all, others []*heldTask
-	for _, w := range workers {
-		key := w.Queue + " " + w.Name
-		w.Open, w.Toggle = r.Query.Get("open") == key && len(w.Leases) > 0, r.Here("open", key)
-		for i, t := range w.Leases {
-			if w.Open && i < shownLeases {
-				all, w.Toggle = append(all, t), r.Here("open", "")
-			} else if !t.young {
-				others = append(others, t)
-			}
+// heldTasks returns the tasks of an open row. If they cannot be read, the row still links to the queue's.
+func (r *request) heldTasks(w *workerRow) (tasks []*heldTask) {
+	leased, _ := r.tasks.ListTasks(r.ctx, &v1.ListTasksRequest{
+		Namespace: r.Namespace, Queue: w.Queue, PageSize: seenLeases, Filter: &v1.TaskFilter{States: []v1.TaskState{v1.TaskState_TASK_STATE_LEASED}},
+	}, r.seldom())
+	for _, t := range leased.GetTasks() {
+		if t.GetWorkerIdentity() == w.GetIdentity() && len(tasks) < shownLeases {
+			tasks = append(tasks, &heldTask{Task: t})
 		}
 	}
-	few := len(others) <= timedLeases
-	if few {
-		all = append(all, others...)
-	}
-	each(all, func(held **heldTask) {
+	each(tasks, func(held **heldTask) {
 		t := *held
 		resp, _ := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: t.Queue, Id: t.Id, Key: t.Key}, r.seldom())
 		// The task may have ended or gone to another worker since it was listed.
 		for _, a := range resp.GetTask().GetAttempts() {
 			if a.GetNumber() == t.Attempt && a.GetOutcome() == v1.Attempt_OUTCOME_RUNNING {
-				t.For = max(r.Now.Sub(a.GetStartedAt().AsTime()), time.Millisecond)
+				t.Since = a.GetStartedAt().AsTime()
+				t.For = max(r.Now.Sub(t.Since), time.Millisecond)
 			}
 		}
 	})
-	for _, w := range workers {
-		slices.SortStableFunc(w.Leases, func(a, b *heldTask) int { return cmp.Compare(b.For, a.For) })
+	slices.SortStableFunc(tasks, func(a, b *heldTask) int { return cmp.Compare(b.For, a.For) })
+	if !r.Query.Has("all") {
+		return tasks[:min(len(tasks), fewLeases)]
 	}
-	return few
+	return tasks
 }
 
 // arrangeWorkers filters, sorts and pages the rows.
 func (r *request) arrangeWorkers(list *workerList, all []*workerRow) {
-	// Apart from the slow ones the order is by name, so that rows stay where they are while the page is open.
+	// Apart from those that hold a task for long, the order is by name, so that rows stay where they are while the page is open.
 	slices.SortFunc(all, func(a, b *workerRow) int {
-		if a.Slow() || b.Slow() {
+		if a.Longest() > heldLong || b.Longest() > heldLong {
 			return cmp.Compare(b.Longest(), a.Longest())
 		}
-		return cmp.Or(strings.Compare(a.Queue, b.Queue), strings.Compare(a.Name, b.Name))
+		return cmp.Or(strings.Compare(a.Queue, b.Queue), strings.Compare(a.GetIdentity(), b.GetIdentity()))
 	})
 	for _, f := range []struct {
 		key, name string
 		has       func(*workerRow) bool
 	}{
-		{"", "Present", func(w *workerRow) bool { return !w.Gone }},
+		{"", "Polling", func(w *workerRow) bool { return !w.Gone }},
 		{"slow", "Holding over 1 min", (*workerRow).Slow},
 		{"gone", "Gone", func(w *workerRow) bool { return w.Gone }},
 	} {

@@ -48,6 +48,7 @@ func routes() map[string]route {
 
 		"schedules":       {tab: "schedules", get: schedulesPage},
 		"schedule/new":    entered("schedules", askNewSchedule, createSchedule),
+		"schedule/edit":   entered("schedules", askEditSchedule, editSchedule),
 		"schedule/run":    confirmed("schedules", askRunSchedule, runSchedule),
 		"schedule/pause":  confirmed("schedules", askPauseSchedule, pauseSchedule),
 		"schedule/resume": confirmed("schedules", askResumeSchedule, resumeSchedule),
@@ -56,6 +57,7 @@ func routes() map[string]route {
 		"workers":             {tab: "workers", get: workersPage},
 		"worker/end":          confirmed("workers", askEndPolls, endPolls),
 		"cluster":             {tab: "cluster", get: clusterPage},
+		"cluster/check":       confirmed("cluster", askCheckStore, checkStore),
 		"cluster/rebalancing": confirmed("cluster", askRebalancing, setRebalancing),
 		"access":              {tab: "access", get: accessPage},
 		"key/new":             entered("access", askNewKey, createKey),

@@ -201,6 +201,13 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 	pollers := make([]*v1.Poller, len(d.Pollers))
 	for i, p := range d.Pollers {
 		pollers[i] = &v1.Poller{Identity: p.Identity, LastPollAt: queues.Timestamp(p.Last), Waiting: int32(p.Waiting), Kinds: p.Kinds}
+		if l := p.Load; l != nil {
+			load := &v1.WorkerLoad{Held: int32(l.Held), Free: int32(l.Free), FinishRate: l.FinishRate, LostLeases: int32(l.Lost), HeldMillis: make([]int64, len(l.HeldFor))}
+			for j, age := range l.HeldFor {
+				load.HeldMillis[j] = age.Milliseconds()
+			}
+			pollers[i].Load = load
+		}
 	}
 	p.Stats, p.Pollers, p.Loaded = s, pollers, true
 	return p, s, pollers

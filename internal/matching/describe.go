@@ -28,6 +28,10 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	describe := func(to *runner, use bool) error {
 		partitions := max(1, int(to.partitionCounts().GetRead()))
 		o, d = to, &partition.Describe{MaxPollers: max(1, api.DescribedPollers/partitions)}
+		if req.GetWithWorkers() {
+			// A load takes about as much memory as its poller.
+			d.Loads, d.MaxPollers = true, max(1, d.MaxPollers/2)
+		}
 		if req.GetWithActivity() {
 			d.MaxPollers, d.Workers = 1, &partition.Workers{}
 		}

@@ -7,11 +7,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Describe returns the condition of the partition as its owner sees it. All fields but MaxPollers are results.
+// Describe returns the condition of the partition as its owner sees it. All fields but MaxPollers and Loads are results.
 type Describe struct {
 	Request
 	// MaxPollers limits Pollers, unless it is 0.
 	MaxPollers int
+	// Loads asks for the load of each poller, and adds those that hold a task or have polled within the last hour.
+	Loads bool
 	// Workers is filled in unless it is nil.
 	Workers *Workers
 
@@ -42,9 +44,10 @@ type Describe struct {
 // PollerInfo describes a worker that has polled within the last minutes.
 type PollerInfo struct {
 	Identity string
-	Last     int64    // when a poll of it last began or ended, in unix nanoseconds
-	Waiting  int      // its polls that wait, here or at other partitions
-	Kinds    []string // that its polls have named; must not be changed
+	Last     int64       // when a poll of it last began or ended, in unix nanoseconds; 0 if that is not known
+	Waiting  int         // its polls that wait, here or at other partitions
+	Kinds    []string    // that its polls have named; must not be changed
+	Load     *WorkerLoad // nil unless Describe.Loads is set
 }
 
 // PriorityInfo describes one priority.
@@ -104,27 +107,39 @@ func (c *Partition) describe(d *Describe) {
 	if d.Workers != nil {
 		*d.Workers = c.Workers()
 	}
-	for identity, r := range c.history.by {
-		if r.waiting > 0 || c.now-r.last <= pollerTTL {
-			// The history is on the monotonic clock, but users compare with their own.
-			d.Pollers = append(d.Pollers, PollerInfo{identity, c.wall - (c.now - r.last), r.waiting, r.namedKinds()})
-			if len(d.Pollers) == 2*d.MaxPollers {
-				d.trimPollers()
-			}
-		}
+	if d.Loads {
+		d.Pollers = c.describeLoads()
+	} else {
+		c.describePollers(d)
 	}
 	d.trimPollers()
 	// The counts include changes that are not durable. If their write fails, they have never happened.
 	c.answerOnceDurable(d)
 }
 
-// trimPollers keeps the pollers with the most waiting polls, and then the most recent ones.
+func (c *Partition) describePollers(d *Describe) {
+	for identity, r := range c.history.by {
+		if r.waiting > 0 || c.now-r.last <= pollerTTL {
+			d.Pollers = append(d.Pollers, c.pollerInfo(identity, r, nil))
+			if len(d.Pollers) == 2*d.MaxPollers {
+				d.trimPollers()
+			}
+		}
+	}
+}
+
+func (c *Partition) pollerInfo(identity string, r *pollerRecord, load *WorkerLoad) PollerInfo {
+	// The history is on the monotonic clock, but users compare with their own.
+	return PollerInfo{identity, c.wall - (c.now - r.last), r.waiting, r.namedKinds(), load}
+}
+
+// trimPollers keeps the pollers with the most tasks, then those with the most waiting polls, and then the most recent ones.
 func (d *Describe) trimPollers() {
 	if d.MaxPollers == 0 || len(d.Pollers) <= d.MaxPollers {
 		return
 	}
 	slices.SortFunc(d.Pollers, func(a, b PollerInfo) int {
-		if order := cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Last, a.Last)); order != 0 {
+		if order := cmp.Or(cmp.Compare(b.Load.held(), a.Load.held()), cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Last, a.Last)); order != 0 {
 			return order
 		}
 		return cmp.Compare(a.Identity, b.Identity)

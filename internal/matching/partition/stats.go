@@ -35,7 +35,7 @@ const (
 const (
 	statBucket  = int64(5 * time.Second)
 	statBuckets = 6
-	// pollerTTL is how long the history remembers a poller after its last poll.
+	// pollerTTL is for how long after its last poll a worker counts as a poller.
 	pollerTTL = int64(5 * time.Minute)
 )
 
@@ -167,6 +167,8 @@ type pollerRecord struct {
 	namedAt int64
 	// lapsedAt is when a lease of it expired, or 0 if it has polled since.
 	lapsedAt int64
+	lost     int32 // leases that have expired since it last polled
+	finishes finishes
 }
 
 func (h *pollerHistory) init(limit int) {
@@ -180,18 +182,18 @@ func (h *pollerHistory) began(identity string, now int64) {
 		// Workers choose their identities, and some choose a new one for each process or poll. The history is only for
 		// people, so it does without those that are too many.
 		if len(h.by) >= h.limit {
-			h.prune(now)
+			h.prune(now, pollerTTL)
 			if len(h.by) >= h.limit {
 				return
 			}
 		}
-		r = &pollerRecord{}
+		r = &pollerRecord{finishes: finishes{since: now}}
 		h.by[identity] = r
 	}
 	if r.lapsedAt != 0 {
 		r.lapsedAt, h.lateAt = 0, now
 	}
-	r.last = now
+	r.last, r.lost = now, 0
 	r.waiting++
 }
 
@@ -199,6 +201,7 @@ func (h *pollerHistory) began(identity string, now int64) {
 func (h *pollerHistory) lapsed(identity string, now int64) {
 	if r := h.by[identity]; r != nil {
 		r.lapsedAt = now
+		r.lost++
 	}
 }
 
@@ -210,10 +213,16 @@ func (h *pollerHistory) ended(identity string, now int64) {
 	}
 }
 
-func (h *pollerHistory) prune(now int64) {
+// prune forgets the workers that have been silent for longer than keep.
+func (h *pollerHistory) prune(now, keep int64) {
 	for id, r := range h.by {
-		if r.waiting == 0 && now-r.last > pollerTTL {
+		switch silent := now - r.last; {
+		case r.waiting > 0:
+		case silent > keep:
 			delete(h.by, id)
+		case silent > pollerTTL:
+			// It is only kept to be shown, and must not count in forecasts and explanations.
+			r.kinds, r.lapsedAt = nil, 0
 		}
 	}
 }

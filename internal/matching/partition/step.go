@@ -240,7 +240,7 @@ func (c *Partition) tick() {
 		c.startSweep()
 		c.sweepPasses()
 		c.sweepUsedUp()
-		c.history.prune(c.now)
+		c.history.prune(c.now, goneTTL)
 		c.history.pruneKinds()
 		c.forgetExpired()
 	}

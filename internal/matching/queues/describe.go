@@ -18,18 +18,18 @@ import (
 
 // describePartitions asks all partitions of a queue how they are; those that are not
 // in memory are read from the store. The root is loaded.
-func (q *Queues) describePartitions(ctx context.Context, row *v1.StoredQueue) ([]*v1.DescribePartitionResponse, error) {
+func (q *Queues) describePartitions(ctx context.Context, row *v1.StoredQueue, workers bool) ([]*v1.DescribePartitionResponse, error) {
 	all := make([]*v1.DescribePartitionResponse, CountsOf(row).GetRead())
 	err := q.each(ctx, int32(len(all)), func(ctx context.Context, n int32) (err error) {
-		all[n], err = q.describePartition(ctx, row, n, n == 0)
+		all[n], err = q.describePartition(ctx, row, n, n == 0, workers)
 		return err
 	})
 	return all, err
 }
 
-func (q *Queues) describePartition(ctx context.Context, row *v1.StoredQueue, n int32, load bool) (d *v1.DescribePartitionResponse, err error) {
+func (q *Queues) describePartition(ctx context.Context, row *v1.StoredQueue, n int32, load, workers bool) (d *v1.DescribePartitionResponse, err error) {
 	id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: n}
-	req := &v1.DescribePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: n, OnlyIfLoaded: !load}
+	req := &v1.DescribePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: n, OnlyIfLoaded: !load, WithWorkers: workers}
 	err = q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) (err error) {
 		d, err = peer.DescribePartition(ctx, req)
 		return err
@@ -51,7 +51,7 @@ func (q *Queues) countTasks(ctx context.Context, queues ...*v1.StoredQueue) ([]*
 			return err
 		}
 		i, _ := slices.BinarySearch(ends, n+1)
-		d, err := q.describePartition(ctx, queues[i], ends[i]-1-n, false)
+		d, err := q.describePartition(ctx, queues[i], ends[i]-1-n, false, false)
 		mu.Lock()
 		defer mu.Unlock()
 		addCounts(sums[i].Counts, d)
@@ -66,7 +66,7 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 	if err != nil {
 		return nil, err
 	}
-	all, err := q.describePartitions(ctx, row)
+	all, err := q.describePartitions(ctx, row, req.GetIncludeWorkers())
 	if err != nil {
 		return nil, err
 	}
@@ -222,6 +222,22 @@ func mergePriorities(all []*v1.DescribePartitionResponse) []*v1.PriorityStats {
 	return out
 }
 
+// addLoad adds what a worker does in a further partition to sum, which may be nil.
+func addLoad(sum, l *v1.WorkerLoad) *v1.WorkerLoad {
+	if sum == nil {
+		return proto.CloneOf(l)
+	}
+	sum.Held += l.GetHeld()
+	sum.Free += l.GetFree()
+	sum.FinishRate += l.GetFinishRate()
+	sum.LostLeases += l.GetLostLeases()
+	ages := append(sum.HeldMillis, l.GetHeldMillis()...)
+	slices.Sort(ages)
+	slices.Reverse(ages)
+	sum.HeldMillis = slices.Clone(ages[:min(len(ages), partition.DescribedLeases)])
+	return sum
+}
+
 // mergePollers makes one entry of each identity.
 func mergePollers(all []*v1.DescribePartitionResponse) []*v1.Poller {
 	by := map[string]*v1.Poller{}
@@ -233,6 +249,7 @@ func mergePollers(all []*v1.DescribePartitionResponse) []*v1.Poller {
 				continue
 			}
 			m.Waiting += p.GetWaiting()
+			m.Load = addLoad(m.Load, p.GetLoad())
 			// Not every poll names the kinds, so some partitions may not know them.
 			if len(m.Kinds) == 0 {
 				m.Kinds = p.GetKinds()

@@ -336,4 +336,10 @@ type Status struct {
 	LogBytes int64
 	// StateBytes is the size of the rows on disk, as far as known.
 	StateBytes int64
+	// Started is when the engine was opened.
+	Started time.Time
+	// Elected has the last few times at which this member became master, oldest first. It must not be changed.
+	Elected []time.Time
+	// SyncTime is a moving average of the duration of a sync of the log, or 0 if there has been none.
+	SyncTime time.Duration
 }

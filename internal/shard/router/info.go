@@ -177,6 +177,10 @@ type MemberInfo struct {
 	Alerts []*v1.StorageAlert
 	// Functions are the sorted names of the users' functions that it has.
 	Functions []string
+	// Uptime is for how long it has been running, and SyncTime how long a sync of its log takes; 0 if it does not say.
+	Uptime, SyncTime time.Duration
+	// Elected says how long ago it became master, for the last few times.
+	Elected []time.Duration
 }
 
 // Info asks every member of every replica set for its present condition, all in parallel, and waits
@@ -288,6 +292,10 @@ func inspect(ctx context.Context, s *replicaSet) inspection {
 		out.Members[i].Incomplete = info.GetIncomplete()
 		out.Members[i].Warning, out.Members[i].Alerts = info.GetWarning(), info.GetAlerts()
 		out.Members[i].Functions = info.GetFunctions()
+		out.Members[i].Uptime, out.Members[i].SyncTime = info.GetUptime().AsDuration(), info.GetSyncTime().AsDuration()
+		for _, ago := range info.GetElected() {
+			out.Members[i].Elected = append(out.Members[i].Elected, ago.AsDuration())
+		}
 		isMaster := out.Members[i].State == engine.Master
 		switch {
 		case best < 0,

@@ -141,7 +141,7 @@ func (s *scene) fill(suffix string) (paths []string) {
 	return []string{
 		"/", "/start", "/start?with=go", "/queues", "/queue?queue=hooks", "/queue/settings?queue=hooks", "/queue/purge?queue=hooks", "/tasks", "/tasks?queue=hooks&state=dead&select=all",
 		"/tasks/change?queue=hooks&select=all&action=cancel", "/task?queue=hooks&id=" + id, "/add?queue=hooks&clone=" + id, "/dead", "/schedules",
-		"/workers", "/cluster", "/access?log=1", "/key/new", "/queue?queue=missing", "/login",
+		"/schedule/edit?queue=hooks&name=hourly", "/workers", "/workers?open=hooks+worker-2", "/cluster", "/cluster/check", "/access?log=1", "/key/new", "/queue?queue=missing", "/login",
 	}
 }
 

@@ -244,7 +244,7 @@ func (e *Engine) prepare() {
 		e.background.Go(e.passOn)
 		return
 	}
-	e.metrics.elected.Add(1)
+	e.metrics.elect(time.Now())
 	attempt := e.lead.attempt
 	// It is the only command that the queue accepts until it is done.
 	err := e.queue.add(&engine.Command{Function: readyFunction}, &e.clock, true, func(value []byte, err error) {

@@ -340,7 +340,7 @@ func (e *Engine) openLog(dir string, at position) error {
 		MustHave:     max(mustHave, synced),
 		FS:           e.opts.logFS,
 		Logger:       e.opts.Logger,
-		OnSync:       func(d time.Duration) { e.metrics.syncTime.observe(d.Seconds()) },
+		OnSync:       e.metrics.sync,
 		Sideload:     e.sideloads,
 		Room:         e.room.segment,
 		OnFull:       e.logFull,

@@ -1,6 +1,8 @@
 package raftengine
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +26,10 @@ type metrics struct {
 	barriers     atomic.Int64
 	diskStalls   atomic.Int64
 
+	// These two are for Status.
+	syncAverage atomic.Int64
+	elections   atomic.Pointer[[]time.Time]
+
 	appendTime histogram // storing a batch of entries in the log, sync included
 	appendSize histogram // entries of such a batch
 	commitTime histogram // committing a batch of rows
@@ -32,6 +38,7 @@ type metrics struct {
 
 func newMetrics() *metrics {
 	m := &metrics{}
+	m.elections.Store(new([]time.Time))
 	m.appendTime.bounds = []float64{50e-6, 100e-6, 200e-6, 400e-6, 800e-6, 1.6e-3, 3.2e-3, 6.4e-3, 12.8e-3, 25.6e-3, 51.2e-3, .1, .2, .5, 1, 5}
 	m.syncTime.bounds = m.appendTime.bounds
 	m.commitTime.bounds = []float64{2e-6, 5e-6, 10e-6, 20e-6, 50e-6, 100e-6, 200e-6, 500e-6, 1e-3, 2e-3, 5e-3, 10e-3, .1, 1}
@@ -56,6 +63,21 @@ func (m *metrics) commit(bytes int, d time.Duration) {
 func (m *metrics) append(n int, d time.Duration) {
 	m.appendTime.observe(d.Seconds())
 	m.appendSize.observe(float64(n))
+}
+
+// sync records a sync of the log. The average follows the last 16 or so.
+func (m *metrics) sync(d time.Duration) {
+	m.syncTime.observe(d.Seconds())
+	average := cmp.Or(m.syncAverage.Load(), int64(d))
+	m.syncAverage.Store(average + (int64(d)-average)/16)
+}
+
+// elect records that this member has become master.
+func (m *metrics) elect(now time.Time) {
+	const kept = 8
+	m.elected.Add(1)
+	old := *m.elections.Load()
+	m.elections.Store(new(append(slices.Clone(old[max(len(old)-kept+1, 0):]), now)))
 }
 
 func (m *metrics) snapshot(d time.Duration) {

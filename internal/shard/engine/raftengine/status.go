@@ -18,6 +18,7 @@ func (e *Engine) Status() engine.Status {
 		State: engine.Replica, Applied: e.fsm.applied.Load(), Logged: e.raft.LastIndex(), Committed: e.raft.CommitIndex(),
 		SnapshotAt: e.snaps.newestIndex(), Copy: e.copy(), LogBytes: e.logged.Load(), Member: e.id(), Members: e.memberList(),
 		Group: e.Group(), Former: parseMembers(e.meta.Load().Former),
+		Started: e.began, Elected: *e.metrics.elections.Load(), SyncTime: time.Duration(e.metrics.syncAverage.Load()),
 	}
 	l := e.leadership()
 	s.Master, s.Term = l.Master, l.Term

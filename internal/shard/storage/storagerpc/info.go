@@ -2,6 +2,9 @@ package storagerpc
 
 import (
 	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -41,6 +44,16 @@ func (s *Server) info(seen Storage) *v1.StorageInfoResponse {
 		RebalancingOff: !on, RebalancingVersion: version,
 		Members: s.storage.Members(), Moves: s.storage.Moves(), Alerts: s.storage.Alerts(),
 		Buckets: map[uint32]uint32{}, History: s.storage.History(), Functions: s.storage.Functions(),
+	}
+	// Durations do not depend on the clocks of two nodes being the same.
+	if !st.Started.IsZero() {
+		resp.Uptime = durationpb.New(time.Since(st.Started))
+	}
+	if st.SyncTime > 0 {
+		resp.SyncTime = durationpb.New(st.SyncTime)
+	}
+	for _, at := range st.Elected {
+		resp.Elected = append(resp.Elected, durationpb.New(time.Since(at)))
 	}
 	if st.Err != nil {
 		resp.EngineError = st.Err.Error()

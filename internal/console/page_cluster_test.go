@@ -1,0 +1,56 @@
+package console
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+)
+
+// A real cluster is in this state only for moments. The server's tests have the states that last.
+func TestCluster_explainsMovesAndASlowReplica(t *testing.T) {
+	node := func(name string, sync time.Duration) *v1.ClusterNode {
+		return &v1.ClusterNode{Name: name, State: "active", SyncTime: durationpb.New(sync * time.Microsecond)}
+	}
+	c := &clusterState{
+		Cluster:     &v1.DescribeClusterResponse{Nodes: []*v1.ClusterNode{node("n1", 400), node("n11", 6800), node("n3", 400)}},
+		Rebalancing: &v1.DescribeRebalancingResponse{Phase: "moving"},
+		Store: &v1.DescribeStoreResponse{
+			Level: "yellow", BucketCount: 10, ReadWrite: 10,
+			Alerts: []*v1.StoreAlert{{Level: "yellow", Code: shard.HighReplicationLag.String(), ReplicaSet: "s1", Text: "member n11 is 2s (1200 commands) behind its master"}},
+			ReplicaSets: []*v1.ReplicaSetStatus{{
+				Name: "s1", Master: "n1", Bootstrapped: true, Target: new(uint32(5)), Buckets: map[string]uint32{"ACTIVE": 7, "SENDING": 2},
+				Members: []*v1.ReplicaStatus{{Id: "n1", State: "master"}, {Id: "n11", State: "replica", Lag: 1200}},
+				Moves:   []*v1.BucketMove{{Bucket: 8, Destination: "s2"}, {Bucket: 9, Destination: "s2"}},
+			}, {
+				Name: "s2", Master: "n3", Bootstrapped: true, Target: new(uint32(5)), Buckets: map[string]uint32{"ACTIVE": 1, "RECEIVING": 2},
+			}},
+		},
+	}
+	c.arrange()
+	require.Equal(t, "One replica is behind, all buckets are in service", c.Heading())
+	require.Equal(t, "n11 is 1,200 commands behind its master n1. Its disk needs 6.8 ms for a sync, the others 0.4 ms. Until it has caught up, s1 can lose one member less.",
+		c.Alerts[0].Lead+c.Alerts[0].Text)
+	require.Equal(t, []string{"Active", "Catching up"}, []string{c.State(c.Cluster.Nodes[0]), c.State(c.Cluster.Nodes[1])})
+	require.Equal(t, "s2", c.Receivers())
+	require.Equal(t, "Sends 2 buckets to s2, 8 to 9.", c.Sets[0].Doing())
+	require.Equal(t, "Receives 2 buckets.", c.Sets[1].Doing())
+
+	c.Store.Level = "red"
+	require.NotContains(t, c.Heading(), "in service")
+}
+
+func TestAudit_tellsChangesInWords(t *testing.T) {
+	for want, e := range map[string]*v1.AuditEvent{
+		"may not delete the queue exports": {Method: "DeleteQueue", Request: `{"queue":"exports"}`},
+		"changes the master of s2":         {Method: "ChangeMaster", Request: `{"replicaSet":"s2"}`, Allowed: true},
+		"stops rebalancing":                {Method: "SetRebalancing", Request: `{}`, Allowed: true},
+		"GetTask mail":                     {Method: "GetTask", Request: `{"queue":"mail"}`},
+	} {
+		require.Equal(t, want, auditRow{e}.What())
+	}
+}
