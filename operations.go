@@ -115,7 +115,8 @@ type Operation struct {
 	// StartedBy is the name of the API key, certificate or token that started
 	// it. It is empty if the server needed none.
 	StartedBy string
-	// Problem says what holds it up at the moment, or why it has failed.
+	// Problem says what holds it up at the moment, why it has failed, or
+	// how many tasks of a stopped move had not arrived.
 	Problem string
 }
 

@@ -27,6 +27,7 @@ const (
 	QueueHasBacklog         QueueCause = "backlog"
 	QueueIsStalled          QueueCause = "stalled"
 	QueueHasHeldTasks       QueueCause = "held"
+	QueueHoldsDeadLetters   QueueCause = "dead_letters"
 	QueueIsBlocked          QueueCause = "blocked"
 )
 
@@ -57,6 +58,7 @@ type QueueExplanation struct {
 	NextStep string
 	// The rates are per second. FailRate includes leases that expired, and
 	// ReleaseRate counts tasks that workers release or snooze.
+	// AddRate includes tasks that were redriven or brought forward.
 	AddRate, CompleteRate, FailRate, ReleaseRate float64
 	// DoneIn is when no task will be ready any more at these rates. It is 0 if
 	// there is none, or if their number does not fall.
@@ -72,7 +74,8 @@ type WorkerDemand struct {
 	// Wanted is the number for an autoscaler. It is at least 1 while a task is leased.
 	Wanted int
 	// RatePerWorker is how many tasks a fully occupied worker completes per
-	// second. It is 0 while that is not known, and so are the next two.
+	// second. It is 0 while that is not known, and so are the next two, unless
+	// an outage is the reason: then they go by the pace from before it.
 	RatePerWorker float64
 	// ToKeepUp workers complete as much as is added, and ToFinishInHour workers
 	// also the ready tasks within an hour, if no limit holds them back.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -192,7 +193,8 @@ func (a *app) printForecast(f *v1.QueueForecast, change *v1.WhatIf) error {
 	fmt.Fprintln(a.stdout)
 	t := a.newTable("WHAT IF", "WORKERS", "CAUGHT UP", "LIMITED BY")
 	row := func(name string, o *v1.QueueForecast_Outcome) {
-		t.row(name, count(o.GetWorkers()), estimateText(o.GetCaughtUp()), limits[o.GetLimitedBy()])
+		// A row without its last cell would not count for the width of the one before.
+		t.row(name, count(o.GetWorkers()), estimateText(o.GetCaughtUp()), cmp.Or(limits[o.GetLimitedBy()], "-"))
 	}
 	row("no change", f.GetPresent())
 	row(whatIfText(change), f.GetChanged())

@@ -167,6 +167,11 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	if w.GetRatePerWorker() > 0 {
 		t.field("Workers", fmt.Sprintf("%s; a busy one completes %s", count(w.GetPresent()), perSecond(w.GetRatePerWorker())))
 		t.field("Needed", fmt.Sprintf("%s to keep up, %s to be done in an hour", count(w.GetToKeepUp()), count(w.GetToFinishInHour())))
+	} else if w.ToKeepUp != nil {
+		t.field("Workers", count(w.GetPresent()))
+		t.field("Needed", fmt.Sprintf("%s to keep up, %s to be done in an hour, at the pace from before the outage", count(w.GetToKeepUp()), count(w.GetToFinishInHour())))
+	} else if e.GetCause() == v1.QueueExplanation_CAUSE_DEAD_LETTERS {
+		t.field("Workers", "none has ever taken a task from it")
 	} else {
 		t.field("Workers", count(w.GetPresent()))
 		t.field("Needed", "not known until workers complete tasks")
@@ -179,6 +184,9 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	}
 	t.field("Wanted", wanted)
 	t.field("Next", printable(a.adoptCommand(e.GetNextStep()), unlimited))
+	if e.GetCause() == v1.QueueExplanation_CAUSE_DEAD_LETTERS {
+		t.field("Send back", a.command("task update", queue, "--state", "dead", "--header", api.HeaderOriginQueue+"=QUEUE", "--move-to", "QUEUE"))
+	}
 	if err := t.flush(); err != nil || len(minutes) == 0 {
 		return err
 	}
@@ -214,8 +222,8 @@ func (a *app) printLastHour(minutes []*v1.QueueMinute, now time.Time) error {
 		name  string
 		value func(*v1.QueueMinute) int64
 	}{
-		{"Oldest", ageSeconds}, {"Ready", (*v1.QueueMinute).GetReady}, {"Added", perMinute((*v1.QueueMinute).GetAdded)},
-		{"Completed", perMinute((*v1.QueueMinute).GetCompleted)}, {"Failed", perMinute((*v1.QueueMinute).GetFailed)},
+		{"Oldest", ageSeconds}, {"Ready", (*v1.QueueMinute).GetReady}, {"Added", perMinute(minutes, (*v1.QueueMinute).GetAdded)},
+		{"Completed", perMinute(minutes, (*v1.QueueMinute).GetCompleted)}, {"Failed", perMinute(minutes, (*v1.QueueMinute).GetFailed)},
 		{"Workers", func(m *v1.QueueMinute) int64 { return int64(m.GetWorkers()) }},
 	} {
 		var most int64
@@ -234,9 +242,14 @@ func (a *app) printLastHour(minutes []*v1.QueueMinute, now time.Time) error {
 	return t.flush()
 }
 
-// perMinute scales a count up to a whole minute, so that the one that is not over does not look like a drop.
-func perMinute(n func(*v1.QueueMinute) int64) func(*v1.QueueMinute) int64 {
-	return func(m *v1.QueueMinute) int64 { return n(m) * 60 / max(m.GetRecorded().GetSeconds(), 1) }
+// perMinute scales a count up to a whole minute, so that the one that is not over does not look like a drop. But a burst
+// may be all that it gets, so no minute is shown with more than the most that one has really had.
+func perMinute(minutes []*v1.QueueMinute, n func(*v1.QueueMinute) int64) func(*v1.QueueMinute) int64 {
+	var most int64
+	for _, m := range minutes {
+		most = max(most, n(m))
+	}
+	return func(m *v1.QueueMinute) int64 { return min(n(m)*60/max(m.GetRecorded().GetSeconds(), 1), most) }
 }
 
 func ageSeconds(m *v1.QueueMinute) int64 { return m.GetBacklogAge().GetSeconds() }

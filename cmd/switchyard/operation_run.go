@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -54,16 +55,21 @@ func (a *app) runOperation(parent context.Context, req *v1.UpdateTasksRequest, h
 	case err != nil:
 		return nil, err
 	case op.GetState() == v1.Operation_STATE_STOPPED && graceful.Err() != nil:
-		return op, &exitError{code: exitInterrupted, err: fmt.Errorf("interrupted; the operation was stopped after %s", plural(op.GetChanged(), "task"))}
+		return op, &exitError{code: exitInterrupted, err: fmt.Errorf("interrupted; the operation was stopped after %s", stoppedAfter(op))}
 	}
 	return op, unfinished(op)
+}
+
+// stoppedAfter says how far a stopped operation has got.
+func stoppedAfter(op *v1.Operation) string {
+	return strings.TrimSuffix(plural(op.GetChanged(), "task")+"; "+op.GetProblem(), "; ")
 }
 
 // unfinished returns an error if an operation has ended before it was done.
 func unfinished(op *v1.Operation) error {
 	switch op.GetState() {
 	case v1.Operation_STATE_STOPPED:
-		return &exitError{code: exitPartly, err: fmt.Errorf("operation %s was stopped after %s", op.GetId(), plural(op.GetChanged(), "task"))}
+		return &exitError{code: exitPartly, err: fmt.Errorf("operation %s was stopped after %s", op.GetId(), stoppedAfter(op))}
 	case v1.Operation_STATE_FAILED:
 		return &exitError{code: exitFailed, err: fmt.Errorf("operation %s failed after %s: %s", op.GetId(), plural(op.GetChanged(), "task"), op.GetProblem())}
 	}

@@ -189,10 +189,12 @@ func (a *app) hintUnchanged(ctx context.Context, f *updateFlags, req *v1.UpdateT
 			a.hintDeadLetters(ctx, conn, req.GetQueue(), "task list", f.filter.words()...)
 		})
 	}
-	switch req.GetAction() {
-	case v1.TaskAction_TASK_ACTION_REDRIVE:
+	switch action := req.GetAction(); {
+	case redrive && op.GetSkipped() == 0 && req.GetFilter().GetErrorGroup() != "":
+		fmt.Fprintln(a.stderr, "No dead task matched. The error groups are listed by:", a.command("queue errors", req.GetQueue()))
+	case redrive:
 		fmt.Fprintln(a.stderr, "--redrive applies only to dead tasks. For those that wait for a retry, use --run-now.")
-	case v1.TaskAction_TASK_ACTION_RUN_NOW:
+	case action == v1.TaskAction_TASK_ACTION_RUN_NOW:
 		fmt.Fprintln(a.stderr, "--run-now applies only to delayed and retrying tasks. For dead ones, use --redrive.")
 	}
 	a.hintRetrying(req.GetFilter())

@@ -21,6 +21,8 @@ const (
 	boardFrame = 4
 	// reasonWidth is the least room that is worth a column for the reasons. With less, they get lines of their own.
 	reasonWidth = 52
+	// leastSpark is the width of the narrowest sparkline.
+	leastSpark = 10
 
 	bold, faint, yellow, red = "1", "2", "33", "31"
 )
@@ -69,7 +71,7 @@ func (b board) lines(list *v1.ListQueueHistoriesResponse) []string {
 	rows := b.numbers(queues)
 	room, spark := b.width-1-utf8.RuneCountInString(rows[0]), 20
 	if b.width > 0 {
-		spark = 10
+		spark = leastSpark
 		for _, w := range []int{12, 15, 20, 30, 60} {
 			if w+2+reasonWidth <= room || w <= min(room, 30) && room < 12+2+reasonWidth {
 				spark = w
@@ -174,11 +176,24 @@ func (b board) numbers(queues []*v1.ListQueueHistoriesResponse_Entry) []string {
 			shortRate(e.GetAddRate()), shortRate(e.GetCompleteRate()), workers,
 		})
 	}
+	// Where the workers and the last hour would be cut off, other columns give way, the least telling first.
+	spare := []string{"DELAYED", "ADDED/S", "RETRYING", "HELD", "DEAD"}
+	for n := 0; ; n++ {
+		rows := columns(cells, spare[:n])
+		if b.width == 0 || n == len(spare) || utf8.RuneCountInString(rows[0])+leastSpark < b.width {
+			return rows
+		}
+	}
+}
+
+// columns aligns the cells of the board, except for the columns with some headings.
+func columns(cells [][]string, without []string) []string {
 	rows := make([]string, len(cells))
 	for column := range cells[0] {
 		// Room is scarce, so the rarer states have a column only while some queue has such tasks.
 		rare := slices.Contains([]string{"HELD", "DELAYED", "RETRYING", "DEAD"}, cells[0][column])
-		if rare && !slices.ContainsFunc(cells[1:], func(row []string) bool { return row[column] != "0" && row[column] != "?" }) {
+		used := slices.ContainsFunc(cells[1:], func(row []string) bool { return row[column] != "0" && row[column] != "?" })
+		if rare && !used || slices.Contains(without, cells[0][column]) {
 			continue
 		}
 		width := 0

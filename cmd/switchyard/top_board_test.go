@@ -55,3 +55,17 @@ func TestBoard_fitsAnyTerminal(t *testing.T) {
 		}
 	}
 }
+
+func TestBoard_keepsWorkersAndTheLastHourIn80Columns(t *testing.T) {
+	list, now := troubledList()
+	e := list.GetQueues()[0].GetExplanation()
+	e.Held, e.Delayed, e.Retrying, e.Dead = 1000, 20_000, 30, 4000
+	require.Regexp(t, `DEAD .* WORKERS  LAST HOUR$`, board{now: now, width: 80, height: 24}.lines(list)[2])
+}
+
+func TestPerMinute_makesNoRateOfABurst(t *testing.T) {
+	burst := &v1.QueueMinute{Added: 30_000, Recorded: durationpb.New(15 * time.Second)}
+	require.EqualValues(t, 30_000, perMinute([]*v1.QueueMinute{burst}, (*v1.QueueMinute).GetAdded)(burst))
+	whole := &v1.QueueMinute{Added: 130_000, Recorded: durationpb.New(time.Minute)}
+	require.EqualValues(t, 120_000, perMinute([]*v1.QueueMinute{whole, burst}, (*v1.QueueMinute).GetAdded)(burst))
+}

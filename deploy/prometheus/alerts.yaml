@@ -8,6 +8,7 @@ groups:
         expr: |
           max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 60
             unless on (job, namespace, queue) switchyard_matching_queue_paused == 1
+            unless on (job, namespace, queue) switchyard_matching_queue_dead_letters == 1
             unless on (job, namespace, queue) switchyard_matching_waiting_polls > 0
             unless on (job, namespace, queue) switchyard_matching_tasks{state="leased"} > 0
             unless on (job, namespace, queue) rate(switchyard_matching_tasks_total{event="dispatched"}[2m]) > 0
@@ -21,6 +22,7 @@ groups:
         expr: |
           max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 900
             unless on (job, namespace, queue) switchyard_matching_queue_paused == 1
+            unless on (job, namespace, queue) switchyard_matching_queue_dead_letters == 1
             unless on (job, namespace, queue) rate(switchyard_matching_rate_limited_seconds_total[5m]) > 0.5
         for: 5m
         labels: {severity: warning}
@@ -50,11 +52,16 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the attempts in {{ $labels.namespace }}/{{ $labels.queue }} fail.'
           description: The dashboard shows which kinds fail. Expired leases mean that workers crash or hang.
 
-      # The events include tasks that went to a dead-letter queue. The count includes those that died before the first
-      # scrape of their queue's events, which increase cannot see.
+      # The events include tasks that went to a dead-letter queue. increase cannot see the value with which a series
+      # begins, so deaths before the first scrape are found by comparing with the time before. The series of an idle queue
+      # has gaps, after which it goes on where it was.
       - alert: SwitchyardTasksDied
         expr: |
           sum by (job, namespace, queue) (increase(switchyard_matching_tasks_total{event="dead"}[15m])) > 0
+          or sum by (job, namespace, queue) (
+            switchyard_matching_tasks_total{event="dead"} > 0
+              unless switchyard_matching_tasks_total{event="dead"} == last_over_time(switchyard_matching_tasks_total{event="dead"}[30m] offset 15m)
+          )
           or (
             max by (job, namespace, queue) (switchyard_matching_tasks{state="dead"})
               unless on (job, namespace, queue) switchyard_matching_tasks{state="dead"} offset 15m

@@ -70,6 +70,17 @@ tests:
           - {labels: '{alertname="SwitchyardQueueFull",queue="full"}', value: 1}
           - {labels: '{alertname="SwitchyardScheduleMissed",queue="nightly"}', value: 1}
 
+  - name: a dead letter is a death in its source, and no outage of the queue that keeps it
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_matching_tasks_total{queue="source",event="dead"}', values: _x5 1x10 stale _x15 1x20}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="letters"}', values: _x5 0+60x45}
+      - {series: 'switchyard_matching_queue_dead_letters{queue="letters"}', values: _x5 1x45}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 12m, exp_samples: [{labels: '{alertname="SwitchyardTasksDied",queue="source"}', value: 1}]}
+      - {expr: *firing, eval_time: 28m}
+      - {expr: *firing, eval_time: 40m} # The series is back, with the same death.
+
   - name: a count that is old or missing is noticed
     interval: 1m
     input_series:

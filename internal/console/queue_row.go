@@ -101,6 +101,8 @@ func (q queueRow) State() string {
 		return "Failing"
 	case q.Unattended():
 		return "No workers"
+	case q.because(v1.QueueExplanation_CAUSE_DEAD_LETTERS):
+		return "Dead letters"
 	}
 	return "On time"
 }
@@ -132,7 +134,7 @@ func (q queueRow) Waits() string {
 }
 
 func (q queueRow) AgeClass() string {
-	if q.Paused() {
+	if q.Paused() || q.because(v1.QueueExplanation_CAUSE_DEAD_LETTERS) {
 		return ""
 	}
 	return ageClass(q.Age())

@@ -66,7 +66,9 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	d.TrimKinds(api.DescribedKindBytes / max(1, int(o.partitionCounts().GetRead())))
 	resp.Partition, resp.Stats, resp.Pollers = describeProto(d, id)
 	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())
+	resp.DeadLetters, resp.Worked = d.Use.Letters, d.Use.Worked
 	if d.Workers != nil {
+		resp.ReviveRate = d.Rates[partition.StatRedriven] + d.Rates[partition.StatBroughtForward]
 		resp.Activity, resp.LeaseExpiryRate = workersProto(*d.Workers), d.Rates[partition.StatLeaseExpired]
 		// This is no report, so the adds are free to be those of the last 30 s without bursts.
 		resp.Activity.Added, resp.ReleaseRate = d.SteadyAdds, d.Rates[partition.StatSnoozed]+d.Rates[partition.StatReleased]
@@ -93,6 +95,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 		rows.Tally
 		rangeID  uint64
 		outgoing int64
+		use      rows.Use
 	}
 	now := e.now()
 	found, err := queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
@@ -100,7 +103,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 		if err != nil || m == nil {
 			return s, err
 		}
-		s.rangeID = m.RangeID
+		s.rangeID, s.use = m.RangeID, m.Use()
 		if s.outgoing, err = rows.CountMoving(v, m.UID, api.CountedOutgoing); err != nil {
 			return s, err
 		}
@@ -124,6 +127,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 	}
 	failure, _ := e.panics.of(id, e.monotonic())
 	return &v1.DescribePartitionResponse{
+		DeadLetters: found.use.Letters, Worked: found.use.Worked,
 		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure}, Stats: stats,
 		Outgoing: found.outgoing,
 	}, nil

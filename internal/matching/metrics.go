@@ -39,6 +39,7 @@ var statNames = [partition.NumStats]string{
 	partition.StatReleased:  "released",
 
 	partition.StatDependenciesMet: "dependencies_met", partition.StatDependencyFailed: "dependency_failed",
+	partition.StatRedriven: "redriven", partition.StatBroughtForward: "brought_forward",
 	partition.StatDropped: "dropped", partition.StatDeadRemoved: "dead_removed",
 }
 

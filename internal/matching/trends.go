@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -75,6 +76,8 @@ func (o *runner) report(c *partition.Partition, leaving bool) {
 	}
 	events := c.Observe().Events
 	added, completed, failed := events[partition.StatAdded], events[partition.StatCompleted], events[partition.StatFailed]+events[partition.StatLeaseExpired]
+	// To the workers, a task that is ready again is as much work as a new one.
+	added += events[partition.StatRedriven] + events[partition.StatBroughtForward]
 	r.Namespace, r.Queue = o.id.Namespace, o.id.Queue
 	r.Added, r.Completed, r.Failed, r.LeaseSeconds = added-a.added, completed-a.completed, failed-a.failed, a.leaseTime/1e9
 	a.added, a.completed, a.failed, a.leaseTime = added, completed, failed, 0
@@ -101,8 +104,9 @@ func workersProto(w partition.Workers) *v1.QueueActivity {
 func (e *Engine) tasksCounted(began time.Time, all iter.Seq[depth.Count]) {
 	e.trends.Counted(began, func(yield func(trend.Name, trend.Count) bool) {
 		for c := range all {
-			count := trend.Count{Ready: c.Ready, Leased: c.Leased, Age: c.Age, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: c.Concurrency}
+			count := trend.Count{Ready: c.Ready, Leased: int32(min(c.Leased, math.MaxInt32)), Age: c.Age, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: c.Concurrency}
 			count.Held, count.Delayed, count.Dead = c.Held > 0, c.Delayed > 0, c.Dead > 0
+			count.DeadLetters = c.DeadLetters
 			if !yield(trend.Name{Namespace: c.Namespace, Queue: c.Queue}, count) {
 				return
 			}

@@ -72,6 +72,10 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 			}
 		}
 	}
+	var underWay string
+	if allDone(seen.GetParts()) {
+		underWay = r.underWay(ctx, seen.GetOperation())
+	}
 	if ctx.Err() != nil {
 		return false, ctx.Err()
 	}
@@ -85,6 +89,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 			s.Failure, s.Operation.State = failure, v1.Operation_STATE_STOPPING
 		}
 		sumUp(s, r.engine.now())
+		s.Operation.Problem = cmp.Or(s.Operation.Problem, underWay)
 	})
 	if err == nil {
 		r.engine.metrics.operations.stored(stored.GetOperation())
@@ -96,6 +101,25 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 		return true, nil
 	}
 	return false, cmp.Or(err, problem)
+}
+
+// underWay says what a move that is stopped leaves in the outboxes, or returns "". Those tasks count as changed, but are in
+// neither queue.
+func (r *operationRun) underWay(ctx context.Context, op *v1.Operation) string {
+	to := op.GetRequest().GetToQueue()
+	if to == "" || op.GetRequest().GetDryRun() || op.GetState() != v1.Operation_STATE_STOPPING {
+		return ""
+	}
+	// The last page gets a moment to arrive. An error only costs the remark.
+	var n int64
+	for try := 0; try == 0 || n > 0 && try < 4 && pace.Sleep(ctx, operationRound); try++ {
+		d, _ := r.engine.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.id.Namespace, Queue: r.id.Queue, IncludeOutgoing: true})
+		n = d.GetOutgoing()[to]
+	}
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("when it ended, queue %q had not accepted %d of the tasks; they arrive when it has room, and are in neither queue until then", to, n)
 }
 
 // checkDestination completes the request for the steps of a move. failure says why the operation cannot go on at all.

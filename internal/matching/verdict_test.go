@@ -70,6 +70,7 @@ func TestExplainQueue_asksForNoMoreWorkersWhileTasksHang(t *testing.T) {
 					if done = e.GetCompleteRate(); second > 35 {
 						require.Zero(t, done)
 						require.Zero(t, e.GetWorkers().GetRatePerWorker())
+						require.EqualValues(t, 1, e.GetWorkers().GetToKeepUp(), "after %d s: %v", second, e)
 					}
 					if second > 130 {
 						require.Regexp(t, c.summary, e.GetSummary())

@@ -59,7 +59,7 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	eventsOf = desc("tasks_total", "Task events: added, merged, dispatched, sync_matched, completed, failed, dead, expired, lease_expired, held_by_key, "+
-		"dropped, dead_removed, moved, dependencies_met, dependency_failed, snoozed, released, queue_full.", "event")
+		"redriven, brought_forward, dropped, dead_removed, moved, dependencies_met, dependency_failed, snoozed, released, queue_full.", "event")
 	waitOf      = desc("task_wait_seconds", "How long tasks were ready before a worker got them, for each attempt.")
 	runOf       = desc("task_run_seconds", "How long workers had tasks before they completed or failed them.")
 	failuresOf  = desc("task_failures_total", "Attempts that failed or whose lease expired, by the kind of the task.", "kind")

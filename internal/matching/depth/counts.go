@@ -18,6 +18,8 @@ type Count struct {
 	// Age is how long the oldest ready task had waited when the measurement began.
 	Age    time.Duration
 	Paused bool
+	// DeadLetters is rows.Use.OnlyLetters.
+	DeadLetters bool
 	Limits
 }
 
@@ -45,6 +47,7 @@ func (c *census) counts(began time.Time) iter.Seq[Count] {
 	return func(yield func(Count) bool) {
 		for _, q := range c.queues {
 			n := Count{Namespace: q.namespace, Queue: q.name, Ready: q.ready, Leased: q.leased, Held: q.held, Delayed: q.delayed + q.retrying, Dead: q.dead, Paused: q.paused, Limits: q.limits}
+			n.DeadLetters = q.use.OnlyLetters()
 			if q.oldest != 0 {
 				n.Age = time.Duration(max(began.UnixNano()-q.oldest, 0))
 			}

@@ -37,7 +37,7 @@ func TestRead_pages_of_any_size_have_all_queues_once(t *testing.T) {
 	for _, limit := range []int{0, 1, 7, 100, 100_000} {
 		c, pages := census{}, 0
 		for start := []byte(nil); pages == 0 || len(start) > 0; pages++ {
-			result, err := read(s, readArgs(1, limit, start))
+			result, err := read(s, readArgs(1, limit, start), 0)
 			require.NoError(t, err)
 			cost, next, err := c.page(result)
 			require.NoError(t, err)
@@ -56,7 +56,7 @@ func TestRead_pages_of_any_size_have_all_queues_once(t *testing.T) {
 }
 
 func TestPage_of_another_version_or_cut_short_is_refused(t *testing.T) {
-	result, err := read(store(t, 2), readArgs(1, 100, nil))
+	result, err := read(store(t, 2), readArgs(1, 100, nil), 0)
 	require.NoError(t, err)
 	for n := range result {
 		_, _, err := (&census{}).page(result[:n])
@@ -68,7 +68,7 @@ func TestPage_of_another_version_or_cut_short_is_refused(t *testing.T) {
 	result[0]++
 	_, _, err = (&census{}).page(result)
 	require.ErrorIs(t, err, rows.ErrCorrupt)
-	_, err = read(store(t, 2), append([]byte{readVersion + 1}, readArgs(1, 100, nil)[1:]...))
+	_, err = read(store(t, 2), append([]byte{readVersion + 1}, readArgs(1, 100, nil)[1:]...), 0)
 	require.ErrorIs(t, err, rows.ErrCorrupt)
 }
 

@@ -2,6 +2,7 @@ package depth
 
 import (
 	"encoding/binary"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -18,23 +19,26 @@ import (
 //
 // start is where the page begins: a space and a key, or nothing for the beginning of the bucket. next is where the next
 // page does, or nothing if this is the last one. The cost is about how many rows were read. Partitions without tasks or
-// recent ids are left out.
+// recent ids are left out, or have only their flags if workers have used them.
 //
 // The two kinds of items differ in their keys, which are those of the rows: only a queue's has a NUL.
 const fnRead = "matching.depth"
 
 // readVersion is that of arguments and result. Nodes of another version are refused; they are there only during an
 // upgrade.
-const readVersion = 6
+const readVersion = 7
 
 const (
-	flagPaused     = 1 // of a queue
-	flagNeedsOwner = 2 // of a partition; see rows.Tally
+	flagPaused     = 1  // of a queue
+	flagNeedsOwner = 2  // of a partition; see rows.Tally
+	flagLetters    = 4  // of a partition; see rows.Use
+	flagWorked     = 8  // likewise
+	flagBare       = 16 // of a partition without tasks or ids, whose item ends here
 )
 
 // RegisterFunctions adds the functions of this package to a store's registry.
 func RegisterFunctions(reg *storage.Registry) {
-	reg.RegisterRead(fnRead, func(v *storage.View, args []byte) ([]byte, error) { return read(v, args) })
+	reg.RegisterRead(fnRead, func(v *storage.View, args []byte) ([]byte, error) { return read(v, args, time.Now().UnixNano()) })
 }
 
 func readArgs(wall int64, limit int, start []byte) []byte {
@@ -43,13 +47,15 @@ func readArgs(wall int64, limit int, start []byte) []byte {
 	return append(a, start...)
 }
 
-func read(v rows.View, args []byte) ([]byte, error) {
+// read answers a call. now is a time after the view was made. By the caller's time, which is earlier, the tasks that have
+// been redriven since would seem to be delayed.
+func read(v rows.View, args []byte, now int64) ([]byte, error) {
 	r := rows.Reader{Rest: args}
 	version, wall, limit, start := r.Byte(), int64(r.U64()), int(r.U32()), r.Rest
 	if r.Bad || version != readVersion {
 		return nil, rows.Corrupt("arguments of " + fnRead)
 	}
-	p := pager{view: v, wall: wall, limit: limit}
+	p := pager{view: v, wall: max(wall, now), limit: limit}
 	if len(start) == 0 {
 		start = []byte{byte(rows.SpaceQueues)}
 	}
@@ -151,7 +157,10 @@ func (p *pager) partitions(from []byte) error {
 			if m.Counts.Tasks() > 0 {
 				batch = append(batch, found{append([]byte(nil), key...), m})
 			} else if m.Young(p.wall) {
-				p.partition(key, rows.Tally{})
+				p.partition(key, rows.Tally{}, m.Use())
+			} else if m.Use().Worked {
+				// The other partitions of its queue may never have seen a worker.
+				p.items = append(appendKey(p.items, key), flagWorked|flagBare)
 			}
 			return true
 		})
@@ -166,18 +175,24 @@ func (p *pager) partitions(from []byte) error {
 			if err != nil {
 				return err
 			}
-			p.partition(batch[i].key, t)
+			p.partition(batch[i].key, t, batch[i].meta.Use())
 		}
 	}
 	return nil
 }
 
 // partition adds the item of a partition.
-func (p *pager) partition(key []byte, t rows.Tally) {
+func (p *pager) partition(key []byte, t rows.Tally, u rows.Use) {
 	p.cost += t.Cost
 	var flags byte
 	if t.NeedsOwner || t.Overdue {
 		flags = flagNeedsOwner
+	}
+	if u.Letters {
+		flags |= flagLetters
+	}
+	if u.Worked {
+		flags |= flagWorked
 	}
 	p.items = append(appendKey(p.items, key), flags)
 	for _, n := range [...]int64{t.Ready, t.Delayed, t.Retrying, t.Leased, t.Dead, t.Held, t.Oldest} {

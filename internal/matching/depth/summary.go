@@ -23,6 +23,7 @@ type queue struct {
 	// polled and known are how many partitions may have tasks and ids according to the row. withTasks and withIDs are how
 	// many do, counted up to the last one.
 	polled, known, withTasks, withIDs int32
+	use                               rows.Use
 	limits                            Limits
 }
 
@@ -68,7 +69,14 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 			q.limits = readLimits(&r)
 			continue
 		}
-		needsOwner := r.Byte()&flagNeedsOwner != 0
+		flags := r.Byte()
+		needsOwner, use := flags&flagNeedsOwner != 0, rows.Use{Letters: flags&flagLetters != 0, Worked: flags&flagWorked != 0}
+		if flags&flagBare != 0 {
+			if id, ok := routing.ParseKey(string(key)); ok && id.Sticky == "" {
+				c.of(id.Namespace, id.Queue).use.Add(use)
+			}
+			continue
+		}
 		part := queue{ready: int64(r.U64()), delayed: int64(r.U64()), retrying: int64(r.U64()),
 			leased: int64(r.U64()), dead: int64(r.U64()), held: int64(r.U64()), oldest: int64(r.U64())}
 		id, ok := routing.ParseKey(string(key))
@@ -81,6 +89,7 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 		}
 		q := c.of(id.Namespace, id.Queue)
 		q.add(&part)
+		q.use.Add(use)
 		q.withIDs = max(q.withIDs, id.Number+1)
 		if part.tasks() > 0 {
 			q.withTasks = max(q.withTasks, id.Number+1)
@@ -153,9 +162,9 @@ func (c *census) summary(limit int) summary {
 		s.queues[i] = *q
 	}
 	for _, q := range all[n:] {
-		// Whoever pauses a queue expects its tasks to wait. For the queues above, an alert can look at each; here it
+		// Paused tasks and dead letters are expected to wait. For the queues above, an alert can look at each; here it
 		// could not.
-		if q.paused {
+		if q.paused || q.use.OnlyLetters() {
 			q.oldest = 0
 		}
 		s.others.add(q)

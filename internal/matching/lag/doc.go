@@ -5,6 +5,7 @@
 //
 //	state.go     the inputs
 //	rates.go     the rates that are derived from them
+//	inflow.go    tasks that become ready without an add, and dead letters
 //	outage.go    stalls, and what a worker achieves outside of outages
 //	explain.go   behind or not, since when, and the cause
 //	workers.go   the number of workers that are needed, and that for an autoscaler

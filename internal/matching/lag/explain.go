@@ -28,6 +28,7 @@ const (
 	Stalled                           // workers hold tasks and complete none
 	Held                              // tasks wait for their keys or for other tasks
 	Blocked                           // they do, and nothing is under way that would release them
+	DeadLetters                       // the tasks have died in other queues, and wait for a person
 )
 
 // Defaults of Options.
@@ -87,6 +88,8 @@ type queue struct {
 	// unproven says that tasks wait for workers that are not known to have ever completed one.
 	silence           time.Duration
 	stalled, unproven bool
+	// growth is by how many tasks per second the backlog grows although the rates say that it shrinks, or 0.
+	growth float64
 	// keptUp is the index of the last minute in which the queue kept up, or -1.
 	keptUp int
 }
@@ -95,10 +98,14 @@ type queue struct {
 func Explain(s State, minutes []Minute, o Options) Explanation {
 	o.LateAfter, o.DrainTime = cmp.Or(o.LateAfter, DefaultLateAfter), cmp.Or(o.DrainTime, DefaultDrainTime)
 	q := queue{State: &s, Options: o, minutes: minutes}
+	if q.keepsLetters() {
+		return q.explainLetters()
+	}
 	q.waiting = s.Ready > 0 && (s.Age >= time.Second || s.Workers == 0)
 	q.findRates()
+	q.findGrowth()
 	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused
-	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && s.Workers > 0 && !q.stopped() && !q.stalled {
+	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && q.growth == 0 && s.Workers > 0 && !q.stopped() && !q.stalled {
 		q.DoneIn = time.Duration(min(max(float64(s.Ready)/gain, 1), maxSeconds)) * time.Second
 	}
 	q.findSince()
@@ -331,6 +338,8 @@ func (q *queue) compareRates() (Cause, string) {
 		return MoreAdded, fmt.Sprintf("more is added: %s, up from %s", rate(q.AddRate), rate(addedBefore))
 	case q.AddRate > q.CompleteRate:
 		return TooFewWorkers, fmt.Sprintf("more is added (%s) than completed (%s)", rate(q.AddRate), rate(q.CompleteRate))
+	case q.growth > 0 && q.CompleteRate > 0:
+		return TooFewWorkers, fmt.Sprintf("more becomes ready (%s) than is completed (%s)", rate(q.inflow()), rate(q.CompleteRate))
 	case q.CompleteRate == 0:
 		return Backlog, "its workers have completed nothing lately"
 	}

@@ -105,8 +105,10 @@ func (q *queue) span(events func(Work) float64) (first, last int) {
 
 // widened returns the shortest recent time that has enough of some events. A queue whose tasks take minutes would
 // otherwise seem to stand still most of the time.
-func (q *queue) widened(events func(Work) float64) Work {
-	w := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 && events(w) >= enough })
+func (q *queue) widened(events func(Work) float64) Work { return q.widenedOver(q.minutes, events) }
+
+func (q *queue) widenedOver(minutes []Minute, events func(Work) float64) Work {
+	w := latest(minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 && events(w) >= enough })
 	// The minutes lack the last seconds.
 	if recent := events(q.Recent); recent >= enough || events(w) < recent {
 		return q.Recent
@@ -114,9 +116,31 @@ func (q *queue) widened(events func(Work) float64) Work {
 	return w
 }
 
+// flowing returns the minutes that the present flow of some events has filled. The one in which it began has only a part
+// of its rate, and the earlier ones have nothing of it.
+func (q *queue) flowing(events func(Work) float64) []Minute {
+	first, last := q.span(events)
+	recent := events(q.Recent)
+	if first < 0 || q.Recent.Seconds == 0 {
+		return q.minutes
+	}
+	// At a rate that shows in the last seconds, a whole minute without an event is no accident.
+	for i := last; i > first && recent >= few; i-- {
+		if events(q.minutes[i-1].Work) == 0 {
+			first = i
+			break
+		}
+	}
+	rest := q.minutes[first+1:]
+	if max(recent, events(latest(rest, time.Time{}, func(Work) bool { return false }))) < 3 {
+		return q.minutes
+	}
+	return rest
+}
+
 // window is like widened if the events are rare, but returns the last seconds if they have slowed down or stopped.
 func (q *queue) window(events func(Work) float64) Work {
-	w, recent := q.widened(events), events(q.Recent)
+	w, recent := q.widenedOver(q.flowing(events), events), events(q.Recent)
 	_, last := q.span(events)
 	if q.Recent.Seconds == 0 || last < 0 {
 		return w

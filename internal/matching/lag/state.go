@@ -17,6 +17,8 @@ type State struct {
 	Concurrency int64
 	// Keyed says that keys have a concurrency limit or are groups, and KeysStopped that this limit is 0.
 	Keyed, KeysStopped bool
+	// DeadLetters says that tasks have come here after dying in other queues, and that no worker has ever taken one.
+	DeadLetters bool
 
 	// Held tasks wait for their keys or for other tasks, and Delayed ones for their time or a retry.
 	Ready, Leased, Held, Delayed, Dead int64
@@ -34,6 +36,8 @@ type State struct {
 	Free    int64
 	// RateLimited and OutOfSlots say that some ready tasks wait for a rate limit, or for the concurrency limit.
 	RateLimited, OutOfSlots bool
+	// Revived says that tasks have been redriven or brought forward in the last seconds.
+	Revived bool
 	// Recent is what has happened in the last seconds, or zero if only the minutes are known.
 	Recent Work
 	// In the same seconds, workers have put back Released tasks, and Burst of the adds were no part of a steady flow.
@@ -44,7 +48,8 @@ type State struct {
 type Work struct {
 	// Seconds is the length of that time.
 	Seconds float64
-	// Added and Completed count tasks. Failed counts attempts that failed or whose lease expired.
+	// Added and Completed count tasks, and Added includes those that were redriven or brought forward.
+	// Failed counts attempts that failed or whose lease expired.
 	Added, Completed, Failed float64
 	// Busy is in seconds of a fully occupied worker: a worker that uses half of its places for 60 s adds 30.
 	Busy float64

@@ -9,8 +9,10 @@ import (
 type Demand struct {
 	// PerWorker is how many tasks a fully occupied worker completes per second, or 0 if that is not known.
 	PerWorker float64
+	// Pace is PerWorker, or during an outage what it was before.
+	Pace float64
 	// KeepUp workers complete as much as is added, and InHour workers also the ready tasks within an hour, if no limit
-	// holds them back. Both are 0 if PerWorker is.
+	// holds them back. Both are 0 if Pace is.
 	KeepUp, InHour int
 	// Wanted is the number for an autoscaler. It is at least 1 while a task is leased.
 	Wanted int
@@ -40,9 +42,18 @@ func (q *queue) findDemand() {
 	case busy > 0:
 		q.PerWorker = q.CompleteRate / busy
 	}
-	if q.PerWorker > 0 {
-		q.KeepUp = whole(q.AddRate / q.PerWorker)
-		q.InHour = whole((q.AddRate + float64(q.Ready)/3600) / q.PerWorker)
+	if q.Pace = q.PerWorker; q.Pace == 0 && seen.Busy > 0 {
+		// The minute in which the outage began makes the workers look slow, so the best of the last ones counts.
+		q.Pace = seen.Completed / seen.Busy
+		for i, n := len(q.minutes)-1, 0; i >= 0 && n < doubt; i-- {
+			if m := &q.minutes[i]; m.Completed >= few && m.Busy > 0 {
+				q.Pace, n = max(q.Pace, m.Completed/m.Busy), n+1
+			}
+		}
+	}
+	if q.Pace > 0 {
+		q.KeepUp = whole(q.inflow() / q.Pace)
+		q.InHour = whole((q.inflow() + float64(q.Ready)/3600) / q.Pace)
 	}
 	if q.CappedBy = q.limit(); q.CappedBy == None && q.failing {
 		q.CappedBy = Failures
@@ -77,6 +88,11 @@ func (q *queue) findDemand() {
 	// would make that number come true again and again.
 	if n, ok := q.workersBefore(); ok && (missing || q.recovering || q.CappedBy == Failures || q.CappedBy == Stalled) {
 		q.Wanted = min(q.Wanted, n)
+	}
+	// However many workers a task has taken down, it needs only one.
+	if q.vain && !q.stopped() {
+		lately := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 })
+		q.Wanted = min(q.Wanted, whole(max(float64(q.Ready+q.Leased+q.Delayed), lately.Added, q.Recent.Added)))
 	}
 	if q.Leased > 0 || q.Ready > 0 && !q.stopped() {
 		q.Wanted = max(q.Wanted, 1)

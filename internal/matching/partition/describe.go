@@ -18,6 +18,7 @@ type Describe struct {
 	Workers *Workers
 
 	Counts  StateCounts
+	Use     rows.Use
 	RangeID uint64
 	Loaded  int // ready tasks in memory
 	Waiting int // polls that wait here
@@ -84,7 +85,7 @@ func (c *Partition) describe(d *Describe) {
 		return
 	}
 	d.Counts = c.stateCounts(due.Tasks, c.m.Timers.Retries-due.Retries)
-	d.RangeID = c.m.RangeID
+	d.RangeID, d.Use = c.m.RangeID, c.m.Use()
 	d.Loaded = c.ready.len()
 	d.Waiting = c.pollers.n
 	d.Now = c.wall

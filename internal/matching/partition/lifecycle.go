@@ -57,6 +57,7 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 
 // onRedriven runs when a dead task has been scheduled or held again.
 func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64) {
+	c.stats.count(c.now, StatRedriven, 1)
 	c.moveClaim(b, t, rows.ClaimLive, addedAt)
 	c.joinGroup(b, t)
 	// Its parents may all have ended while it was dead, and then no further note would release it.

@@ -28,6 +28,9 @@ func (c *Partition) changeStart(r *Reschedule) {
 
 // startFoundAt lets a waiting task start at a time of the wall clock, or now if that has passed.
 func (c *Partition) startFoundAt(b *Batch, f *rows.Found, at int64) {
+	if at <= c.wall && f.State == rows.StoredScheduled && f.At > c.timerNow(c.timersOf(f.At)) {
+		c.stats.count(c.now, StatBroughtForward, 1)
+	}
 	at = max(at, c.wall)
 	// The clock of a task also says whether its time to live still applies.
 	if f.Started() {

@@ -17,6 +17,8 @@ const (
 	StatSyncMatched                  // of these, to a poll that was already waiting
 	StatCompleted                    // tasks that a worker completed
 	StatFailed                       // attempts that a worker reported as failed
+	StatRedriven                     // dead tasks that were redriven
+	StatBroughtForward               // tasks whose wait for their time was cut short
 	StatDead                         // tasks that became dead
 	StatExpired                      // tasks whose time to live ended before their first lease
 	StatLeaseExpired                 // leases that ended without an answer of the worker

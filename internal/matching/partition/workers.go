@@ -26,8 +26,9 @@ func (c *Partition) Workers() Workers {
 	w := Workers{Identities: map[string]struct{}{}, Leased: c.Leases(), OutOfSlots: c.outOfSlots() && c.ready.len() > 0}
 	_, w.RateLimited = c.ready.limitedUntil()
 	w.Quiet, w.Completed = time.Duration(c.now-c.stats.completedAt), c.stats.total[StatCompleted] > 0
+	killed := c.killsWorkers()
 	for identity, r := range c.history.by {
-		if r.waiting > 0 || c.now-r.last <= presence {
+		if r.waiting > 0 || c.now-r.last <= presence && (!killed || r.lapsedAt == 0) {
 			w.Identities[identity] = struct{}{}
 		}
 	}
@@ -46,8 +47,22 @@ func (c *Partition) Workers() Workers {
 			}
 		}
 	}
-	c.addHanging(&w)
+	if !killed {
+		c.addHanging(&w)
+	}
 	return w
+}
+
+// killsWorkers reports whether more workers have fallen silent under a task than there are tasks, and none has come back.
+// Then the same tasks take down one worker after the other, and each has been replaced under a new name.
+func (c *Partition) killsWorkers() bool {
+	silent := int64(0)
+	for _, r := range c.history.by {
+		if r.lapsedAt > c.stats.completedAt {
+			silent++
+		}
+	}
+	return silent > c.m.Counts.Waiting() && c.history.lateAt <= c.stats.completedAt
 }
 
 // Leases returns the number of leased tasks.

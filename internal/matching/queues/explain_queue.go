@@ -2,6 +2,7 @@ package queues
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +50,7 @@ func (q *Queues) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) 
 	}
 	e := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
 	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(row, &state, &e)}
+	q.addRemarks(ctx, row, &state, resp.Explanation)
 	// Autoscalers ask every few seconds, so the backlog is read only for those who want a forecast.
 	if req.GetWhatIf() != nil {
 		if resp.Forecast, err = q.forecastQueue(ctx, row, req.GetWhatIf(), &e); err != nil {
@@ -100,6 +102,7 @@ func (q *Queues) ListQueueHistories(ctx context.Context, req *v1.ListQueueHistor
 		if err == nil {
 			e := lag.Explain(state, minutes, lag.Options{LateAfter: req.GetLateAfter().AsDuration()})
 			entry.Explanation = explanationProto(row, &state, &e)
+			q.addRemarks(ctx, row, &state, entry.Explanation)
 			rank = lag.Rank{Name: names[i], Behind: e.Behind, Cause: e.Cause, Age: state.Age, Rate: e.AddRate + e.CompleteRate}
 		} else if ctx.Err() != nil {
 			entry.Error = "a partition did not answer in time"
@@ -204,6 +207,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 	}
 	s.Keyed = row.GetConfig().GetOrdered() || row.GetConfig().GetKeyConcurrency() > 0 || len(row.GetConfig().GetKeyOverrides()) > 0
 	var mu sync.Mutex
+	var use rows.Use
 	workers := &v1.QueueActivity{}
 	err := q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		id := routing.Partition{Namespace: row.GetNamespace(), Queue: row.GetName(), Number: n}
@@ -220,7 +224,9 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 			s.Held, s.Delayed, s.Dead = s.Held+counts.GetHeld(), s.Delayed+counts.GetDelayed()+counts.GetRetrying(), s.Dead+counts.GetDead()
 			s.Retrying += counts.GetRetrying()
 			s.Age = max(s.Age, d.GetStats().GetBacklogAge().AsDuration())
-			s.Recent.Added += d.GetStats().GetAddRate() * rateSeconds
+			s.Recent.Added += (d.GetStats().GetAddRate() + d.GetReviveRate()) * rateSeconds
+			s.Revived = s.Revived || d.GetReviveRate() > 0
+			use.Add(rows.Use{Letters: d.GetDeadLetters(), Worked: d.GetWorked()})
 			s.Recent.Completed += d.GetStats().GetCompleteRate() * rateSeconds
 			s.Recent.Failed += (d.GetStats().GetFailRate() + d.GetLeaseExpiryRate()) * rateSeconds
 			s.Released += d.GetReleaseRate() * rateSeconds
@@ -231,6 +237,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 	})
 	trend.SetWorkers(&s, workers)
 	s.Burst = max(s.Recent.Added-float64(workers.GetAdded()), 0)
+	s.DeadLetters = use.OnlyLetters()
 	s.Now = time.Unix(0, q.now())
 	return s, err
 }
@@ -249,7 +256,7 @@ func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1
 	if e.DoneIn > 0 {
 		out.DoneIn = durationpb.New(e.DoneIn)
 	}
-	if e.PerWorker > 0 {
+	if e.Pace > 0 {
 		out.Workers.ToKeepUp, out.Workers.ToFinishInHour = proto.Int32(int32(e.KeepUp)), proto.Int32(int32(e.InHour))
 	}
 	return out
@@ -262,6 +269,12 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 	raise := func(flag, prefix string, limit float64) string {
 		if limit *= 2; limit == 0 {
 			limit = 1
+		}
+		// A limit below what is added would mend nothing, and the backlog needs some room too.
+		if need := 1.25 * e.AddRate; flag == "--rate-limit" && need > limit {
+			limit = math.Ceil(need)
+		} else if flag == "--concurrency" && e.CompleteRate > 0 {
+			limit = min(max(limit, math.Ceil(limit/2*need/e.CompleteRate)), math.MaxInt32)
 		}
 		return command("queue update", flag, prefix+strconv.FormatFloat(limit, 'f', -1, 64))
 	}
@@ -292,6 +305,8 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 		return command("queue describe")
 	case lag.Failures, lag.Stalled:
 		return troubleCommand(sc, e)
+	case lag.DeadLetters:
+		return command("queue errors")
 	case lag.Blocked:
 		if s.Held == 0 {
 			return command("queue describe") // It names the destinations.

@@ -36,6 +36,28 @@ type Meta struct {
 	FirstLetter uint64
 }
 
+// Use says what a partition, or a queue, has been used for since it was created.
+type Use struct {
+	// Letters says that dead letters have arrived, and Worked that a worker has taken a task.
+	Letters, Worked bool
+}
+
+// Use returns what the partition has been used for.
+func (m *Meta) Use() Use {
+	u := Use{Letters: m.FirstLetter != 0, Worked: m.Counts.Leased > 0}
+	for i := range m.Priorities {
+		// Only handing out a task advances the virtual time.
+		u.Worked = u.Worked || m.Priorities[i].Base != 0
+	}
+	return u
+}
+
+// Add adds the use of another partition of the same queue.
+func (u *Use) Add(o Use) { u.Letters, u.Worked = u.Letters || o.Letters, u.Worked || o.Worked }
+
+// OnlyLetters reports whether the queue is a place where dead letters wait for people, and not for workers.
+func (u Use) OnlyLetters() bool { return u.Letters && !u.Worked }
+
 // priorityMeta is the part of the meta row that belongs to one priority.
 type priorityMeta struct {
 	Fresh int64 // tasks in the backlog without a lease

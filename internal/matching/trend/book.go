@@ -101,15 +101,18 @@ func (r *ring) get(m minute) slot {
 
 // Count is what the store says about a queue.
 type Count struct {
-	Ready, Leased int64
+	Ready int64
 	// Age is how long the oldest ready task has waited.
 	Age time.Duration
 	// RateLimit and Concurrency are as in lag.State.
 	RateLimit   float64
 	Concurrency int32
+	Leased      int32
 	Paused      bool
 	// These say whether there are such tasks. Their numbers do not change the rank of a queue, and a ring has no room for them.
 	Held, Delayed, Dead bool
+	// DeadLetters is as in lag.State.
+	DeadLetters bool
 }
 
 // uncounted stands in for the count of a queue that is newer than the last one.
@@ -244,8 +247,9 @@ func (b *book) enter(end time.Time, reports activities) {
 			r.active = max(r.active, now)
 		}
 		s.ready, s.age = pack(c.Ready), pack(int64(c.Age/time.Second))
-		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: c.Leased, Age: c.Age}
+		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: int64(c.Leased), Age: c.Age}
 		state.Held, state.Delayed, state.Dead = one(c.Held), one(c.Delayed), one(c.Dead)
+		state.DeadLetters = c.DeadLetters
 		// Two ticks are the 30 s over which partitions measure the rates for a call.
 		a := reports[name]
 		state.Recent = lag.Work{
@@ -258,7 +262,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		if a != nil {
 			SetWorkers(&state, a)
 			// A report is newer than the count, but lacks the partitions that have no owner at the moment.
-			state.Leased = max(a.GetLeased(), min(c.Leased, 1))
+			state.Leased = max(a.GetLeased(), int64(min(c.Leased, 1)))
 			s.added.add(a.GetAdded())
 			s.completed.add(a.GetCompleted())
 			s.failed.add(a.GetFailed())
@@ -308,7 +312,7 @@ func (b *book) ranking(namespace string, lateAfter time.Duration) []string {
 	for name, r := range b.rings {
 		if name.Namespace == namespace {
 			c := &r.count
-			all = append(all, lag.Rank{Name: name.Queue, Behind: c.Age > lateAfter && !c.Paused, Cause: r.cause, Age: c.Age, Rate: float64(r.rate)})
+			all = append(all, lag.Rank{Name: name.Queue, Behind: c.Age > lateAfter && !c.Paused && r.cause != lag.DeadLetters, Cause: r.cause, Age: c.Age, Rate: float64(r.rate)})
 		}
 	}
 	// Callers can name any namespace, so only those with queues may take room.

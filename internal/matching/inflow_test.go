@@ -1,0 +1,140 @@
+package matching
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func TestExplainQueue_neverCallsAGrowingBacklogCatchingUp(t *testing.T) {
+	later := func(d time.Duration, step time.Duration) func(int, *v1.TaskSpec) {
+		return func(i int, s *v1.TaskSpec) { s.Delay = durationpb.New(d + time.Duration(i)*step) }
+	}
+	for name, c := range map[string]struct {
+		prepare func(f *fixture)
+		update  *taskUpdate
+		summary string
+	}{
+		"redrive": {func(f *fixture) { f.addSpecs(900, nil); f.killReady(map[string]int{}) },
+			&taskUpdate{Action: v1.TaskAction_TASK_ACTION_REDRIVE, RateLimit: 5}, "; an operation redrives tasks at 5/s$"},
+		"run now": {func(f *fixture) { f.addSpecs(900, later(time.Hour, 0)) },
+			&taskUpdate{Action: v1.TaskAction_TASK_ACTION_RUN_NOW, RateLimit: 5}, "; an operation brings tasks forward at 5/s$"},
+		"delays that end": {func(f *fixture) { f.addSpecs(900, later(6*time.Minute, time.Second/5)) }, nil, "^more becomes ready"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			toExplain(t, &v1.QueueConfig{}, func(f *fixture) {
+				c.prepare(f)
+				time.Sleep(6 * time.Minute)
+				workers := &crew{f: f, queue: "q", run: time.Second}
+				workers.resize(1)
+				defer workers.stop()
+				if c.update != nil {
+					f.startUpdate(c.update)
+				}
+				for time.Sleep(30 * time.Second); f.describe("q").GetCounts().GetReady() < 600; time.Sleep(7 * time.Second) {
+					e := f.explainQueue("q")
+					require.Regexp(f, c.summary, e.GetSummary())
+					require.NotEqual(f, v1.QueueExplanation_CAUSE_BACKLOG, e.GetCause())
+					require.Nil(f, e.GetDoneIn())
+					require.InDelta(f, 5, e.GetWorkers().GetToKeepUp(), 2, "%v", e)
+				}
+				time.Sleep(3 * time.Minute)
+				require.Equal(f, "working off a backlog at 1/s", f.explainQueue("q").GetSummary())
+			})
+		})
+	}
+}
+
+func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		reg := prometheus.NewRegistry()
+		f := timelessFixture(t, Options{Router: newStore(t, ""), Partitions: 1, Registerer: reg})
+		f.makeQueue("letters", 1)
+		_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{DeadLetterQueue: "letters"}})
+		require.NoError(t, err)
+		f.addSpecs(3, nil)
+		f.killReady(map[string]int{})
+		for range 2 {
+			time.Sleep(2 * time.Minute)
+			e := f.explainQueue("letters")
+			require.Equal(t, "holds 3 dead letters", e.GetSummary())
+			require.Equal(t, "switchyard queue errors letters", e.GetNextStep())
+			require.False(t, e.GetBehind())
+			require.Zero(t, e.GetWorkers().GetWanted())
+			require.Zero(t, values(t, reg)["workers_wanted letters"])
+			require.EqualValues(t, 1, values(t, reg)["queue_dead_letters letters"])
+			f.unloadAll("letters", 1)
+		}
+
+		// Where workers have run, they are missed, also once the history has forgotten them.
+		f.complete("letters", f.poll("letters", 1, time.Second, time.Minute)[0])
+		time.Sleep(70 * time.Minute)
+		e := f.explainQueue("letters")
+		require.Equal(t, v1.QueueExplanation_CAUSE_NO_WORKERS, e.GetCause())
+		require.EqualValues(t, 1, e.GetWorkers().GetWanted())
+		require.Zero(t, values(t, reg)["queue_dead_letters letters"])
+	})
+}
+
+func TestExplainQueue_hasTheRateOfASlowQueueFromItsStartOn(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{RateLimit: new(0.5)}, func(f *fixture) {
+		time.Sleep(100 * time.Second)
+		workers := &crew{f: f, queue: "q", run: 10 * time.Millisecond}
+		workers.resize(1)
+		defer workers.stop()
+		f.addSome("q", 200)
+		for second := 36; second < 200; second += 3 {
+			if time.Sleep(3 * time.Second); second == 36 {
+				time.Sleep(33 * time.Second)
+			}
+			require.InEpsilon(f, 0.5, f.explainQueue("q").GetCompleteRate(), 0.15, "after %d s", second)
+		}
+	})
+}
+
+func TestExplainQueue_suggestsARateLimitAboveWhatIsAdded(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{RateLimit: new(1.0)}, func(f *fixture) {
+		workers := &crew{f: f, queue: "q", run: 10 * time.Millisecond}
+		workers.resize(1)
+		defer workers.stop()
+		for range 40 {
+			f.addSome("q", 3)
+			time.Sleep(time.Second)
+		}
+		require.Equal(f, "switchyard queue update q --rate-limit 4", f.explainQueue("q").GetNextStep())
+	})
+}
+
+func TestExplainQueue_wantsOneWorkerForOneTaskThatKillsThem(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{}, func(f *fixture) {
+		f.addSome("q", 1)
+		for i := range 8 {
+			req := pollRequest("q", 1, time.Minute)
+			req.Identity, req.LeaseTime = fmt.Sprint("worker-", i), durationpb.New(5*time.Second)
+			_, err := f.PollTasks(f.ctx, req)
+			require.NoError(f, err)
+			time.Sleep(2 * time.Second)
+			w := f.explainQueue("q").GetWorkers()
+			require.LessOrEqual(f, w.GetWanted(), int32(1), "attempt %d", i)
+			require.LessOrEqual(f, w.GetPresent(), int32(1), "attempt %d", i)
+		}
+	})
+}
+
+func TestStopOperation_saysWhatAFullQueueHasNotAccepted(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{}, func(f *fixture) {
+		_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "full", Config: &v1.QueueConfig{MaxLength: 10}})
+		require.NoError(f, err)
+		f.addSpecs(100, nil)
+		id := f.startUpdate(&taskUpdate{Action: v1.TaskAction_TASK_ACTION_MOVE, ToQueue: "full"})
+		time.Sleep(20 * time.Second)
+		require.Contains(f, f.stopUpdate(id).GetProblem(), `queue "full" had not accepted 90 of the tasks`)
+		require.Equal(f, "no worker polls; it is full at 10 and refuses new tasks", f.explainQueue("full").GetSummary())
+	})
+}
