@@ -4020,8 +4020,9 @@ type QueueActivity struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Added     int64                  `protobuf:"varint,3,opt,name=added,proto3" json:"added,omitempty"`
-	Completed int64                  `protobuf:"varint,4,opt,name=completed,proto3" json:"completed,omitempty"`
+	// In DescribePartition, it leaves out bursts, which say nothing about the rate.
+	Added     int64 `protobuf:"varint,3,opt,name=added,proto3" json:"added,omitempty"`
+	Completed int64 `protobuf:"varint,4,opt,name=completed,proto3" json:"completed,omitempty"`
 	// Attempts that failed, or whose lease expired.
 	Failed int64 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The sum of the time that each task was leased.

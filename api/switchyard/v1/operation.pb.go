@@ -378,7 +378,7 @@ type Operation struct {
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// Unset until it is DONE, STOPPED or FAILED.
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	// What holds it up at the moment, or why it has failed.
+	// What holds it up at the moment, why it has failed, or what a stopped move has left on its way.
 	Problem string `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`
 	// The name of the API key, certificate or token that started it. Empty if the server needed none.
 	StartedBy     string `protobuf:"bytes,14,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`

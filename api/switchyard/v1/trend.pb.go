@@ -485,7 +485,8 @@ type WorkerDemand struct {
 	// Tasks per second that one fully occupied worker completes. 0: not known yet.
 	RatePerWorker float64 `protobuf:"fixed64,3,opt,name=rate_per_worker,json=ratePerWorker,proto3" json:"rate_per_worker,omitempty"`
 	// Workers that complete as much as is added, and workers that also complete the ready tasks
-	// within an hour, if no limit holds them back. Unset while rate_per_worker is not known.
+	// within an hour, if no limit holds them back. In an outage they use the pace from before it.
+	// Unset while no pace is known.
 	ToKeepUp       *int32 `protobuf:"varint,4,opt,name=to_keep_up,json=toKeepUp,proto3,oneof" json:"to_keep_up,omitempty"`
 	ToFinishInHour *int32 `protobuf:"varint,5,opt,name=to_finish_in_hour,json=toFinishInHour,proto3,oneof" json:"to_finish_in_hour,omitempty"`
 	// Why more workers would not help: CAUSE_PAUSED, CAUSE_RATE_LIMIT, CAUSE_CONCURRENCY_LIMIT,
