@@ -111,3 +111,12 @@ func TestTask_saysWhichSettingsAreItsQueues(t *testing.T) {
 		require.Contains(t, b.Get("task?queue=mail&id="+added.GetResults()[i].GetId()).Text(), want)
 	}
 }
+
+func TestQueue_showsWhatItsWorkersHold(t *testing.T) {
+	n := consoletest.Start(t)
+	fill(t, n, "mail", 1)
+	_, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "mailer", MaxTasks: 1, Wait: durationpb.New(10 * time.Second)})
+	require.NoError(t, err)
+	require.Contains(t, n.Browser().Get("queue?queue=mail").Text(), "Worker Holds Last poll mailer 1 ")
+}
+
