@@ -50,7 +50,7 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 		defer resp.Body.Close()
 		page, err := io.ReadAll(resp.Body)
 		_, main, _ := strings.Cut(string(page), "<main")
-		for _, want := range []string{"Half of the store cannot be reached", "not known", "UNREACHABLE_REPLICASET", "logo l-red"} {
+		for _, want := range []string{"Half of the store cannot be reached", "not known", "has no master, because its only member", "logo l-red"} {
 			if !strings.Contains(string(page), want) {
 				return fmt.Errorf("the page lacks %q (%v): %.2000s", want, err, main)
 			}
