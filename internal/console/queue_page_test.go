@@ -119,4 +119,3 @@ func TestQueue_showsWhatItsWorkersHold(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, n.Browser().Get("queue?queue=mail").Text(), "Worker Holds Last poll mailer 1 ")
 }
-
