@@ -157,7 +157,9 @@ func (a *app) printWaitReasons(reasons []*v1.WaitReason) error {
 	var out strings.Builder
 	for i, r := range reasons {
 		lead := "Also, "
-		if i == 0 {
+		if i == 0 && r.GetCause() == v1.WaitCause_WAIT_CAUSE_DEAD {
+			lead = "It will not run because "
+		} else if i == 0 {
 			lead = "It waits because "
 		}
 		fmt.Fprintf(&out, "\n%s%s.\n", lead, printable(r.GetText(), unlimited))

@@ -229,10 +229,14 @@ func (a *app) printOutcome(op *v1.Operation) error {
 		// The count is of tasks that have left. None of them is in the destination, which no longer exists.
 		text = fmt.Sprintf("the move failed: %s had left queue %s; any that reached queue %s were deleted with it, and the others come back as dead",
 			plural(op.GetChanged(), "task"), op.GetQueue(), req.GetToQueue())
+		defer fmt.Fprintln(a.stderr, "In an ordered queue they are at the end of their groups, so later tasks of their keys can run before them.")
 		defer fmt.Fprintln(a.stderr, "Those that are back:", a.command("task list", op.GetQueue(), "--state", "dead", "--error", "was deleted while the task was being moved"))
 	}
 	if n := op.GetSkipped(); n > 0 {
 		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))
+		if req.GetToQueue() != "" {
+			text += " (tasks that are leased, or have dependencies or dependents, are among those that stay)"
+		}
 	}
 	_, err := fmt.Fprintln(a.stdout, text)
 	return err

@@ -156,14 +156,24 @@ func (c *outboxRelay) deliver(ctx context.Context, req *v1.DeliverMessagesReques
 	c.sender.Done()
 	u := &partition.UpdateLane{Done: resp.GetApplied()}
 	var refused error
+	var overtaken []string
 	for _, r := range resp.GetRefusals() {
 		i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Number == r.GetNumber() })
 		if i >= 0 && !slices.Contains(resp.GetApplied(), r.GetNumber()) {
 			refused = cmp.Or(refused, c.refused(u, page[i], r))
+			if m := &page[i]; r.GetIdTaken() && m.Kind == rows.MessageMove {
+				if spec, err := specOfMessage(m); err == nil && spec.GetKey() != "" {
+					overtaken = append(overtaken, m.ID.String())
+				}
+			}
 		}
 	}
 	if err := c.update(u); err != nil {
 		return err
+	}
+	if len(overtaken) > 0 {
+		c.engine.log.Warn("moved tasks get new ids because theirs are taken, and may arrive behind later tasks of their keys",
+			"partition", c.id.String(), "queue", c.lane.Queue, "tasks", len(overtaken), "first", overtaken[0])
 	}
 	c.sender.Done()
 	c.engine.metrics.messages.WithLabelValues("delivered").Add(float64(len(resp.GetApplied())))

@@ -21,7 +21,8 @@
 //     ended. So a late request of a former root cannot start it again.
 //
 // A move takes the tasks of a key in the order in which they were added, because its destination may be ordered. Where no
-// index has that order, an Order supplies it.
+// index has that order, an Order supplies it. A task that has changed since the lookup holds up the later ones of its key
+// until the next step, unless it has ended or is leased: the move does not take those, and workers could hold it up for ever.
 //
 // The dependents of a task that an operation removes are told only when it has ended (rows.EndingSelected). Until then
 // they stay as they are, so it selects the same ones as its dry run, in whatever order it reaches them.

@@ -30,6 +30,14 @@ type Page struct {
 	Part rows.OperationPart
 }
 
+// Skip counts one of Tasks as Read would have, had it found that the action does not apply to it.
+func (p *Page) Skip() {
+	if p.Part.Phase != phaseAhead {
+		p.Part.Examined++
+		p.Part.Skipped++
+	}
+}
+
 // Read returns the page that follows a part, with up to limit tasks. uid is that of the partition.
 func (p *Plan) Read(v rows.View, uid uint64, part rows.OperationPart, limit int) (Page, error) {
 	r := reader{Plan: p, Page: Page{Part: part}, v: v, uid: uid, limit: min(max(limit, 1), PageTasks)}

@@ -226,6 +226,7 @@ func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location,
 	b.DeleteBody(loc, c.m.UID, seq)
 	c.countBytes(-size)
 	c.onEnded(b, t, how)
+	c.noteErased(seq)
 	if c.early()-addedAt >= rows.DedupWindow {
 		b.DeleteID(c.m.UID, id)
 		return

@@ -47,6 +47,17 @@ func (c *Partition) touchLookups(seq uint64) {
 	}
 }
 
+// noteErased records that a task has ended, if a lookup may have missed that.
+func (c *Partition) noteErased(seq uint64) {
+	if c.lookups == 0 {
+		return
+	}
+	if c.erased == nil {
+		c.erased = map[uint64]bool{}
+	}
+	c.erased[seq] = true
+}
+
 // changedSince reports whether a task has changed since a lookup began.
 func (c *Partition) changedSince(look, seq uint64) bool {
 	// Only changes since this very lookup count. With another long lookup under way, the map also has older ones, and a
@@ -58,7 +69,7 @@ func (c *Partition) changedSince(look, seq uint64) bool {
 func (c *Partition) endLookup() {
 	c.lookups--
 	if c.lookups == 0 {
-		c.touched = nil
+		c.touched, c.erased = nil, nil
 	}
 }
 

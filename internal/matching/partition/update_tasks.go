@@ -94,8 +94,15 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		linked := u.Plan.Action == bulk.Move && c.watches.bySeq[t.Seq] > 0
 		// Ending the page at a task that has changed would be simpler, but behind busy workers it would never get on.
 		if key := t.Ties.GetKey(); c.changedSince(u.Look, t.Seq) || linked || behind[key] {
-			// The later tasks of its key must not arrive in another queue before it.
-			behind[key] = key != "" && u.Plan.Action == bulk.Move
+			// The later tasks of its key must not arrive in another queue before it. But they wait only for a task that may
+			// still be moved: a fast worker takes the first task of a key during every lookup.
+			if u.Plan.Action == bulk.Move && key != "" && !behind[key] {
+				if c.leases.bySeq[t.Seq] != nil {
+					u.Skip() // If it were pending, its lease could end before the next step, and it would follow them.
+					continue
+				}
+				behind[key] = !c.erased[t.Seq]
+			}
 			again = append(again, t.ID[:]...)
 			continue
 		}
