@@ -15,7 +15,10 @@ func newQueueEndPollsCommand(a *app) *cobra.Command {
 		Short: "End the polls of a worker",
 		Long: `End all waiting polls of a worker on a queue. Use the name that "queue describe"
 shows. The server rejects new polls of the worker for 30 seconds. The worker
-keeps the tasks that it holds.`,
+keeps the tasks that it holds.
+
+"switchyard work" and workers of the Go SDK exit when a poll is rejected in
+this way, and have to be started again.`,
 		Example: "  switchyard queue end-polls thumbnails host-7:4711",
 		Args:    exactArgs("QUEUE", "WORKER"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
@@ -67,7 +68,7 @@ func (r *request) frame() *frame {
 	if r.May("operate") {
 		asking.Go(func() {
 			store, err := r.cluster.DescribeStore(ctx, &v1.DescribeStoreRequest{}, lately)
-			if cluster = store.GetLevel(); err != nil {
+			if cluster = store.GetLevel(); troubled(err) {
 				cluster = "yellow"
 			}
 		})
@@ -95,12 +96,15 @@ func (r *request) frame() *frame {
 	return f
 }
 
+// troubled reports whether an error says something about the server. Whoever has just made the first key is merely locked out.
+func troubled(err error) bool { return err != nil && reason.Of(err) != reason.Unauthenticated }
+
 // levelOfQueues returns the level of the worst queue. If nobody knows it, the lamp must not be green.
 func (r *request) levelOfQueues(ctx context.Context) string {
 	// A level changes slowly, so many open pages ask less often.
 	age := maxAge{age: 3 * r.console.streams.pause()}
 	worst, err := r.queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Limit: lampQueues}, age)
-	if err != nil {
+	if troubled(err) {
 		return "yellow"
 	}
 	level := "green"

@@ -1,12 +1,14 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+	"github.com/switchyard-dev/switchyard/internal/console/taskview"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	// An operation that has ended is shown for resultTime, or for failureTime if it has failed.
 	resultTime  = time.Minute
 	failureTime = 15 * time.Minute
+	// countLag is how old the counts of a running operation may be.
+	countLag = 3 * time.Second
 )
 
 // operation is a change of many tasks, as a line above a page.
@@ -24,6 +28,10 @@ type operation struct {
 	now time.Time
 	// Rest is the address of the tasks that it has not changed, if there are any and they can be found.
 	Rest string
+	// Into is the queue in which the tasks that it has changed are now. It is empty if they are gone, or the caller may not look.
+	Into string
+	// sample is an error of the group that its filter names, if one was found.
+	sample string
 }
 
 // operations returns those that are running or have just ended, the running and the newest first.
@@ -62,6 +70,10 @@ func (r *request) operations(ctx context.Context) []operation {
 		if op.GetIdCount() == 0 && (op.GetState() != v1.Operation_STATE_DONE || op.GetSkipped() > 0) {
 			o.Rest = r.searchURL("tasks", taskquery.Of(op.GetRequest().GetFilter()).With("queue", op.GetQueue()))
 		}
+		removes := op.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_CANCEL || op.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_DROP
+		if into := cmp.Or(op.GetRequest().GetToQueue(), op.GetQueue()); op.GetChanged() > 0 && !removes && !o.Failed() && r.May("read", into) {
+			o.Into = into
+		}
 		shown = append(shown, o)
 	}
 	slices.SortFunc(shown, func(a, b operation) int {
@@ -70,7 +82,30 @@ func (r *request) operations(ctx context.Context) []operation {
 		}
 		return b.GetStartedAt().AsTime().Compare(a.GetStartedAt().AsTime())
 	})
-	return shown[:min(len(shown), shownOperations)]
+	shown = shown[:min(len(shown), shownOperations)]
+	for i, o := range shown {
+		if group := o.GetRequest().GetFilter().GetErrorGroup(); group != "" {
+			// Only tasks know the text of a group, so there is none once they are all gone.
+			resp, _ := r.tasks.ListTasks(ctx, &v1.ListTasksRequest{
+				Namespace: r.Namespace, Queue: o.GetQueue(), PageSize: 1, ScanLimit: glanceTasks, Reverse: true,
+				Filter: &v1.TaskFilter{ErrorGroup: group, States: o.GetRequest().GetFilter().GetStates()},
+			}, seldom)
+			for _, t := range resp.GetTasks() {
+				shown[i].sample = t.GetLastError()
+			}
+		}
+	}
+	return shown
+}
+
+// sampleCondition stands for that of an error group where people read it. It selects nothing.
+func sampleCondition(sample string) taskquery.Condition {
+	const most = 60
+	text := []rune(taskview.Headline(sample))
+	if len(text) > most {
+		text = append(text[:most], '…')
+	}
+	return taskquery.Condition{Name: "errors-such-as", Value: string(text)}
 }
 
 // Running, Stopping, Stopped and Failed tell its state. One that is stopping is still running.
@@ -96,11 +131,24 @@ func (o operation) Verb() string {
 
 // LeftLetters reports whether it is a redrive that has met dead letters. Without IDs, it skips nothing else.
 func (o operation) LeftLetters() bool {
-	return o.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE && o.GetIdCount() == 0 && o.GetSkipped() > 0
+	return o.Redrove() && o.GetIdCount() == 0 && o.GetSkipped() > 0
+}
+
+// Redrove reports whether it is a redrive.
+func (o operation) Redrove() bool {
+	return o.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE
 }
 
 // Which describes its filter.
-func (o operation) Which() string { return taskquery.Of(o.GetRequest().GetFilter()).String() }
+func (o operation) Which() string {
+	q := taskquery.Of(o.GetRequest().GetFilter())
+	for i, c := range q {
+		if c.Name == "error-group" && o.sample != "" {
+			q[i] = sampleCondition(o.sample)
+		}
+	}
+	return q.String()
+}
 
 // Rate returns the tasks that it has changed per second so far.
 func (o operation) Rate() float64 { return float64(o.GetChanged()) / o.age().Seconds() }
@@ -111,6 +159,10 @@ func (o operation) Left() time.Duration {
 		return 0
 	}
 	seconds := o.age().Seconds() * float64(o.GetTotal()-o.GetExamined()) / float64(o.GetExamined())
+	// The counts lag by a moment, so at first a limit tells the speed better than they do. Only changed tasks count against it.
+	if limit := o.GetRequest().GetRateLimit(); limit > 0 && o.GetChanged() > 0 && o.GetProblem() == "" && float64(o.GetChanged()) >= limit*(o.age()-countLag).Seconds() {
+		seconds = float64(o.GetTotal()-o.GetExamined()) * float64(o.GetChanged()) / float64(o.GetExamined()) / limit
+	}
 	return time.Duration(min(seconds+1, 1e9)) * time.Second
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"html/template"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,11 @@ const (
 	// groupedQueues limits the queues whose failures one page reads, and listedGroups the errors that it shows.
 	groupedQueues = 12
 	listedGroups  = 50
+	// An error still happens until none has come for recentGaps times its usual gap, and for at least recentTime.
+	recentGaps = 5
+	recentTime = time.Minute
+	// shownValues limits the values of a placeholder in its table.
+	shownValues = 4
 )
 
 // errorList is the data of the page of dead or retrying tasks.
@@ -33,6 +39,10 @@ type errorList struct {
 	// Partial says that not all queues were looked at, and Silent names those that did not answer.
 	Partial bool
 	Silent  []string
+	// Newest is the latest failure of the errors that are shown.
+	Newest time.Time
+	// View has the page's filter, for the changes that lead back to it.
+	View string
 	// Axis has the labels of the time axis.
 	Axis [3]string
 }
@@ -43,7 +53,8 @@ type errorRow struct {
 	Queue string
 	// Tasks is its number of tasks, and Share their percentage.
 	Tasks, Share int64
-	Open         bool
+	// Recent says that it still happens, and Open that its details are shown.
+	Recent, Open bool
 	// Toggle, See, Change and Trial are addresses.
 	Toggle, See, Change, Trial string
 	// Strip draws when its tasks have failed last.
@@ -159,9 +170,13 @@ func (r *request) arrangeErrors(l *errorList) {
 	}
 	l.Axis = [3]string{r.Now.Add(-span).Format(layout), r.Now.Add(-span / 2).Format("15:04"), "now"}
 
+	l.View = deadFilter(r.Query).Encode()
 	for i, g := range l.Groups {
-		if g.Failing() {
+		if g.Recent = g.happensAt(r.Now); g.Recent {
 			l.Failing++
+		}
+		if at := g.GetNewestAt().AsTime(); at.After(l.Newest) {
+			l.Newest = at
 		}
 		g.Share = (100*g.Tasks + l.Tasks.N/2) / max(l.Tasks.N, 1)
 		g.Strip = failureStrip(history(g).GetTasks(), period, l.Retrying)
@@ -173,15 +188,46 @@ func (r *request) arrangeErrors(l *errorList) {
 		// The group's count is that of the search, so the change has the same text to look for.
 		q := taskquery.Query{}.With("queue", g.Queue).With("error-group", g.Id).With("error", r.Query.Get("error"))
 		if l.Retrying {
-			g.Change = r.searchURL("tasks/change", q.With("state", "retrying"), "action", "run", "select", "all", "back", "dead")
+			g.Change = r.searchURL("tasks/change", q.With("state", "retrying"), "action", "run", "select", "all", "back", "dead", "view", l.View)
 			g.See = r.searchURL("tasks", q.With("state", "retrying").With("state", "ready").With("state", "leased").With("state", "held").With("state", "delayed"))
 			continue
 		}
 		q = q.With("state", "dead")
 		g.See = r.searchURL("tasks", q)
-		g.Change = r.searchURL("tasks/change", q, "action", "redrive", "select", "all", "back", "dead")
-		g.Trial = r.searchURL("tasks/change", q, "action", "redrive", "select", "some", "back", "dead")
+		g.Change = r.searchURL("tasks/change", q, "action", "redrive", "select", "all", "back", "dead", "view", l.View)
+		g.Trial = r.searchURL("tasks/change", q, "action", "redrive", "select", "some", "back", "dead", "view", l.View)
 	}
+}
+
+// happensAt reports whether the error is still to be expected. The server calls an error failing for an hour or more, which
+// would warn of a redrive long after the cause has been repaired.
+func (g *errorRow) happensAt(now time.Time) bool {
+	newest, gap := g.GetNewestAt().AsTime(), time.Duration(0)
+	if g.Tasks > 1 {
+		gap = newest.Sub(g.GetFirstAt().AsTime()) / time.Duration(g.Tasks-1)
+	}
+	return g.Failing() && now.Sub(newest) <= max(recentGaps*gap, recentTime)
+}
+
+// deadFilter returns the parameters that decide which errors the page lists.
+func deadFilter(query url.Values) url.Values {
+	filter := url.Values{}
+	for _, name := range []string{"queue", "state", "error", "hidden"} {
+		if value := query.Get(name); value != "" {
+			filter.Set(name, value)
+		}
+	}
+	return filter
+}
+
+// backToDead returns the address of the list of errors from which a change was begun.
+func (r *request) backToDead() string {
+	view, _ := url.ParseQuery(r.Query.Get("view")) // What cannot be read filters nothing.
+	var pairs []string
+	for name, values := range deadFilter(view) {
+		pairs = append(pairs, name, values[0])
+	}
+	return r.URL("dead", pairs...)
 }
 
 func sumOf(counts []int64) (sum int64) {
@@ -283,6 +329,8 @@ func (g *errorRow) Kind() string {
 type valueTable struct {
 	Name string
 	Rows []valueRow
+	// Instead is said in place of the rows if no value is frequent.
+	Instead string
 }
 
 type valueRow struct {
@@ -300,11 +348,16 @@ func (g *errorRow) Values() (tables []valueTable) {
 	}
 	for _, v := range varied[:min(len(varied), 2)] {
 		t, rest := valueTable{Name: strings.TrimSuffix(sentence(v.GetType()), ".")}, g.Tasks
+		if top := v.GetTop(); g.Tasks > shownValues && (len(top) == 0 || top[0].GetTasks() <= 1) {
+			t.Instead = scattered(top)
+			tables = append(tables, t)
+			continue
+		}
 		add := func(value string, tasks int64) {
 			t.Rows = append(t.Rows, valueRow{value, tasks, fmt.Sprintf("%.1f", max(100*float64(tasks)/float64(g.Tasks), 1))})
 			rest -= tasks
 		}
-		for _, c := range v.GetTop()[:min(len(v.GetTop()), 4)] {
+		for _, c := range v.GetTop()[:min(len(v.GetTop()), shownValues)] {
 			add(c.GetValue(), c.GetTasks())
 		}
 		if rest > 0 {
@@ -313,6 +366,23 @@ func (g *errorRow) Values() (tables []valueTable) {
 		tables = append(tables, t)
 	}
 	return tables
+}
+
+// scattered describes values of which none is frequent. The server keeps only a few, so tasks cannot be counted by host.
+func scattered(top []*v1.ErrorGroup_Values_Count) string {
+	var hosts []string
+	for _, c := range top {
+		u, err := url.Parse(c.GetValue())
+		if err != nil || u.Host == "" {
+			return "No value stands out. One is " + top[0].GetValue() + "."
+		}
+		hosts = append(hosts, u.Host)
+	}
+	if len(hosts) == 0 {
+		return "No value stands out."
+	}
+	slices.Sort(hosts)
+	return "No address stands out. A sample of " + word(len(top)) + " leads to " + strings.Join(slices.Compact(hosts), ", ") + "."
 }
 
 var errorMarks = map[string]struct {
@@ -331,5 +401,5 @@ func markError(r *request) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.done(r.URL("dead", "state", r.Query.Get("state")), mark.notice, queue), nil
+	return r.done(r.backToDead(), mark.notice, queue), nil
 }

@@ -129,6 +129,16 @@ func (o *overview) judge() {
 		o.Heading = fmt.Sprintf("%s of %s queues %s", word(n), word(all), many)
 	}
 	o.Heading = capital(o.Heading)
+	// A lesser trouble must not vanish behind a greater one.
+	if !o.Unreached {
+		for _, state := range []string{"Stuck", "Failing"} {
+			if also := having(func(q queueRow) bool { return q.State() == state }); len(also) > 0 && found[0].State() != state {
+				o.Heading += ", " + word(len(also)) + map[bool]string{true: " is ", false: " are "}[len(also) == 1] + strings.ToLower(state)
+				found = append(found, also...)
+			}
+		}
+		n = len(found)
+	}
 	o.Named = found[:min(n, namedQueues)]
 	others := having(func(q queueRow) bool { return q.Level() == "" && !q.Paused() })
 	switch {

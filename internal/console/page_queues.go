@@ -53,7 +53,7 @@ var queueFilters = []struct {
 }{
 	{"", "All", func(queueRow) bool { return true }},
 	{"behind", "Behind", queueRow.Behind},
-	{"failing", "Failing", queueRow.ShownAsFailing},
+	{"failing", "Failing", queueRow.Failing},
 	{"paused", "Paused", queueRow.Paused},
 	{"unattended", "No workers", queueRow.Unattended},
 }

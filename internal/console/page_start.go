@@ -8,10 +8,14 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 )
 
 // firstQueue is the queue in the commands for a fresh server.
 const firstQueue = "thumbnails"
+
+// trialQueueTasks is the most tasks that a queue can have seen and still be taken for somebody's first try.
+const trialQueueTasks = 10
 
 // start is the data of the page of a fresh server.
 type start struct {
@@ -88,7 +92,8 @@ func startPage(r *request) (*view, error) {
 	for _, l := range []fact{{"Shell", ""}, {"Go", "go"}, {"curl", "curl"}} {
 		s.Languages = append(s.Languages, link{Name: l.Name, URL: r.Here("with", l.Value), Current: with == l.Value})
 	}
-	work := cli + " work " + firstQueue + " --exit-when-empty -- sh -c "
+	queue := queueToTry(rows)
+	work := cli + " work " + queue + " --exit-when-empty -- sh -c "
 	s.Steps = []step{{
 		Title: "Add a task", Text: "The queue is made with its first task. When the command returns, the server has the task.",
 		Waits: "Waits for the first task", Happened: "A task has arrived", Done: added, Link: r.URL("tasks", "queue", s.Queue),
@@ -100,12 +105,29 @@ func startPage(r *request) (*view, error) {
 	}, {
 		Title: "Let one fail", Text: "Exit code 65 says that trying again is of no use. The task is kept with its error, and appears under", Page: link{Name: "Dead tasks", URL: r.URL("dead")},
 		Waits: "Waits for a task to fail", Happened: "A task is dead", Done: dead, Link: r.URL("dead", "queue", s.Queue),
-		Commands: []string{cli + " add " + firstQueue + " broken.txt", work + "'exit 65'"},
+		Commands: []string{cli + " add " + queue + " broken.txt", work + "'exit 65'"},
 	}}
 	for s.Done < len(s.Steps) && s.Steps[s.Done].Done {
 		s.Done++
 	}
 	return page("start", "First steps", s), nil
+}
+
+// queueToTry returns the queue for the later steps, as a word of a shell. It is the one that has got the first task, unless
+// that looks like real work, which these steps would throw away.
+func queueToTry(rows []queueRow) string {
+	if len(rows) != 1 || rows[0].Counts == nil || strings.HasPrefix(rows[0].Name, "-") {
+		return firstQueue
+	}
+	q := rows[0]
+	tasks := waiting(q.Counts) + q.Counts.GetLeased() + q.Counts.GetDead()
+	for _, m := range q.hour {
+		tasks += m.GetCompleted()
+	}
+	if tasks > trialQueueTasks || tasks == 0 && q.Explanation.GetAddRate()+q.Explanation.GetCompleteRate() == 0 {
+		return firstQueue
+	}
+	return taskquery.Quote(q.Name)
 }
 
 // curlCommand returns a command that adds the first task.

@@ -102,6 +102,12 @@ func tasksPage(r *request) (*view, error) {
 	if err == nil {
 		err = r.findTasks(list)
 	}
+	// The ID of a group tells nobody which error it is.
+	for i, c := range list.Chips {
+		if c.Name == "error-group" && len(list.Rows) > 0 {
+			list.Chips[i].Condition = sampleCondition(list.Rows[0].GetLastError())
+		}
+	}
 	// A condition that is wrong must leave the page in place, so that it can be removed.
 	if e := reason.From(err); e != nil && (e.Code() == codes.InvalidArgument || e.Code() == codes.NotFound) {
 		return rejected(v, invalid("%s", e.Message()))
@@ -147,11 +153,15 @@ func (r *request) countNewer(list *taskList) error {
 	return err
 }
 
-// refine adds what was typed to a query. A single word that no error has is taken for a kind.
+// refine adds what was typed to a query. A single word is taken for a queue if one has that name, and else for a kind if
+// no error has it.
 func (r *request) refine(q taskquery.Query, typed string) taskquery.Query {
 	c, guessed := taskquery.Read(typed, r.Now)
 	if guessed && !strings.Contains(typed, " ") {
 		s, _ := r.scope(q.Get("queue")) // The page to which this leads reports errors.
+		if q.Get("queue") == "" && slices.ContainsFunc(s.queues, func(q scopedQueue) bool { return q.name == typed }) {
+			return q.With("queue", typed)
+		}
 		finds := func(name string) bool {
 			filter, err := q.With(name, typed).Filter()
 			if err != nil {

@@ -275,7 +275,7 @@ func (r *request) arrangeWorkers(list *workerList, all []*workerRow) {
 		has       func(*workerRow) bool
 	}{
 		{"", "Polling", func(w *workerRow) bool { return !w.Gone }},
-		{"slow", "Holding over 1 min", (*workerRow).Slow},
+		{"slow", "Slow", (*workerRow).Slow},
 		{"gone", "Gone", func(w *workerRow) bool { return w.Gone }},
 	} {
 		rows := slices.DeleteFunc(slices.Clone(all), func(w *workerRow) bool { return !f.has(w) })
@@ -302,7 +302,9 @@ func askEndPolls(r *request) (*question, error) {
 	queue := r.Query.Get("queue")
 	return &question{
 		Title: "End the polls of " + r.Query.Get("worker") + "?", Button: "End its polls", Facts: []fact{{"Queue", queue}}, Back: r.URL("workers"),
-		Text: "Its waiting polls return, and new ones are refused for 30 seconds. It keeps the tasks that it holds.",
+		Text: "This stops the worker for good if it is “switchyard work” or uses the Go SDK: it exits when its next poll is refused, " +
+			"and somebody has to start it again. The server ends its waiting polls and refuses new ones for 30 seconds. It takes no task away.",
+		Grave: true,
 	}, r.need("manage", queue)
 }
 
@@ -312,5 +314,5 @@ func endPolls(r *request) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.done(r.URL("workers"), "Ended %s of %s.", show.Plural(int64(resp.GetEnded()), "poll"), worker), nil
+	return r.done(r.URL("workers"), "Ended %s of %s. If the worker exits, it has to be started again.", show.Plural(int64(resp.GetEnded()), "poll"), worker), nil
 }

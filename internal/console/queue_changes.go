@@ -94,10 +94,14 @@ func askDelete(r *request) (*question, error) {
 		return nil, err
 	}
 	name, counts := d.GetQueue().GetName(), d.GetCounts()
+	button := "Delete the queue"
+	if n := waiting(counts) + counts.GetLeased() + counts.GetDead(); n > 0 {
+		button += " and " + show.Plural(n, "task")
+	}
 	return &question{
 		Title: "Delete " + name + "?", Type: name, Grave: true, Back: r.queueURL(), Facts: countFacts(counts),
 		Text:   "The queue is deleted with its settings, its schedules and all its tasks, also those that workers hold. This cannot be undone.",
-		Button: "Delete the queue and " + show.Plural(waiting(counts)+counts.GetLeased()+counts.GetDead(), "task"),
+		Button: button,
 	}, nil
 }
 

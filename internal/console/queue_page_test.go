@@ -26,7 +26,7 @@ func TestQueue_saysWhoPausedAndChangedItAndUndoesTheChange(t *testing.T) {
 	_, err := n.Queues.PauseQueue(t.Context(), &v1.PauseQueueRequest{Queue: "mail"})
 	require.NoError(t, err)
 	for _, path := range []string{"", "queue?queue=mail"} {
-		require.Regexp(t, `Paused by <billing> at \d\d:\d\d\.`, reader.Get(path).Text(), "a second pause changes nothing")
+		require.Regexp(t, `Paused by <billing> at (\w+ \w+ \w+ )?\d\d:\d\d\.`, reader.Get(path).Text(), "a second pause changes nothing")
 	}
 	manager.Submit("queue/resume?queue=mail")
 	require.Empty(t, describeQueue(t, n, "mail").GetQueue().GetPausedBy())

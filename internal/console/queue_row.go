@@ -47,10 +47,9 @@ func (r *request) rowsOf(list *v1.ListQueueHistoriesResponse) []queueRow {
 // Age is how long the oldest ready task has waited.
 func (q queueRow) Age() time.Duration { return q.Explanation.GetBacklogAge().AsDuration() }
 
-// Behind, Paused, Failing and Unattended say what the explanation has found.
+// Behind, Paused and Unattended say what the explanation has found.
 func (q queueRow) Behind() bool     { return q.Explanation.GetBehind() }
 func (q queueRow) Paused() bool     { return q.because(v1.QueueExplanation_CAUSE_PAUSED) }
-func (q queueRow) Failing() bool    { return q.because(v1.QueueExplanation_CAUSE_FAILURES) }
 func (q queueRow) Unattended() bool { return q.because(v1.QueueExplanation_CAUSE_NO_WORKERS) }
 
 // Stuck reports whether tasks cannot end or start without somebody's help. Such a queue need not be behind, because only
@@ -108,7 +107,19 @@ func (q queueRow) State() string {
 }
 
 // Cause returns why tasks wait, to begin a sentence with.
-func (q queueRow) Cause() string { return capital(q.Explanation.GetSummary()) }
+func (q queueRow) Cause() string { return capital(q.Summary()) }
+
+// Summary is that of the explanation, which says nothing of failures as long as they make no task wait.
+func (q queueRow) Summary() string {
+	if !q.Failing() || q.because(v1.QueueExplanation_CAUSE_FAILURES) {
+		return q.Explanation.GetSummary()
+	}
+	fail := show.WholePercent(q.FailShare()) + " of its attempts fail"
+	if q.because(v1.QueueExplanation_CAUSE_NONE) {
+		return fail
+	}
+	return q.Explanation.GetSummary() + "; " + fail
+}
 
 // onset says what happened when the queue fell behind, for the mark on a plot.
 func (q queueRow) onset() string {
@@ -161,8 +172,10 @@ func (q queueRow) FailShare() float64 {
 // FailsOften reports whether that share deserves a look.
 func (q queueRow) FailsOften() bool { return q.FailShare() >= failingShare }
 
-// ShownAsFailing reports whether the list of queues calls it failing. That takes fewer failures than being the cause of a wait.
-func (q queueRow) ShownAsFailing() bool { return q.Failing() || q.FailsOften() && !q.Paused() }
+// Failing reports whether all pages call it failing. That takes fewer failures than being the cause of a wait.
+func (q queueRow) Failing() bool {
+	return q.because(v1.QueueExplanation_CAUSE_FAILURES) || q.FailsOften() && !q.Paused()
+}
 
 // Strip draws the age over the last hour.
 func (q queueRow) Strip() template.HTML {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 )
 
 // setting is a field of the form for a queue.
@@ -76,8 +77,11 @@ func readSetting(config *v1.QueueConfig, path string) string {
 	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
 }
 
-// parseDuration reads a duration as Go writes it, or as the console does: "1m30s", "1 min 30 s".
+// parseDuration reads a duration as Go writes it, or as the console does: "1m30s", "1 min 30 s", "7d".
 func parseDuration(text string) (time.Duration, error) {
+	if d, ok := taskquery.ParseDuration(text); ok {
+		return d, nil
+	}
 	return time.ParseDuration(strings.NewReplacer(" ", "", "min", "m").Replace(text))
 }
 
@@ -91,7 +95,7 @@ func (s setting) write(config *v1.QueueConfig) error {
 	case protoreflect.MessageKind:
 		d, err := parseDuration(s.Value)
 		if err != nil {
-			return invalid("%s: %.40q is not a duration, such as 30s, 5m or 24h", s.Label, s.Value)
+			return invalid("%s: %.40q is not a duration, such as 30s, 5m, 2h or 7d", s.Label, s.Value)
 		}
 		m.Set(field, protoreflect.ValueOfMessage(durationpb.New(d).ProtoReflect()))
 	case protoreflect.DoubleKind:

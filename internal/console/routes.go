@@ -36,7 +36,7 @@ func routes() map[string]route {
 		"queue/delete":   confirmed("queues", askDelete, deleteQueue),
 
 		"tasks":          {tab: "tasks", get: tasksPage},
-		"tasks/change":   entered("tasks", askTaskChange, changeTasks),
+		"tasks/change":   taskChangeRoute(),
 		"operation/stop": {tab: "tasks", post: stopOperation},
 		"task":           {tab: "tasks", get: taskPage},
 		"add":            entered("tasks", askNewTask, addTask),

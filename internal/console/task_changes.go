@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"maps"
 	"net/url"
 	"slices"
@@ -20,6 +21,9 @@ import (
 
 // trialTasks is how many tasks are redriven to see whether a fix works.
 const trialTasks = 10
+
+// sampleFact names the error that a question shows in place of the ID of its group.
+const sampleFact = "Errors such as"
 
 // taskAction is something that can be done to many tasks.
 type taskAction struct {
@@ -99,15 +103,40 @@ func byQueue(ticked []string) map[string][]string {
 	return ids
 }
 
+// errNoTasks says that a change was asked for without a task to make it to.
+var errNoTasks = invalid("tick the tasks first, or select all that match")
+
+// taskChangeRoute is the route of changes to many tasks. A button that has nothing to change leads back to its list.
+func taskChangeRoute() route {
+	change := entered("tasks", askTaskChange, changeTasks)
+	ask := change.get
+	change.get = func(r *request) (*view, error) {
+		v, err := ask(r)
+		switch {
+		case !errors.Is(err, errNoTasks):
+			return v, err
+		case r.Query.Has("select"):
+			return r.done(r.backFromChange(), "No task matches any more."), nil
+		}
+		return r.done(r.backFromChange(), "Nothing was changed. Tick the tasks first, or select all that match."), nil
+	}
+	return change
+}
+
+// backFromChange returns the address of the list in which a change was begun.
+func (r *request) backFromChange() string {
+	if r.Query.Get("back") == "dead" {
+		return r.backToDead()
+	}
+	return r.searchURL("tasks", taskquery.Parse(r.Query))
+}
+
 func askTaskChange(r *request) (*entry, error) {
 	c, err := r.taskChange()
 	if err != nil {
 		return nil, err
 	}
-	e := &entry{question: question{Text: c.effect, Grave: c.Grave, Back: r.searchURL("tasks", c.query)}}
-	if r.Query.Get("back") == "dead" {
-		e.Back = r.URL("dead")
-	}
+	e := &entry{question: question{Text: c.effect, Grave: c.Grave, Back: r.backFromChange()}}
 	e.Hidden = url.Values{"task": r.Query["task"]}
 	if r.posted() {
 		e.Hidden = url.Values{"task": r.Form["task"]}
@@ -137,6 +166,9 @@ func askTaskChange(r *request) (*entry, error) {
 		e.Text += " A task that no longer matches the search stays as it is."
 	}
 	for _, cond := range c.query {
+		if cond.Name == "error-group" && slices.ContainsFunc(e.Facts, func(f fact) bool { return f.Name == sampleFact }) {
+			continue
+		}
 		e.Facts = append(e.Facts, fact{strings.TrimSuffix(sentence(cond.Label()), "."), cond.Value})
 	}
 	return e, nil
@@ -164,7 +196,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			// The ID of a group tells nobody which error it is.
 			if c.filter.GetErrorGroup() != "" {
 				if f, _ := r.search(s, filter, queue, "", 1); len(f.tasks) > 0 {
-					e.Facts = append(e.Facts, fact{"Errors such as", taskview.Headline(f.tasks[0].GetLastError())})
+					e.Facts = append(e.Facts, fact{sampleFact, taskview.Headline(f.tasks[0].GetLastError())})
 				}
 			}
 			count, err = r.countTasks(s.queues[0], filter)
@@ -175,6 +207,9 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			if err != nil {
 				return count, nil, err
 			}
+			if c.filter.GetErrorGroup() != "" && len(f.tasks) > 0 {
+				e.Facts = append(e.Facts, fact{sampleFact, taskview.Headline(f.tasks[0].GetLastError())})
+			}
 			e.Hidden.Del("task")
 			for _, t := range f.tasks {
 				e.Hidden.Add("task", t.GetId()+" "+queue)
@@ -182,7 +217,9 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 		}
 	}
 	ticked := e.Hidden["task"]
-	if len(ticked) == 0 || len(ticked) > listedTasks {
+	if len(ticked) == 0 {
+		return count, nil, errNoTasks
+	} else if len(ticked) > listedTasks {
 		return count, nil, invalid("go back and tick 1 to %d tasks, or select all that match", listedTasks)
 	}
 	selected := byQueue(ticked)
@@ -250,6 +287,10 @@ func changeTasks(r *request, e *entry) (*view, error) {
 			req.All = c.all
 		}
 		if _, err := r.queues.UpdateTasks(r.ctx, req); err != nil {
+			// A mistyped destination can be mended in the form, which still has the ticked tasks.
+			if refusal := reason.From(err); req.ToQueue != "" && refusal.Code() == codes.NotFound {
+				return nil, invalid("%s", refusal.Message())
+			}
 			return nil, err
 		}
 	}

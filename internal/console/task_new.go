@@ -36,7 +36,7 @@ func payloadInputs(payload []byte) []input {
 func (r *request) typedTask() (*v1.TaskSpec, error) {
 	// Browsers send every line break with a carriage return.
 	text := strings.ReplaceAll(r.Form.Get("payload"), "\r\n", "\n")
-	t := &v1.TaskSpec{Kind: r.typed("kind"), Payload: []byte(text), Key: r.typed("key"), FairnessKey: r.typed("fairness-key"), Priority: r.typedPriority()}
+	t := &v1.TaskSpec{Kind: cmp.Or(r.typed("kind"), "default"), Payload: []byte(text), Key: r.typed("key"), FairnessKey: r.typed("fairness-key"), Priority: r.typedPriority()}
 	var err error
 	switch r.Form.Get("format") {
 	case "json":
@@ -94,7 +94,7 @@ func askNewTask(r *request) (*entry, error) {
 	}
 	e.Inputs = slices.Concat([]input{
 		{Name: "queue", Label: "Queue", Value: queue, Required: true},
-		{Name: "kind", Label: "Kind", Value: copied("kind", like.GetKind()), Hint: "Selects the worker’s handler, such as email.send", Required: true},
+		{Name: "kind", Label: "Kind", Value: copied("kind", like.GetKind()), Hint: "Selects the worker’s handler, such as email.send. Empty: default"},
 	}, payloadInputs(like.GetPayload()), []input{
 		priorityInput(cmp.Or(like.GetPriority(), 3)),
 		{Name: "headers", Label: "Headers", Value: strings.Join(headers, "\n"), Hint: "One name=value in a line", Lines: 3},

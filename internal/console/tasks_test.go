@@ -91,6 +91,7 @@ func TestTasks_areFoundByWhatPeopleType(t *testing.T) {
 		"q=refused&queue=hooks":              "40 match",
 		"q=deliver&queue=hooks":              "kind deliver",
 		"q=tenant%3Dacme&queue=hooks":        "45 match",
+		"q=mail":                             "3 match",
 		"q=ready":                            "3 match",
 		"q=older+than+1h":                    "No task matches",
 		"q=" + ids[44]:                       "Attempt 1",
@@ -189,7 +190,7 @@ func TestTask_saysWhyItWaitsAndCanBeRunAndCancelled(t *testing.T) {
 	b := n.Browser()
 	awaitText(t, b, "dead?state=retrying", "1 retrying task, one error")
 	p := b.Get("task?queue=mail&id=" + id)
-	require.Regexp(t, `Retrying Failed once. The next attempt is due in \d+ min, at [\d:]+; 24 are left`, p.Text())
+	require.Regexp(t, `Retrying Failed once. The next attempt is due in \d+ min, at (\w+ )?[\d:]+; 24 are left`, p.Text())
 	require.Contains(t, p.Text(), "worker-1 mailbox is full")
 
 	b.Submit("queue/pause?queue=mail")

@@ -2,8 +2,10 @@ package console
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -14,18 +16,44 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 	failing := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_FAILURES}}
 	behind := queueRow{Explanation: &v1.QueueExplanation{Behind: true, Cause: v1.QueueExplanation_CAUSE_NO_WORKERS}}
 	blocked := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_BLOCKED}}
+	flaky := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Summary: "keeps up", FailRate: 8, CompleteRate: 92}}
+	require.Equal(t, "Failing: 8 % of its attempts fail", flaky.State()+": "+flaky.Cause())
 	for want, o := range map[string]overview{
-		"Overview: No queue is behind.":                  {Rows: []queueRow{fine, paused}},
-		"Both queues are behind: ":                       {Rows: []queueRow{behind, behind}},
-		"The queue is behind: ":                          {Rows: []queueRow{behind}},
-		"Two of six queues are behind: Two are on time.": {Rows: []queueRow{behind, behind, failing, fine, fine, paused}},
-		"One of two queues is failing: One is on time.":  {Rows: []queueRow{failing, fine}},
-		"One of two queues is stuck: One is on time.":    {Rows: []queueRow{blocked, fine}},
-		"One of two queues cannot be reached: ":          {Rows: []queueRow{{}, behind}},
-		"One queue is behind: ":                          {Rows: []queueRow{behind, fine}, More: true},
-		"At least 4 queues are behind: More are below.":  {Rows: []queueRow{behind, behind, behind, behind}, More: true},
+		"Overview: No queue is behind.":                                  {Rows: []queueRow{fine, paused}},
+		"Both queues are behind: ":                                       {Rows: []queueRow{behind, behind}},
+		"The queue is behind: ":                                          {Rows: []queueRow{behind}},
+		"Two of six queues are behind, one is failing: Two are on time.": {Rows: []queueRow{behind, behind, failing, fine, fine, paused}},
+		"One of two queues is failing: One is on time.":                  {Rows: []queueRow{failing, fine}},
+		"The queue is failing: ":                                         {Rows: []queueRow{flaky}},
+		"One of two queues is stuck: One is on time.":                    {Rows: []queueRow{blocked, fine}},
+		"One of two queues cannot be reached: ":                          {Rows: []queueRow{{}, behind}},
+		"One queue is behind: ":                                          {Rows: []queueRow{behind, fine}, More: true},
+		"At least 4 queues are behind: More are below.":                  {Rows: []queueRow{behind, behind, behind, behind}, More: true},
 	} {
 		o.judge()
 		require.Equal(t, want, o.Heading+": "+o.Rest)
 	}
+}
+
+func TestError_stillHappensOnlyWhileItsNewestFailureIsRecent(t *testing.T) {
+	newest := time.Date(2026, 12, 17, 14, 0, 0, 0, time.UTC)
+	over := func(span time.Duration, tasks int64) *errorRow {
+		return &errorRow{Tasks: tasks, ErrorGroup: &v1.ErrorGroup{
+			Status: v1.ErrorStatus_ERROR_STATUS_FAILING, FirstAt: timestamppb.New(newest.Add(-span)), NewestAt: timestamppb.New(newest),
+		}}
+	}
+	require.True(t, over(time.Minute, 200).happensAt(newest.Add(30*time.Second)))
+	require.False(t, over(time.Minute, 200).happensAt(newest.Add(7*time.Minute)))
+	require.True(t, over(time.Hour, 7).happensAt(newest.Add(7*time.Minute)), "it comes every ten minutes")
+	require.False(t, over(time.Hour, 1).happensAt(newest.Add(7*time.Minute)))
+}
+
+func TestOperation_withALimitTellsTheTimeLeftByIt(t *testing.T) {
+	start := time.Date(2026, 12, 17, 14, 0, 0, 0, time.UTC)
+	o := operation{now: start.Add(4 * time.Second), Operation: &v1.Operation{
+		Request: &v1.UpdateTasksRequest{RateLimit: 3}, StartedAt: timestamppb.New(start), Total: 205, Examined: 8, Changed: 8,
+	}}
+	require.Equal(t, 66*time.Second, o.Left())
+	o.now = start.Add(80 * time.Second)
+	require.Greater(t, o.Left(), 30*time.Minute, "it is far slower than its limit")
 }

@@ -10,7 +10,11 @@ func Moment(t, now time.Time) template.HTML {
 	if now.Sub(t).Abs() >= 24*time.Hour {
 		return Clock(t, now)
 	}
-	return timeElement(t, now, t.In(now.Location()).Format(time.TimeOnly))
+	layout := time.TimeOnly
+	if !today(t, now) {
+		layout = "Mon " + layout
+	}
+	return timeElement(t, now, t.In(now.Location()).Format(layout))
 }
 
 // Day is like Clock, but always names the day: "today 02:28", "yesterday 22:41", "Wed 2 Dec 09:15".

@@ -36,9 +36,11 @@ func TestTime_isRelativeThenAClockThenADate(t *testing.T) {
 	now := time.Date(2026, 12, 17, 14, 32, 0, 0, Zone(60))
 	for ago, want := range map[time.Duration]string{
 		-5 * time.Second: "in 5 s", 26 * time.Minute: "26 min ago", 2 * time.Hour: "12:32", 72 * time.Hour: "Mon 14 Dec 14:32",
+		-24*time.Hour + time.Minute: "Fri 18 Dec 14:31", 15 * time.Hour: "Wed 16 Dec 23:32",
 	} {
 		require.Contains(t, Time(now.Add(-ago).UTC(), now), ">"+want+"<")
 	}
+	require.Contains(t, Moment(now.Add(10*time.Hour), now), ">Fri 00:32:00<")
 	require.Contains(t, Time(now, now), `datetime="2026-12-17T13:32:00Z" title="Thu 17 Dec 2026 14:32:00.000 UTC+1"`)
 }
 

@@ -116,16 +116,20 @@ func Time(t, now time.Time) template.HTML {
 	}
 }
 
-// Clock writes t in the zone of now: the time of day within a day, and otherwise with the date.
+// Clock writes t in the zone of now: the time of day if it is today, and otherwise with the date.
 func Clock(t, now time.Time) template.HTML {
 	layout := "15:04"
-	if t = t.In(now.Location()); now.Sub(t).Abs() >= 24*time.Hour {
+	if t = t.In(now.Location()); !today(t, now) {
 		layout = "Mon 2 Jan 15:04"
 		if t.Year() != now.Year() {
 			layout = "2 Jan 2006 15:04"
 		}
 	}
 	return timeElement(t, now, t.Format(layout))
+}
+
+func today(t, now time.Time) bool {
+	return t.In(now.Location()).Format(time.DateOnly) == now.Format(time.DateOnly)
 }
 
 func timeElement(t, now time.Time, text string) template.HTML {

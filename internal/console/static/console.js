@@ -114,6 +114,9 @@
     if ($("#use-keys")) $("#use-keys").checked = !html.classList.contains("no-keys");
     showLamp();
     countTicked();
+    // On a narrow screen the tabs scroll sideways, and the current one may be beyond the edge.
+    const tabs = $("#tabs"), current = $("#tabs [aria-current]")?.getBoundingClientRect();
+    if (current) tabs.scrollLeft += current.left - (tabs.clientWidth - current.width) / 2;
     connect();
     document.dispatchEvent(new Event("console:changed"));
   }

@@ -66,7 +66,7 @@ func takePictures(ctx context.Context, console, key string) (err error) {
 
 	tab.Open("/dead")
 	tab.PressIn("i/o timeout", "See them")
-	tab.See("error group")
+	tab.See("errors such as")
 	tab.Type("q", "lumen-books\r")
 	tab.See("error has")
 	tab.Press("select all")
