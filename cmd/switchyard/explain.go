@@ -173,6 +173,9 @@ func (a *app) printWaitReasons(reasons []*v1.WaitReason) error {
 				fmt.Fprintf(&out, "    %s\n", printable(m.GetCommand(), unlimited))
 			}
 		}
+		if r.GetCause() == v1.WaitCause_WAIT_CAUSE_RATE_LIMIT || r.GetCause() == v1.WaitCause_WAIT_CAUSE_CONCURRENCY {
+			fmt.Fprintf(&out, "  The limit %s.\n", limitCaution)
+		}
 	}
 	_, err := fmt.Fprint(a.stdout, out.String())
 	return err

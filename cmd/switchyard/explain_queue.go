@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/lag"
 )
 
 type demandView struct {
@@ -114,14 +116,32 @@ func (a *app) explainQueue(ctx context.Context, conn *conn, req *v1.ExplainQueue
 		v.Forecast = viewForecast(resp.GetForecast())
 		return a.printJSON(v)
 	}
-	err = a.printQueueExplanation(req.GetQueue(), resp.GetExplanation(), history.GetMinutes(), time.Now())
+	origins := a.letterOrigins(ctx, conn, req.GetQueue(), resp.GetExplanation())
+	err = a.printQueueExplanation(req.GetQueue(), resp.GetExplanation(), history.GetMinutes(), origins, time.Now())
 	if err != nil || resp.GetForecast() == nil {
 		return err
 	}
 	return a.printForecast(resp.GetForecast(), req.GetWhatIf())
 }
 
-func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMinute, now time.Time) error {
+// letterOrigins returns the queues in which the dead letters of a queue without workers have died. One that is not known is "".
+func (a *app) letterOrigins(ctx context.Context, conn *conn, queue string, e *v1.QueueExplanation) []string {
+	if e.GetReady() == 0 || e.GetWorkers().GetPresent() > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, hintTime)
+	defer cancel()
+	origins := a.originsOf(ctx, conn, selection{queue: queue, filter: &v1.TaskFilter{}})
+	if len(origins) == 0 && e.GetCause() == v1.QueueExplanation_CAUSE_DEAD_LETTERS {
+		return []string{""}
+	}
+	return origins[:min(len(origins), hintQueues)]
+}
+
+// limitCaution goes with the advice to raise a limit.
+const limitCaution = "may protect a service that the tasks call"
+
+func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMinute, origins []string, now time.Time) error {
 	verdict := queue + " is not behind"
 	if e.GetBehind() {
 		verdict = queue + " has been behind since " + sinceText(e, now)
@@ -177,15 +197,27 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		t.field("Needed", "not known until workers complete tasks")
 	}
 	wanted := count(w.GetWanted()) + " for an autoscaler"
-	if w.GetCappedBy() == v1.QueueExplanation_CAUSE_STALLED {
+	switch capped := w.GetCappedBy(); {
+	case capped == v1.QueueExplanation_CAUSE_STALLED:
 		wanted += "; no more until a task is completed"
-	} else if w.GetCappedBy() != v1.QueueExplanation_CAUSE_NONE {
+	case capped == v1.QueueExplanation_CAUSE_FAILURES && !lag.Futile(e.GetCompleteRate(), e.GetFailRate()+e.GetReleaseRate()):
+		wanted += "; not raised while attempts fail"
+	case capped != v1.QueueExplanation_CAUSE_NONE:
 		wanted += "; more workers would not help"
 	}
 	t.field("Wanted", wanted)
 	t.field("Next", printable(a.adoptCommand(e.GetNextStep()), unlimited))
-	if e.GetCause() == v1.QueueExplanation_CAUSE_DEAD_LETTERS {
-		t.field("Send back", a.command("task update", queue, "--state", "dead", "--header", api.HeaderOriginQueue+"=QUEUE", "--move-to", "QUEUE"))
+	switch cause := e.GetCause(); {
+	case e.GetNextStep() != "" && (cause == v1.QueueExplanation_CAUSE_RATE_LIMIT || cause == v1.QueueExplanation_CAUSE_CONCURRENCY_LIMIT):
+		t.field("Caution", "the limit "+limitCaution)
+	case cause == v1.QueueExplanation_CAUSE_STALLED && e.GetReleaseRate() == 0:
+		t.field("Then", "replace workers that have died; give tasks that hang a timeout (work --task-timeout)")
+	case len(origins) > 0 && cause != v1.QueueExplanation_CAUSE_DEAD_LETTERS:
+		t.field("Caution", "it holds dead letters, which a worker would consume")
+	}
+	for _, origin := range origins {
+		origin = cmp.Or(origin, "QUEUE")
+		t.field("Send back", printable(a.command("task update", queue, "--state", "dead", "--header", api.HeaderOriginQueue+"="+origin, "--move-to", origin), unlimited))
 	}
 	if err := t.flush(); err != nil || len(minutes) == 0 {
 		return err

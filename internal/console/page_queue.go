@@ -127,9 +127,17 @@ func (q *oneQueue) ClassOf(age any) string {
 	return ageClass(duration(age))
 }
 
-// Capped reports whether more workers would not help.
-func (q *oneQueue) Capped() bool {
-	return q.Explanation.GetWorkers().GetCappedBy() > v1.QueueExplanation_CAUSE_NONE
+// Capped returns what is said in the place of the workers that are needed, or "" if more of them would help.
+func (q *oneQueue) Capped() string {
+	switch by := q.Explanation.GetWorkers().GetCappedBy(); {
+	case by == v1.QueueExplanation_CAUSE_STALLED:
+		return "none completes a task"
+	case by == v1.QueueExplanation_CAUSE_FAILURES && q.Explanation.GetCompleteRate() > 0:
+		return "" // The number that would keep up allows for the failures.
+	case by > v1.QueueExplanation_CAUSE_NONE:
+		return "more would not help"
+	}
+	return ""
 }
 
 // InAnHour returns the time by which the workers of ToFinishInHour would be done.

@@ -217,3 +217,21 @@ func TestExplainQueue_countsTheTasksThatAFullQueueDoesNotLetIn(t *testing.T) {
 		require.Equal(f, []int64{17, 0}, []int64{outgoing["q"], outgoing["small"]})
 	})
 }
+
+func TestExplain_saysThatSilentWorkersMayHaveDied(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		f.addSome("q", 100)
+		for range 30 {
+			tasks := f.poll("q", 2, time.Second, time.Hour)
+			time.Sleep(time.Second)
+			f.complete("q", tasks...)
+		}
+		f.poll("q", 2, time.Second, time.Hour)
+		id := f.add("q", spec(""))[0].GetId()
+		time.Sleep(87 * time.Second)
+		e := f.explain(id, nil)
+		require.Regexp(f, `they hang or have died; check ".*" \(last poll 1m27s ago\)$`, e.GetReasons()[0].GetText())
+		require.True(f, e.GetStart().GetAtLeast())
+		require.Zero(f, e.GetStart().GetWait().AsDuration())
+	})
+}

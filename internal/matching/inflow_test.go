@@ -69,6 +69,14 @@ func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
 			require.Zero(t, e.GetWorkers().GetWanted())
 			require.Zero(t, values(t, reg)["workers_wanted letters"])
 			require.EqualValues(t, 1, values(t, reg)["queue_dead_letters letters"])
+			page, err := f.ListTasks(f.ctx, &v1.ListTasksRequest{Namespace: "default", Queue: "letters", PageSize: 1, ScanLimit: 10})
+			require.NoError(t, err)
+			id := page.GetTasks()[0].GetId()
+			why, err := f.ExplainTask(f.ctx, &v1.ExplainTaskRequest{Namespace: "default", Queue: "letters", Id: id})
+			require.NoError(t, err)
+			require.Equal(t, `it is a dead letter: it has died in queue "q"`, why.GetReasons()[0].GetText())
+			require.Len(t, why.GetReasons()[0].GetRemedies(), 1)
+			require.Equal(t, "switchyard task update letters "+id+" --move-to q", why.GetReasons()[0].GetRemedies()[0].GetCommand())
 			f.unloadAll("letters", 1)
 		}
 

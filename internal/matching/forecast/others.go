@@ -13,6 +13,50 @@ import (
 type Trouble struct {
 	Text, Command string
 	Standstill    bool
+	// Futile says that more workers would not help. Silent says that the workers hang or have died, and Suspects names them.
+	Futile, Silent bool
+	Suspects       string
+}
+
+// Letter says that the task has died in another queue. Origin is empty if the caller may not know which. Consumed says
+// that workers have taken tasks from the queue in which it is now.
+type Letter struct {
+	Origin   string
+	Consumed bool
+}
+
+// troubleReason says that attempts come to nothing, and what may be done about it.
+func (sc *Scene) troubleReason() Reason {
+	t, unknown := sc.Trouble, Estimate{AtLeast: true}
+	r := Reason{Cause: Failures, Text: t.Text, Remedies: []Remedy{{"find the cause and remove it", t.Command, unknown}}}
+	switch {
+	case t.Futile:
+		r.Text += ", and more workers would not help"
+	case t.Silent:
+		if t.Suspects != "" {
+			r.Text += "; check " + t.Suspects
+		}
+		r.Remedies = []Remedy{
+			{"replace the workers that have died", "", unknown},
+			{"restart those that hang, with a task timeout (work --task-timeout)", t.Command, unknown},
+		}
+	}
+	return r
+}
+
+// letterReason is the reason of a dead letter in a queue without workers.
+func (sc *Scene) letterReason() Reason {
+	r, origin := Reason{Cause: NoWorker, Text: "it is a dead letter: it has died in another queue"}, "QUEUE"
+	if sc.Letter.Origin != "" {
+		origin = sc.Letter.Origin
+		r.Text = fmt.Sprintf("it is a dead letter: it has died in queue %q", origin)
+	}
+	r.Remedies = []Remedy{{"send it back", sc.Command("task update", []string{sc.Queue, sc.task.ID}, "--move-to", origin), Estimate{AtLeast: true}}}
+	if sc.Letter.Consumed {
+		r.Text += ", and no worker polls this one"
+		r.Remedies = append(r.Remedies, Remedy{"start a worker that is meant to consume the dead letters", "", sc.Start(WhatIf{MoreWorkers: 1})})
+	}
+	return r
 }
 
 // Removal is a dependency that has gone, with the IDs of the running operations that may have removed it.
@@ -125,7 +169,7 @@ func (sc *Scene) dependencyReason() Reason {
 	return r
 }
 
-// blameTrouble adds Failures to the causes of a wait. More workers are no cure for that, so it takes their place.
+// blameTrouble adds Failures to the causes of a wait. Busy workers are a result of that, so it takes their place.
 func (sc *Scene) blameTrouble(causes []Cause) []Cause {
 	if sc.Trouble == nil {
 		return causes

@@ -84,6 +84,8 @@ type Scene struct {
 	// Trouble is set if attempts come to nothing. Growing says that more is added than completed.
 	Trouble *Trouble
 	Growing bool
+	// Letter is set if the task is a dead letter.
+	Letter *Letter
 
 	surveys []*Survey
 	task    *Task // of the first survey
@@ -369,6 +371,14 @@ func (sc *Scene) estimate(c change) Estimate {
 	due := w.due()
 	if due.Never != NoCause {
 		return due
+	}
+	// The age of a lease whose worker may have died says nothing about how long tasks take, not even at least.
+	if sc.task != nil && sc.Trouble != nil && sc.Trouble.Silent && w.guessed {
+		e := Estimate{AtLeast: true}
+		if !w.without.has(Time) {
+			e.Wait = sc.task.Due
+		}
+		return e
 	}
 	e := w.simulate(due.Wait)
 	e.AtLeast = e.Never == NoCause && (e.AtLeast || due.AtLeast || slices.ContainsFunc(sc.surveys, func(s *Survey) bool { return s.Partial }))

@@ -77,8 +77,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	case Dependency:
 		return sc.dependencyReason()
 	case Failures:
-		r.Text = sc.Trouble.Text + ", and more workers would not help"
-		r.Remedies = []Remedy{{"find the cause and remove it", sc.Trouble.Command, Estimate{AtLeast: true}}}
+		return sc.troubleReason()
 	case RunAgain:
 		r.Text = "the task with the same unique value has not ended"
 	case Backlog:
@@ -93,6 +92,9 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		}
 		try("start "+amount(float64(b.Workers), "more worker"), "", change{WhatIf: WhatIf{MoreWorkers: b.Workers}})
 	case NoWorker:
+		if sc.Letter != nil {
+			return sc.letterReason()
+		}
 		r.Text = "no worker polls the queue"
 		offer("start a worker", sc.Command("work", []string{sc.Queue})+" -- CMD", change{WhatIf: WhatIf{MoreWorkers: 1}})
 	case NoWorkerOfKind:

@@ -60,6 +60,9 @@ type Explanation struct {
 	// Standstill says that none succeeds, and PutBack that workers release or snooze their tasks.
 	Trouble             string
 	Standstill, PutBack bool
+	// Futile says that nearly all attempts fail or are put back, so that more workers would not help. Silent says that
+	// workers hold tasks and report nothing. They may hang or have died, which look alike until their leases expire.
+	Futile, Silent bool
 	// DoneIn is when no task will be ready any more at these rates; 0 if there is none, or if that will never be.
 	DoneIn time.Duration
 	Demand
@@ -116,13 +119,21 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	return q.Explanation
 }
 
+// nearlyAll is the share of attempts that have to come to nothing before more workers are said not to help.
+const nearlyAll = 0.9
+
+// Futile reports whether more workers would not help a queue whose attempts succeed and come to nothing at these rates.
+func Futile(completed, lost float64) bool { return lost >= nearlyAll*(completed+lost) }
+
 // findTrouble says what a forecast has to know about attempts that come to nothing.
 func (q *queue) findTrouble() {
 	switch {
 	case q.failing:
 		q.Trouble, q.Standstill = q.failureText(), q.failShare == 1
+		q.Futile = q.failShare >= nearlyAll
 	case q.stalled && (q.runTime > 0 || q.PutBack || q.vain): // The first tasks of a queue may just be long ones.
 		q.Trouble, q.Standstill = q.stallText(), true
+		q.Futile, q.Silent = q.PutBack, !q.PutBack
 	}
 }
 
@@ -143,7 +154,11 @@ func (q *queue) stallText() string {
 	case q.vain || q.Recent.Failed > 0:
 		return "no task has been completed for " + spanText(q.quiet())
 	}
-	return fmt.Sprintf("no task has ended for %s, although workers hold %d", spanText(q.silence), q.Leased)
+	text := fmt.Sprintf("no task has ended for %s, although workers hold %d", spanText(q.silence), q.Leased)
+	if q.runTime > 0 { // The first tasks of a queue may just be long ones.
+		text += "; they hang or have died"
+	}
+	return text
 }
 
 // judgeKeys finds a queue behind whose keys get more than they complete. The tasks of such a key are held and not ready,
@@ -329,7 +344,7 @@ func (q *queue) compareRates() (Cause, string) {
 		// through more than they did.
 		was := before.Completed / before.Busy
 		loaded := more && q.CompleteRate/float64(q.Workers) >= before.Completed/workerSeconds
-		if q.PerWorker <= was*2/3 && !loaded {
+		if q.PerWorker <= was*2/3 && !loaded && q.slowMinutes(was*2/3) >= doubt {
 			return SlowerTasks, fmt.Sprintf("tasks take longer: a worker completes %s, down from %s", rate(q.PerWorker), rate(was))
 		}
 	}
@@ -344,6 +359,17 @@ func (q *queue) compareRates() (Cause, string) {
 		return Backlog, "its workers have completed nothing lately"
 	}
 	return Backlog, "working off a backlog at " + rate(q.CompleteRate-q.AddRate)
+}
+
+// slowMinutes counts the minutes since the queue kept up in which a busy worker completed tasks, but at no more than some
+// pace. A hang or the death of a worker leaves at most two of them: those in which it began and ended.
+func (q *queue) slowMinutes(pace float64) (n int) {
+	for _, m := range q.minutes[q.keptUp+1:] {
+		if m.Completed > 0 && m.Completed <= pace*m.Busy {
+			n++
+		}
+	}
+	return n
 }
 
 // mostWorkers returns the most workers of any minute that ended after from.

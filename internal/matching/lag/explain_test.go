@@ -229,3 +229,17 @@ func TestWanted_doesNotGrowBetweenTwoAttemptsThatTimeOut(t *testing.T) {
 	require.Equal(t, "no task has been completed for 40s", e.Summary)
 	require.Equal(t, 25, e.Wanted)
 }
+
+func TestWanted_keepsTheWorkersThatWereAddedWhileSomeAttemptsFail(t *testing.T) {
+	failing := healthy.with(func(p *phase) { p.failing = 0.4 })
+	s, minutes := live(healthy, failing, failing.with(func(p *phase) { p.minutes, p.workers = 2, 32 }))
+	e := Explain(s, minutes, Options{})
+	require.Equal(t, Failures, e.CappedBy)
+	require.Equal(t, 32, e.Wanted)
+	require.False(t, e.Futile)
+}
+
+func TestExplain_takesNoShortDropForSlowerTasks(t *testing.T) {
+	s, minutes := live(healthy, healthy.with(func(p *phase) { p.minutes, p.perWorker = 2, 4 }))
+	require.Equal(t, TooFewWorkers, Explain(s, minutes, Options{}).Cause)
+}

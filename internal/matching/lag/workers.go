@@ -16,7 +16,7 @@ type Demand struct {
 	KeepUp, InHour int
 	// Wanted is the number for an autoscaler. It is at least 1 while a task is leased.
 	Wanted int
-	// CappedBy is why more workers would not help, or None. With a cause, Wanted is at most State.Workers, or 1.
+	// CappedBy is why no more workers are wanted, or None. With a cause, Wanted is at most State.Workers, or 1.
 	CappedBy Cause
 }
 
@@ -86,7 +86,10 @@ func (q *queue) findDemand() {
 	}
 	// A worker that is stopped under a task counts until its lease expires, beside the one that replaces it. An autoscaler
 	// would make that number come true again and again.
-	if n, ok := q.workersBefore(); ok && (missing || q.recovering || q.CappedBy == Failures || q.CappedBy == Stalled) {
+	if q.partlyFailing() {
+		// Workers that somebody has added since the failures began get tasks done, so those that are needed stay.
+		q.Wanted = max(q.Wanted, min(q.Workers, q.KeepUp))
+	} else if n, ok := q.workersBefore(); ok && (missing || q.recovering || q.CappedBy == Failures || q.CappedBy == Stalled) {
 		q.Wanted = min(q.Wanted, n)
 	}
 	// However many workers a task has taken down, it needs only one.
@@ -97,6 +100,14 @@ func (q *queue) findDemand() {
 	if q.Leased > 0 || q.Ready > 0 && !q.stopped() {
 		q.Wanted = max(q.Wanted, 1)
 	}
+}
+
+// partlyFailing reports whether tasks are being completed beside the attempts that fail, and no lease is so old that its
+// worker may be one that has been stopped.
+func (q *queue) partlyFailing() bool {
+	patience := max(leastPatience.Seconds(), patientRuns*q.runTime)
+	return q.CappedBy == Failures && q.failShare < nearlyAll && !q.recovering && q.Recent.Completed > 0 &&
+		max(q.Quiet, q.LongestRun).Seconds() < patience
 }
 
 // busyNow returns how many workers it takes to hold the tasks that are leased.

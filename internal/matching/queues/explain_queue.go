@@ -35,6 +35,8 @@ const (
 	listWait = 5 * time.Second
 	// rateSeconds is the time over which partitions measure their rates.
 	rateSeconds = 30
+	// soonDone is the time within which a backlog has to be gone for its limit to be better left alone.
+	soonDone = 10 * time.Minute
 )
 
 // ExplainQueue says whether a queue is behind, why, and how many workers it needs; see QueueService.
@@ -277,6 +279,9 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 			limit = min(max(limit, math.Ceil(limit/2*need/e.CompleteRate)), math.MaxInt32)
 		}
 		return command("queue update", flag, prefix+strconv.FormatFloat(limit, 'f', -1, 64))
+	}
+	if (e.Cause == lag.RateLimit || e.Cause == lag.ConcurrencyLimit) && e.DoneIn > 0 && e.DoneIn <= soonDone {
+		return ""
 	}
 	switch e.Cause {
 	case lag.Paused:

@@ -3,8 +3,14 @@ package queues
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
@@ -41,4 +47,40 @@ func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.Sta
 		}
 		return
 	}
+}
+
+// letterOf returns nil unless a task is a dead letter.
+func letterOf(ctx context.Context, row *v1.StoredQueue, task *v1.Task, consumed bool) *forecast.Letter {
+	origin := task.GetHeaders()[api.HeaderOriginQueue]
+	if task.GetHeaders()[api.HeaderDeadLetter] != "true" || origin == row.GetName() {
+		return nil
+	}
+	// The origin is a header, which not every reader may see.
+	if !access.Viewer(ctx).May(access.Payloads, row.GetNamespace(), row.GetName()) {
+		origin = ""
+	}
+	return &forecast.Letter{Origin: origin, Consumed: consumed}
+}
+
+// suspects names the first few workers that hold tasks, those that have not polled for the longest time first.
+func (q *Queues) suspects(ctx context.Context, row *v1.StoredQueue) string {
+	const named = 3
+	all, err := q.describePartitions(ctx, row, true)
+	if err != nil {
+		return "" // An error only costs the remark.
+	}
+	holders := slices.DeleteFunc(mergePollers(all), func(p *v1.Poller) bool { return p.GetLoad().GetHeld() == 0 })
+	slices.SortStableFunc(holders, func(a, b *v1.Poller) int { return a.GetLastPollAt().AsTime().Compare(b.GetLastPollAt().AsTime()) })
+	var names []string
+	for _, p := range holders[:min(len(holders), named)] {
+		name := fmt.Sprintf("%q", p.GetIdentity())
+		if at := p.GetLastPollAt(); at.GetSeconds() > 0 {
+			name += fmt.Sprintf(" (last poll %s ago)", max(time.Unix(0, q.now()).Sub(at.AsTime()), 0).Truncate(time.Second))
+		}
+		names = append(names, name)
+	}
+	if len(holders) > named {
+		names = append(names, fmt.Sprintf("and %d more", len(holders)-named))
+	}
+	return strings.Join(names, ", ")
 }

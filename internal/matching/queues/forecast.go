@@ -102,7 +102,7 @@ func (q *Queues) forecastQueue(ctx context.Context, row *v1.StoredQueue, change 
 func addVerdict(sc *forecast.Scene, e *lag.Explanation) {
 	sc.Growing = e.AddRate > e.CompleteRate
 	if e.Trouble != "" {
-		sc.Trouble = &forecast.Trouble{Text: e.Trouble, Command: troubleCommand(sc, e), Standstill: e.Standstill}
+		sc.Trouble = &forecast.Trouble{Text: e.Trouble, Command: troubleCommand(sc, e), Standstill: e.Standstill, Futile: e.Futile, Silent: e.Silent}
 	}
 }
 
@@ -168,6 +168,10 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	}
 	verdict := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{})
 	addVerdict(sc, &verdict)
+	sc.Letter = letterOf(ctx, row, task, !state.DeadLetters)
+	if verdict.Silent {
+		sc.Trouble.Suspects = q.suspects(ctx, row)
+	}
 	if err := q.surveyParents(ctx, row, sc, parents); err != nil {
 		return nil, 0, err
 	}
