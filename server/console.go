@@ -205,7 +205,7 @@ func (n *consoleNode) auditAdd(ctx context.Context, method string, req *v1.AddTa
 		err = reason.FromItem(added.GetResults()[0].GetError())
 	}
 	who, _ := n.gate.identify(ctx)
-	n.gate.auditCall(ctx, who, path.Base(method), &v1.AddTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue()})(err)
+	n.gate.auditCall(ctx, who, path.Base(method), req)(err) // Of a task, the log takes only the ID and the kind.
 }
 
 // Identify implements console.Node.
@@ -214,8 +214,8 @@ func (n *consoleNode) Identify(ctx context.Context) (*access.Identity, error) {
 }
 
 // Audit implements console.Node.
-func (n *consoleNode) Audit(ctx context.Context, who *access.Identity, what string, err error) {
-	n.gate.auditCall(ctx, who, what, nil)(err)
+func (n *consoleNode) Audit(ctx context.Context, who *access.Identity, what string, about proto.Message, err error) {
+	n.gate.auditCall(ctx, who, what, about)(err)
 }
 
 // Receive implements console.Node.

@@ -6,7 +6,10 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
+
+	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -28,6 +31,10 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 		if _, err := despiteElections(ctx, v1.NewTaskServiceClient(client).AddTasks, req); err != nil {
 			t.Fatal(err)
 		}
+		spec := &v1.ScheduleSpec{Cron: "0 0 29 2 *", Task: req.Tasks[0]}
+		if _, err := despiteElections(ctx, v1.NewScheduleServiceClient(client).PutSchedule, &v1.PutScheduleRequest{Queue: req.Queue, Name: "leap", Spec: spec}); err != nil {
+			t.Fatal(err)
+		}
 	}
 	// The replica set with the list of the queues stays.
 	stays, goes := c.nodes["n1"], c.nodes["n2"]
@@ -42,19 +49,46 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 		t.Fatal(err)
 	}
 	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	await.NoError(t, "the overview names what is missing", func() error {
-		resp, err := browser.Get(stays.ConsoleURL())
+	const leftOut = "Out of reach, and left out here: "
+	pages := map[string][]string{
+		"":             {"Half of the store cannot be reached", "not known", "has no master, because its only member", "logo l-red"},
+		"queues":       {"Together at least"},
+		"queues?all=1": {"Together at least"},
+		"tasks":        {leftOut, "or more match", "/console/task?id="},
+		"dead":         {leftOut, "No dead task was found"},
+		"schedules":    {leftOut, "name=leap"},
+		"workers":      {leftOut},
+	}
+	check := func(path string) error {
+		resp, err := browser.Get(stays.ConsoleURL() + path)
 		if err != nil {
 			return err
 		}
 		defer resp.Body.Close()
 		page, err := io.ReadAll(resp.Body)
 		_, main, _ := strings.Cut(string(page), "<main")
-		for _, want := range []string{"Half of the store cannot be reached", "not known", "has no master, because its only member", "logo l-red"} {
+		for _, want := range pages[path] {
 			if !strings.Contains(string(page), want) {
-				return fmt.Errorf("the page lacks %q (%v): %.2000s", want, err, main)
+				return fmt.Errorf("the page %q lacks %q (%v): %.2000s", path, want, err, main)
 			}
 		}
 		return nil
+	}
+	// Each page waits for seconds, so they are asked for together.
+	var right sync.Map
+	await.NoError(t, "the pages show what is there, and name what is missing", func() error {
+		var asking errgroup.Group
+		for path := range pages {
+			if _, ok := right.Load(path); !ok {
+				asking.Go(func() error {
+					err := check(path)
+					if err == nil {
+						right.Store(path, true)
+					}
+					return err
+				})
+			}
+		}
+		return asking.Wait()
 	})
 }

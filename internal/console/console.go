@@ -28,8 +28,9 @@ type Node interface {
 	Stream(ctx context.Context, method string, req proto.Message, each func(proto.Message) error) error
 	// Identify returns who makes the request.
 	Identify(ctx context.Context) (*access.Identity, error)
-	// Audit records what the console itself has allowed or refused. who may be nil.
-	Audit(ctx context.Context, who *access.Identity, what string, err error)
+	// Audit records what the console itself has allowed or refused. who may be nil, and so may about, a request that
+	// names the namespace and the queue.
+	Audit(ctx context.Context, who *access.Identity, what string, about proto.Message, err error)
 	// Receive holds memory for a body of n bytes while read runs. It must be called once for every request.
 	Receive(ctx context.Context, n int, read func() error) error
 	// Hold counts n bytes against the memory budget until release is called.

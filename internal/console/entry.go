@@ -31,6 +31,14 @@ type input struct {
 	Options, Boxes []fact
 }
 
+// shown returns the text that the field has in a browser.
+func (in input) shown() string {
+	if in.Lines == 0 {
+		return show.Plain(in.Value)
+	}
+	return in.Value
+}
+
 // entered is like confirmed for an entry. do gets the entry that was asked.
 func entered(tab string, ask func(*request) (*entry, error), do func(*request, *entry) (*view, error)) route {
 	get := func(r *request) (*view, error) {
@@ -40,28 +48,23 @@ func entered(tab string, ask func(*request) (*entry, error), do func(*request, *
 		}
 		// A line may be filled in from the address, which anybody can have written.
 		for i, in := range e.Inputs {
-			if in.Lines == 0 {
-				e.Inputs[i].Value = show.Plain(in.Value)
-			}
+			e.Inputs[i].Value = in.shown()
 		}
 		return r.pose("entry", &e.question, e), nil
 	}
-	post := func(r *request) (*view, error) {
-		var e *entry
-		return r.answer(func() (*view, *question, error) {
-			asked, err := get(r)
-			if err != nil {
-				return nil, nil, err
-			}
-			// If the form comes back, it has what the user has typed. Escapes would become a part of it.
-			e = asked.Data.(*entry)
-			for i, in := range e.Inputs {
-				e.Inputs[i].Value = r.Form.Get(in.Name)
-			}
-			return asked, &e.question, nil
-		}, func() (*view, error) { return do(r, e) })
+	again := func(r *request) (*view, *question, error) {
+		asked, err := get(r)
+		if err != nil {
+			return nil, nil, err
+		}
+		// If the form comes back, it has what the user has typed. Escapes would become a part of it.
+		e := asked.Data.(*entry)
+		for i, in := range e.Inputs {
+			e.Inputs[i].Value = r.Form.Get(in.Name)
+		}
+		return asked, &e.question, nil
 	}
-	return route{tab: tab, get: get, post: post}
+	return route{tab: tab, get: get, post: &change{again, func(r *request, asked *view) (*view, error) { return do(r, asked.Data.(*entry)) }}}
 }
 
 // typed returns a field of the form without the spaces around it.

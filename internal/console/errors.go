@@ -94,10 +94,19 @@ func (r *request) explain(err error) *view {
 
 // rejected returns the view of a form again with what is wrong, if the user can mend that, and else the error.
 func rejected(form *view, err error) (*view, error) {
+	if form == nil {
+		return nil, err
+	}
 	switch e := reason.From(err); e.Code() {
 	case codes.InvalidArgument, codes.AlreadyExists, codes.FailedPrecondition, codes.OutOfRange:
 		form.Problem, form.status, form.still = e.Message(), http.StatusUnprocessableEntity, true
 		return form, nil
 	}
 	return nil, err
+}
+
+// conflict returns the error for a form that would overwrite what somebody else has changed. Each of now says what a field has become.
+func conflict(now []string) error {
+	return invalid("nothing was changed, because somebody else has changed the same since you opened this form: %s. "+
+		"Send the form again to replace that with your entries", strings.Join(now, "; "))
 }

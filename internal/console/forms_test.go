@@ -64,6 +64,8 @@ func TestKeys_neverReachFurtherThanTheFormSuggests(t *testing.T) {
 	for _, c := range []struct{ right, namespace, queues, problem string }{
 		{"admin", "default", "mail", "queues cannot limit them"},
 		{"operate", "default", "mail", "queues cannot limit them"},
+		{"operate", "default", "", "a namespace cannot limit them"},
+		{"admin", "default", "", "a namespace cannot limit them"},
 		{"read", "default", " , ", "names no queue"},
 		{"read", " ", "", "Name a namespace"},
 	} {
@@ -134,7 +136,7 @@ func TestForms_areNotFilledWithWhatTheyCannotHold(t *testing.T) {
 	require.Equal(t, "e= 3 ", clone.Find(`name="headers"[^>]*>\n([^<]*)<`))
 	require.Regexp(t, `“ c” is left out.*“a=b” is left out.*“d” is left out`, clone.Text())
 	require.NotRegexp(t, "\u202e|\x1b", clone.HTML)
-	for _, path := range []string{"add?queue=", "add?ns=", "key/new?ns=", "schedule/new?queue=", "tasks/change?action=cancel&task="} {
+	for _, path := range []string{"add?queue=", "tasks?error=", "add?ns=", "key/new?ns=", "schedule/new?queue=", "tasks/change?action=cancel&task="} {
 		require.NotRegexp(t, "\u202e|\x1b", b.Get(path+url.QueryEscape(hostile)).HTML, path)
 	}
 }

@@ -74,14 +74,14 @@ func (r *request) beginSession(credential, label string) error {
 	node, ctx := r.console.opts.Node, withCredential(r.ctx, credential)
 	who, err := node.Identify(ctx)
 	if err != nil {
-		node.Audit(ctx, nil, "SignIn", err)
+		node.Audit(ctx, nil, "SignIn", nil, err)
 		return err
 	}
 	// A server without keys lets any text pass, and that is no news for the log.
 	if who.Credential == "" {
 		credential = "none"
 	} else {
-		node.Audit(ctx, who, "SignIn", nil)
+		node.Audit(ctx, who, "SignIn", nil, nil)
 	}
 	r.console.sessions.End(r.cookie(sessionCookie))
 	// The credential is cut from a form, all of which it would keep in memory.

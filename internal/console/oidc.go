@@ -94,7 +94,7 @@ func finishOIDC(r *request) (*view, error) {
 	state, next, _ := strings.Cut(r.take(oidcCookie), " ")
 	token, label, err := r.redeem(state)
 	if err != nil {
-		r.console.opts.Node.Audit(r.ctx, nil, "SignIn", err)
+		r.console.opts.Node.Audit(r.ctx, nil, "SignIn", nil, err)
 		return r.notSignedIn(err)
 	}
 	if err := r.beginSession(token, label); err != nil {

@@ -83,8 +83,16 @@ func (s *sentForms) end(f *sentForm) {
 	close(f.ended)
 }
 
-// answer handles the post of a question: it asks again, checks the typed name, and makes the change if this form has not.
-func (r *request) answer(ask func() (*view, *question, error), do func() (*view, error)) (*view, error) {
+// change is what the post of a form does. It runs only if the form has the CSRF token, and only once for each form.
+type change struct {
+	// ask makes the form again, with what was posted, and changes nothing. The view is nil if the form has no page of its own.
+	ask func(*request) (*view, *question, error)
+	// do makes the change. If the user can mend its error, the form comes back as do has left it.
+	do func(r *request, asked *view) (*view, error)
+}
+
+// answer handles the post of a form: it asks again, checks the typed name, and makes the change if this form has not.
+func (r *request) answer() (*view, error) {
 	token := r.Form.Get("csrf")
 	number, _, _ := strings.Cut(token, "-")
 	f := &sentForm{key: sha256.Sum256([]byte(token + " " + r.Here())), content: sha256.Sum256([]byte(r.Form.Encode())), ended: make(chan struct{}), refused: true}
@@ -102,12 +110,12 @@ func (r *request) answer(ask func() (*view, *question, error), do func() (*view,
 			return nil, r.ctx.Err()
 		}
 		if !earlier.refused {
-			return r.answerAgain(earlier, f, ask)
+			return r.answerAgain(earlier, f)
 		}
 	}
 	defer r.console.sent.end(f)
 
-	asked, q, err := ask()
+	asked, q, err := r.route.post.ask(r)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +127,7 @@ func (r *request) answer(ask func() (*view, *question, error), do func() (*view,
 	stop := context.AfterFunc(r.console.life, cancel)
 	r.atEnd(func() { stop(); cancel() })
 	r.ctx, f.refused = ctx, false
-	v, err := do()
+	v, err := r.route.post.do(r, asked)
 	if err != nil {
 		f.refused = !unsure(err)
 		return rejected(asked, err)
@@ -131,7 +139,7 @@ func (r *request) answer(ask func() (*view, *question, error), do func() (*view,
 }
 
 // answerAgain answers a later post of a form, and changes nothing.
-func (r *request) answerAgain(first, again *sentForm, ask func() (*view, *question, error)) (*view, error) {
+func (r *request) answerAgain(first, again *sentForm) (*view, error) {
 	if first.next != "" && first.content == again.content {
 		if first.notice == "" {
 			return r.done(first.next, "This form was sent before, so nothing was changed now."), nil
@@ -139,9 +147,12 @@ func (r *request) answerAgain(first, again *sentForm, ask func() (*view, *questi
 		return r.done(first.next, "This form was sent before, so nothing was changed now. The first time: %s", first.notice), nil
 	}
 	// The form comes back with a new token, so the user can still have what was entered.
-	asked, q, err := ask()
+	asked, q, err := r.route.post.ask(r)
 	if err != nil {
 		return nil, err
+	}
+	if asked == nil {
+		return nil, invalid("this form was sent before; go back, reload the page and send it again")
 	}
 	if first.next == "" {
 		return rejected(asked, invalid("nothing was changed now: this form was sent before, and may have made its change then; look before you send it again"))

@@ -31,3 +31,9 @@ func TestSentForms_refuseAFormThatMayHaveBeenForgotten(t *testing.T) {
 		require.Nil(t, earlier, "a refused form can be sent again")
 	}
 }
+
+func TestRoutes_onlyThoseOfTheSessionMayBePostedTwice(t *testing.T) {
+	for path, r := range routes() {
+		require.Equal(t, path == "login" || path == "logout" || path == "theme", r.setCookies != nil, path)
+	}
+}

@@ -47,7 +47,7 @@ func TestSchedule_editChangesOnlyWhatWasTyped(t *testing.T) {
 	require.NoError(t, err)
 	const path = "schedule/edit?queue=reports&name=nightly"
 	fields := func(when string) []string {
-		return []string{"when", when, "zone", "Asia/Tokyo", "kind", "build", "jitter", "1h", "payload", "a\r\nb", "format", "text", "overlap", "OVERLAP_ALLOW"}
+		return []string{"when", when, "zone", "Asia/Tokyo", "kind", "build", "jitter", "1h", "payload", "a\r\nb", "format", "bytes", "overlap", "OVERLAP_ALLOW"}
 	}
 
 	// Somebody who cannot see the payload would save the schedule without it.
@@ -126,7 +126,7 @@ func TestKeys_areShownOnceAndCanBeRevoked(t *testing.T) {
 	anybody := n.Browser()
 	require.Equal(t, http.StatusUnprocessableEntity, anybody.Submit("key/new", "name", "weak", "namespace", "default", "read", "on").StatusCode)
 	secret := `<code>(swyd_[^<]*)</code>`
-	b := n.SignIn(anybody.Submit("key/new", "name", "boss", "namespace", "default", "admin", "on").Find(secret))
+	b := n.SignIn(anybody.Submit("key/new", "name", "boss", "namespace", "*", "admin", "on").Find(secret))
 
 	made := b.Submit("key/new", "name", "mailer", "namespace", "default", "queues", "mail-*, news", "read", "on", "valid", "3 days")
 	require.Contains(t, made.Text(), "default mail-*, news no no yes no no no no")

@@ -168,6 +168,10 @@ func accessPage(r *request) (*view, error) {
 }
 
 func askNewKey(r *request) (*entry, error) {
+	namespace := r.Namespace
+	if r.Who.Credential == "" {
+		namespace = "*" // The first key is an administrator's.
+	}
 	e := &entry{
 		question: question{
 			Title: "New key", Text: "Give a program only the rights that it needs. The key is shown once.", Button: "Create the key", Back: r.URL("access"),
@@ -177,14 +181,14 @@ func askNewKey(r *request) (*entry, error) {
 			{Name: "name", Label: "Name", Hint: "What the key is for; the audit log shows it", Required: true},
 			{Name: "valid", Label: "Valid for", Hint: "Such as 12h or 90 days. Empty: for ever"},
 			{Label: "Rights", Boxes: rightWords},
-			{Name: "namespace", Label: "Namespace", Value: r.Namespace, Hint: "* stands for all", Required: true},
+			{Name: "namespace", Label: "Namespace", Value: namespace, Hint: "* stands for all", Required: true},
 			{Name: "queues", Label: "Queues", Hint: "Such as invoices, mail-*. Empty: all"},
 		},
 	}
 	if r.Who.Credential == "" {
 		e.Text = "This is the first key, so it must have the right admin. From then on every caller needs a key, and so do you."
 	}
-	e.Text += " The rights operate and admin apply to the whole cluster: no namespace and no queue limits them."
+	e.Text += " The rights operate and admin apply to the whole cluster: they need the namespace * and all queues."
 	return e, r.need("admin")
 }
 
@@ -208,6 +212,8 @@ func createKey(r *request, _ *entry) (*view, error) {
 		return nil, invalid("%.40q names no queue; for all queues, leave the field empty", r.typed("queues"))
 	case len(grant.Queues) > 0 && (r.Form.Has("operate") || r.Form.Has("admin")):
 		return nil, invalid("the rights operate and admin apply to the whole cluster, so queues cannot limit them")
+	case grant.Namespace != "*" && (r.Form.Has("operate") || r.Form.Has("admin")):
+		return nil, invalid("the rights operate and admin apply to the whole cluster, so a namespace cannot limit them; write * for all")
 	}
 	// The first key locks its maker out, so the rest of the page is read before.
 	a, err := r.accessState()

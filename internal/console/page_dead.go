@@ -36,9 +36,9 @@ type errorList struct {
 	// Failing counts the errors that still happen, Hidden those that are resolved or ignored, and Others the tasks of errors without room.
 	Failing, Hidden int
 	Others          int64
-	// Partial says that not all queues were looked at, and Silent names those that did not answer.
-	Partial bool
-	Silent  []string
+	// Partial says that not all queues were looked at, and Unreached names those that did not answer.
+	Partial   bool
+	Unreached unreached
 	// Newest is the latest failure of the errors that are shown.
 	Newest time.Time
 	// View has the page's filter, for the changes that lead back to it.
@@ -76,7 +76,7 @@ func deadPage(r *request) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := &errorList{Retrying: r.Query.Get("state") == "retrying", Partial: s.Partial}
+	list := &errorList{Retrying: r.Query.Get("state") == "retrying", Partial: s.Partial, Unreached: s.Unreached}
 	calls := list.plan(s, r.Query.Get("error") != "")
 	each(calls, func(c *groupCall) {
 		// A task that has failed counts as retrying also while it is ready or running again.
@@ -115,7 +115,7 @@ func (l *errorList) plan(s scope, filtered bool) (calls []groupCall) {
 				return q.counts.GetRetrying() + min(waiting(q.counts)+q.counts.GetLeased(), 1)
 			}, &l.Retried
 		}
-		total.AtLeast = s.Partial
+		total.AtLeast = s.incomplete()
 		queues := slices.DeleteFunc(slices.Clone(s.queues), func(q scopedQueue) bool { return q.counts != nil && weight(q) == 0 })
 		slices.SortStableFunc(queues, func(a, b scopedQueue) int { return cmp.Compare(weight(b), weight(a)) })
 		for i, q := range queues {
@@ -143,7 +143,7 @@ func (l *errorList) add(c groupCall) {
 		return
 	}
 	if c.err != nil {
-		l.Silent = append(l.Silent, c.queue)
+		l.Unreached = append(l.Unreached, c.queue)
 	}
 	l.Hidden += int(c.resp.GetHiddenGroups())
 	l.Others += c.resp.GetOtherTasks()

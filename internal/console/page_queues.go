@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -27,6 +28,8 @@ type queueList struct {
 	Sum struct {
 		Ready, Delayed, Retrying, Leased, Dead int64
 		Added, Completed                       float64
+		// Known counts the rows that have all their figures.
+		Known int
 	}
 	// More says that the rows were chosen from more queues, by how much attention they need.
 	More bool
@@ -82,7 +85,7 @@ func queuesPage(r *request) (*view, error) {
 	list := &queueList{ByName: r.Query.Has("all")}
 	var err error
 	if list.ByName {
-		list.Rows, list.Next, err = r.queuesByName(r.Query.Get("page"))
+		err = r.queuesByName(list)
 	} else {
 		list.Rows, list.More, err = r.queuesByNeed(strings.TrimSpace(r.Query.Get("name")), listedQueues)
 	}
@@ -121,6 +124,9 @@ func queuesPage(r *request) (*view, error) {
 		list.Columns = append(list.Columns, head)
 	}
 	for _, q := range list.Rows {
+		if q.Counts != nil && !q.Unreached() {
+			list.Sum.Known++
+		}
 		list.Sum.Ready += q.Counts.GetReady()
 		list.Sum.Delayed += q.Counts.GetDelayed()
 		list.Sum.Retrying += q.Counts.GetRetrying()
@@ -154,27 +160,42 @@ func (r *request) queuesByNeed(part string, limit int32) (rows []queueRow, more 
 			listed[e.GetQueue().GetName()] = e
 		}
 	}
+	for i, q := range rows {
+		rows[i].Counts, rows[i].Record = listed[q.Name].GetCounts(), listed[q.Name].GetQueue()
+	}
+	r.countRows(rows)
+	return rows, list.GetMore(), nil
+}
+
+// countRows fills in the counts that rows lack.
+func (r *request) countRows(rows []queueRow) {
 	each(rows, func(q *queueRow) {
 		// A queue that is out of reach would only make the page wait once more.
-		if q.Counts, q.Record = listed[q.Name].GetCounts(), listed[q.Name].GetQueue(); q.Counts == nil && !q.Unreached() {
+		if q.Counts == nil && !q.Unreached() {
 			d, _ := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: q.Name})
 			q.Counts, q.Record = d.GetCounts(), d.GetQueue()
 		}
 	})
-	return rows, list.GetMore(), nil
 }
 
-// queuesByName returns a page of all queues, and the token of the next.
-func (r *request) queuesByName(token string) (rows []queueRow, next string, err error) {
-	list, err := r.queues.ListQueues(r.ctx, &v1.ListQueuesRequest{Namespace: r.Namespace, PageSize: listedQueues, PageToken: token})
-	if err != nil {
-		return nil, "", err
+// queuesByName fills in a page of all queues. While one of them is out of reach, it falls back on the list by need.
+func (r *request) queuesByName(list *queueList) error {
+	var resp *v1.ListQueuesResponse
+	part, err := r.allOrReach(func(ctx context.Context) (err error) {
+		resp, err = r.queues.ListQueues(ctx, &v1.ListQueuesRequest{Namespace: r.Namespace, PageSize: listedQueues, PageToken: r.Query.Get("page")})
+		return err
+	})
+	if part != nil {
+		list.Rows, list.More, list.ByName = part.rows, part.more, false
+		r.countRows(list.Rows)
+		return nil
 	}
-	for _, e := range list.GetQueues() {
-		rows = append(rows, queueRow{Name: e.GetQueue().GetName(), Counts: e.GetCounts(), Record: e.GetQueue()})
+	for _, e := range resp.GetQueues() {
+		list.Rows = append(list.Rows, queueRow{Name: e.GetQueue().GetName(), Counts: e.GetCounts(), Record: e.GetQueue()})
 	}
-	each(rows, func(q *queueRow) { _ = r.explainQueue(q) }) // The row says that it is out of reach.
-	return rows, list.GetNextPageToken(), nil
+	each(list.Rows, func(q *queueRow) { _ = r.explainQueue(q) }) // The row says that it is out of reach.
+	list.Next = resp.GetNextPageToken()
+	return err
 }
 
 // explainQueue fills in the explanation and the last hour of a queue.

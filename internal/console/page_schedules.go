@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,6 +32,9 @@ type scheduleList struct {
 	Fires tally
 	Axis  []string
 	Next  string
+	// While some queues are Unreached, there is only one page. Partial says that it may lack schedules of the others too.
+	Unreached unreached
+	Partial   bool
 }
 
 type scheduleRow struct {
@@ -43,17 +47,15 @@ type scheduleRow struct {
 }
 
 func schedulesPage(r *request) (*view, error) {
-	resp, err := r.schedules.ListSchedules(r.ctx, &v1.ListSchedulesRequest{
-		Namespace: r.Namespace, Queue: r.Query.Get("queue"), PageSize: listedSchedules, PageToken: r.Query.Get("page"),
-	}, r.seldom())
+	list := &scheduleList{Axis: []string{"now"}}
+	schedules, err := r.findSchedules(list)
 	if err != nil {
 		return nil, err
 	}
-	list := &scheduleList{Next: resp.GetNextPageToken(), Axis: []string{"now"}}
 	for i := range time.Duration(4) {
 		list.Axis = append(list.Axis, r.Now.Add((i+1)*ribbonSpan/4).Format("15:04"))
 	}
-	for _, s := range resp.GetSchedules() {
+	for _, s := range schedules {
 		list.Rows = append(list.Rows, scheduleRow{Schedule: s, now: r.Now})
 	}
 	// The list has the next fire of each, so a row is of use even if these calls fail.
@@ -76,6 +78,43 @@ func schedulesPage(r *request) (*view, error) {
 		}
 	}
 	return page("schedules", "Schedules", list), nil
+}
+
+// findSchedules returns the schedules of the page, and says in list what else there is.
+func (r *request) findSchedules(list *scheduleList) (found []*v1.Schedule, _ error) {
+	ask := func(ctx context.Context, queue, token string) (*v1.ListSchedulesResponse, error) {
+		return r.schedules.ListSchedules(ctx, &v1.ListSchedulesRequest{Namespace: r.Namespace, Queue: queue, PageSize: listedSchedules, PageToken: token}, r.seldom())
+	}
+	all := func(ctx context.Context) error {
+		resp, err := ask(ctx, r.Query.Get("queue"), r.Query.Get("page"))
+		found, list.Next = resp.GetSchedules(), resp.GetNextPageToken()
+		return err
+	}
+	if r.Query.Get("queue") != "" {
+		err := all(r.ctx)
+		return found, err
+	}
+	part, err := r.allOrReach(all)
+	if part == nil {
+		return found, err
+	}
+	list.Partial = part.more
+	slices.SortFunc(part.rows, func(a, b queueRow) int { return strings.Compare(a.Name, b.Name) })
+	for _, q := range part.rows {
+		switch {
+		case q.Unreached():
+			list.Unreached = append(list.Unreached, q.Name)
+		case len(found) >= listedSchedules:
+			list.Partial = true
+		default:
+			resp, err := ask(r.ctx, q.Name, "")
+			if err != nil && reason.From(err).Code() != codes.NotFound {
+				return nil, err
+			}
+			found, list.Partial = append(found, resp.GetSchedules()...), list.Partial || resp.GetNextPageToken() != ""
+		}
+	}
+	return found, nil
 }
 
 // When says when it fires, or nothing if the expression has to speak for itself.

@@ -195,6 +195,8 @@ func (r *request) queueOfTask(s scope, id string) (found string, failure error) 
 		return found, nil
 	case failure != nil:
 		return "", failure
+	case len(s.Unreached) > 0:
+		return "", invalid("no queue that answers has this task; it may be in one that is out of reach: %s", s.Unreached.Names())
 	case s.Partial:
 		return "", invalid("none of the %d queues that were searched has this task; add its queue to the search", len(s.queues))
 	}
@@ -229,7 +231,7 @@ func (r *request) findTasks(list *taskList) error {
 	}
 
 	// A search that fits on one page has counted already.
-	list.Match = tally{int64(len(list.Rows)), list.First != "" || list.Next != "" || list.Partial}
+	list.Match = tally{int64(len(list.Rows)), list.First != "" || list.Next != "" || list.incomplete()}
 	if list.Queue != "" && list.Match.AtLeast && len(list.Rows) > 0 {
 		if list.Match, err = r.countTasks(list.queues[0], filter); err != nil {
 			return err

@@ -35,7 +35,8 @@ type workerList struct {
 	Present int
 	Held    tally
 	// Partial says that there are more queues.
-	Partial bool
+	Partial   bool
+	Unreached unreached
 	// The rows are From to To of Total. Back and Next are the addresses of other pages.
 	From, To, Total int
 	Back, Next      string
@@ -125,8 +126,9 @@ type queueWorkers struct {
 	From, To time.Time
 	Lost     int64
 
-	workers    []*workerRow
-	incomplete bool
+	workers []*workerRow
+	// incomplete says that it may have further workers, and silent that it has not answered.
+	incomplete, silent bool
 }
 
 // Names names the workers that are gone, or the first of them.
@@ -183,6 +185,9 @@ func workersPage(r *request) (*view, error) {
 		if q.because(v1.QueueExplanation_CAUSE_WORKERS_GONE) || q.Unattended() {
 			list.Missed = append(list.Missed, q)
 		}
+		if q.silent {
+			list.Unreached = append(list.Unreached, q.Name)
+		}
 		list.Held.AtLeast = list.Held.AtLeast || q.incomplete
 		for _, w := range q.workers {
 			all, list.Held.N = append(all, w), list.Held.N+int64(w.GetLoad().GetHeld())
@@ -209,10 +214,12 @@ func workersPage(r *request) (*view, error) {
 // findWorkers asks a queue for its workers.
 func (r *request) findWorkers(q *queueWorkers) {
 	// A queue that is out of reach would only make the page wait once more.
-	if q.incomplete = q.Explanation == nil; q.incomplete {
+	if q.Unreached() {
+		q.incomplete, q.silent = true, true
 		return
 	}
 	d, err := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: q.Name, IncludeWorkers: true}, r.seldom())
+	q.silent = err != nil && unsure(err)
 	// A partition lists only its share of very many workers.
 	q.incomplete = err != nil || slices.ContainsFunc(d.GetPartitions(), func(p *v1.PartitionDescription) bool {
 		return len(p.GetPollers()) >= max(1, api.DescribedPollers/len(d.GetPartitions())/2)

@@ -6,8 +6,10 @@ import (
 
 	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // question is asked before a change. All its texts are plain.
@@ -37,8 +39,8 @@ func newFormID() string { return uuid.Must(uuid.NewV7()).String() }
 // pose completes a question, and returns its page. data is the question or the entry that has it.
 func (r *request) pose(template string, q *question, data any) *view {
 	q.ID = cmp.Or(r.Form.Get("id"), newFormID())
-	// Namespaces often have queues of the same name. Only keys and the cluster are outside of them.
-	if r.route.tab != "access" && r.route.tab != "cluster" {
+	// Namespaces often have queues of the same name.
+	if r.inNamespace() {
 		q.Facts = slices.Insert(q.Facts, 0, fact{"Namespace", r.Namespace})
 	}
 	v := page(template, q.Title, data)
@@ -59,16 +61,22 @@ func confirmed(tab string, ask func(*request) (*question, error), do handler) ro
 		}
 		return r.pose("question", q, q), nil
 	}
-	post := func(r *request) (*view, error) {
-		return r.answer(func() (*view, *question, error) {
-			asked, err := get(r)
-			if err != nil {
-				return nil, nil, err
-			}
-			return asked, asked.Data.(*question), nil
-		}, func() (*view, error) { return do(r) })
+	again := func(r *request) (*view, *question, error) {
+		asked, err := get(r)
+		if err != nil {
+			return nil, nil, err
+		}
+		return asked, asked.Data.(*question), nil
 	}
-	return route{tab: tab, get: get, post: post}
+	return route{tab: tab, get: get, post: &change{again, func(r *request, _ *view) (*view, error) { return do(r) }}}
+}
+
+// pressed returns the route of a change that a button on another page makes without a question.
+func pressed(tab string, do handler) route {
+	return route{tab: tab, post: &change{
+		ask: func(*request) (*view, *question, error) { return nil, &question{}, nil },
+		do:  func(r *request, _ *view) (*view, error) { return do(r) },
+	}}
 }
 
 // need refuses a caller who lacks a right on a queue, before it fills in a form in vain. Like the refusal of a call, that
@@ -83,6 +91,21 @@ func (r *request) need(right string, queue ...string) error {
 	}
 	err := reason.New(codes.PermissionDenied, reason.AccessDenied, meta,
 		"the %s %q does not have the right %q here", r.Who.Credential, r.Who.Name, right)
-	r.console.opts.Node.Audit(r.ctx, r.Who, r.http.Method+" "+Root+r.Path, err)
+	r.auditRefusal(meta["queue"], err)
 	return err
 }
+
+// auditRefusal records that the console itself has refused a request. Without a queue, it names the one that the request does.
+func (r *request) auditRefusal(queue string, err error) {
+	var about proto.Message
+	if r.inNamespace() {
+		if r.Path == "queue/new" {
+			queue = r.typed("name")
+		}
+		about = &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: cmp.Or(queue, r.typed("queue"), r.Query.Get("queue"))}
+	}
+	r.console.opts.Node.Audit(r.ctx, r.Who, r.http.Method+" "+Root+r.Path, about, err)
+}
+
+// inNamespace reports whether the route is about something in a namespace. Only keys and the cluster are outside of them.
+func (r *request) inNamespace() bool { return r.route.tab != "access" && r.route.tab != "cluster" }

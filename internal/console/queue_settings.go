@@ -23,6 +23,8 @@ type setting struct {
 	Was, Value string
 	// Default is what an empty field stands for.
 	Default string
+	// current is the value that the queue has now.
+	current string
 }
 
 // queueSettings are those that the form has. Lists and scaling are left to the command line.
@@ -133,7 +135,7 @@ func (r *request) settingsView(d *v1.DescribeQueueResponse) *view {
 				s.Default = readSetting(d.GetSettings(), s.Path)
 			}
 		}
-		if s.Value = s.Was; r.Form.Has(s.Path) {
+		if s.Value, s.current = s.Was, s.Was; r.Form.Has(s.Path) {
 			s.Was, s.Value = r.Form.Get("was."+s.Path), strings.TrimSpace(r.Form.Get(s.Path))
 		}
 		form.Settings = append(form.Settings, s)
@@ -159,16 +161,17 @@ func (f *settingsForm) changes() (config *v1.QueueConfig, paths []string, err er
 
 func newQueuePage(r *request) (*view, error) { return r.settingsView(nil), r.need("manage") }
 
-func createQueue(r *request) (*view, error) {
-	v := r.settingsView(nil)
-	form := v.Data.(*settingsForm)
+func askNewQueue(r *request) (*view, *question, error) { return r.settingsView(nil), &question{}, nil }
+
+func createQueue(r *request, asked *view) (*view, error) {
+	form := asked.Data.(*settingsForm)
 	config, _, err := form.changes()
-	if err == nil {
-		config.Ordered = r.Form.Has("ordered")
-		_, err = r.queues.CreateQueue(r.ctx, &v1.CreateQueueRequest{Namespace: r.Namespace, Queue: form.Name, Config: config})
-	}
 	if err != nil {
-		return rejected(v, err)
+		return nil, err
+	}
+	config.Ordered = r.Form.Has("ordered")
+	if _, err := r.queues.CreateQueue(r.ctx, &v1.CreateQueueRequest{Namespace: r.Namespace, Queue: form.Name, Config: config}); err != nil {
+		return nil, err
 	}
 	return r.done(r.URL("queue", "queue", form.Name), "Created %s.", form.Name), nil
 }
@@ -181,15 +184,39 @@ func settingsPage(r *request) (*view, error) {
 	return r.settingsView(d), nil
 }
 
-func updateQueue(r *request) (*view, error) {
+func askSettings(r *request) (*view, *question, error) {
 	v, err := settingsPage(r)
+	return v, &question{}, err
+}
+
+// checkConflicts refuses to overwrite a setting that somebody else has changed too. The form is then brought up to date,
+// so that the user can send it again.
+func (f *settingsForm) checkConflicts() error {
+	var now []string
+	for _, s := range f.Settings {
+		if s.Value != s.Was && s.current != s.Was && s.current != s.Value {
+			now = append(now, s.Label+" is now "+cmp.Or(s.current, s.Default))
+		}
+	}
+	if len(now) == 0 {
+		return nil
+	}
+	for i, s := range f.Settings {
+		if f.Settings[i].Was = s.current; s.Value == s.Was {
+			f.Settings[i].Value = s.current
+		}
+	}
+	return conflict(now)
+}
+
+func updateQueue(r *request, asked *view) (*view, error) {
+	form := asked.Data.(*settingsForm)
+	config, paths, err := form.changes()
+	if err == nil {
+		err = form.checkConflicts()
+	}
 	if err != nil {
 		return nil, err
-	}
-	form := v.Data.(*settingsForm)
-	config, paths, err := form.changes()
-	if err != nil {
-		return rejected(v, err)
 	}
 	// An empty mask would replace the whole configuration.
 	if len(paths) == 0 {
@@ -197,7 +224,7 @@ func updateQueue(r *request) (*view, error) {
 	}
 	req := &v1.UpdateQueueRequest{Namespace: r.Namespace, Queue: form.Name, Config: config, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths}}
 	if _, err := r.queues.UpdateQueue(r.ctx, req); err != nil {
-		return rejected(v, err)
+		return nil, err
 	}
 	var said []string
 	for _, s := range form.Settings {

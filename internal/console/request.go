@@ -70,6 +70,8 @@ type request struct {
 	http    *http.Request
 	writer  http.ResponseWriter
 	session *session.Session // nil if the caller needs none
+	// badQuery is set if Query lacks a part of the URL. Without one of its conditions, a change would reach further.
+	badQuery error
 	// salt makes the CSRF token differ between pages, so that their compressed sizes do not give it away.
 	salt string
 
@@ -78,7 +80,11 @@ type request struct {
 }
 
 func (c *Console) newRequest(w http.ResponseWriter, hr *http.Request, path string) *request {
-	r := &request{console: c, route: c.routes[path], http: hr, writer: w, ctx: hr.Context(), Path: path, Query: hr.URL.Query()}
+	r := &request{console: c, route: c.routes[path], http: hr, writer: w, ctx: hr.Context(), Path: path}
+	var err error
+	if r.Query, err = url.ParseQuery(hr.URL.RawQuery); err != nil {
+		r.badQuery = invalid("a part of the address cannot be read; write a semicolon as %%3B, and a percent sign as %%25")
+	}
 	east, _ := strconv.Atoi(r.cookie(zoneCookie))
 	r.Now = time.Now().In(show.Zone(east))
 	conn := calls{r}
@@ -91,15 +97,20 @@ func (c *Console) newRequest(w http.ResponseWriter, hr *http.Request, path strin
 func (r *request) serve() (*view, error) {
 	handle, limit := r.route.get, pageTime
 	if r.posted() {
-		handle, limit = r.route.post, changeTime
+		if handle, limit = r.route.setCookies, changeTime; r.route.post != nil {
+			handle = (*request).answer
+		}
 	} else if m := r.http.Method; m != http.MethodGet && m != http.MethodHead {
 		handle = nil
 	}
 	// Strangers are turned away before their bodies are read.
+	var stranger error
 	if !r.route.public {
-		if err := r.identify(); err != nil {
-			return nil, err
-		}
+		stranger = r.identify()
+	}
+	// A wrong address comes first, because signing in would lead back to the part of it that can be read.
+	if err := cmp.Or(r.badQuery, stranger); err != nil {
+		return nil, err
 	}
 	if err := r.readForm(); err != nil {
 		return nil, err
@@ -109,7 +120,7 @@ func (r *request) serve() (*view, error) {
 	}
 	salt, _, _ := strings.Cut(r.Form.Get("csrf"), ".")
 	if r.posted() && !r.route.public && !hmac.Equal([]byte(r.Form.Get("csrf")), []byte(r.token(salt))) {
-		r.console.opts.Node.Audit(r.ctx, r.Who, "POST "+Root+r.Path, errStaleForm)
+		r.auditRefusal("", errStaleForm)
 		return nil, errStaleForm
 	}
 	return r.run(handle, limit)
@@ -269,7 +280,12 @@ func (r *request) URL(path string, pairs ...string) string {
 }
 
 // Here returns the address of this page with some parameters replaced. An empty value removes one.
-func (r *request) Here(pairs ...string) string { return address(r.Path, r.http.URL.Query(), pairs) }
+func (r *request) Here(pairs ...string) string {
+	if r.badQuery != nil {
+		return Root
+	}
+	return address(r.Path, r.http.URL.Query(), pairs)
+}
 
 func address(path string, query url.Values, pairs []string) string {
 	for i := 0; i+1 < len(pairs); i += 2 {

@@ -9,26 +9,30 @@ type handler func(*request) (*view, error)
 type route struct {
 	// tab is the path of the tab that is marked on its pages.
 	tab string
-	// get must change nothing. post runs only if the form has the CSRF token.
-	get, post handler
+	// get must change nothing.
+	get handler
+	// post is no handler, so that no change can get around what answer does for all of them.
+	post *change
+	// setCookies takes the place of post for the forms that only concern the browser and its session.
+	setCookies handler
 	// public routes need nobody to be signed in.
 	public bool
 }
 
 func routes() map[string]route {
 	return map[string]route{
-		"login":          {get: loginPage, post: signIn, public: true},
+		"login":          {get: loginPage, setCookies: signIn, public: true},
 		"login/oidc":     {get: beginOIDC, public: true},
 		"login/callback": {get: finishOIDC, public: true},
-		"logout":         {post: signOut},
-		"theme":          {post: setTheme},
+		"logout":         {setCookies: signOut},
+		"theme":          {setCookies: setTheme},
 
 		"":               {get: overviewPage},
 		"start":          {get: startPage},
 		"queues":         {tab: "queues", get: queuesPage},
 		"queue":          {tab: "queues", get: queuePage},
-		"queue/new":      {tab: "queues", get: newQueuePage, post: createQueue},
-		"queue/settings": {tab: "queues", get: settingsPage, post: updateQueue},
+		"queue/new":      {tab: "queues", get: newQueuePage, post: &change{askNewQueue, createQueue}},
+		"queue/settings": {tab: "queues", get: settingsPage, post: &change{askSettings, updateQueue}},
 		"queue/undo":     confirmed("queues", askUndo, undoSettings),
 		"queue/pause":    confirmed("queues", askPause, pauseQueue),
 		"queue/resume":   confirmed("queues", askResume, resumeQueue),
@@ -37,14 +41,14 @@ func routes() map[string]route {
 
 		"tasks":          {tab: "tasks", get: tasksPage},
 		"tasks/change":   taskChangeRoute(),
-		"operation/stop": {tab: "tasks", post: stopOperation},
+		"operation/stop": pressed("tasks", stopOperation),
 		"task":           {tab: "tasks", get: taskPage},
 		"add":            entered("tasks", askNewTask, addTask),
 		"task/run":       confirmed("tasks", askRunTask, runTask),
 		"task/redrive":   confirmed("tasks", askRedriveTask, redriveTask),
 		"task/cancel":    confirmed("tasks", askCancelTask, cancelTask),
 		"dead":           {tab: "dead", get: deadPage},
-		"dead/mark":      {tab: "dead", post: markError},
+		"dead/mark":      pressed("dead", markError),
 
 		"schedules":       {tab: "schedules", get: schedulesPage},
 		"schedule/new":    entered("schedules", askNewSchedule, createSchedule),

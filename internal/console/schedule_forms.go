@@ -2,6 +2,9 @@ package console
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -10,17 +13,23 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
+
+// quotedBytes limits what a conflict quotes of a field.
+const quotedBytes = 200
 
 // scheduleInputs returns the fields for a spec, which may be nil.
 func scheduleInputs(spec *v1.ScheduleSpec) []input {
+	format := spec.GetTask().GetPayloadFormat()
+	if spec.GetTask() == nil {
+		format = v1.PayloadFormat_PAYLOAD_FORMAT_TEXT
+	}
 	return slices.Concat([]input{
 		{Name: "when", Label: "When", Value: cmp.Or(spec.GetCron(), durationField(spec.GetEvery())), Hint: "Cron, such as 30 2 * * *, or an interval, such as 15m", Required: true},
 		{Name: "zone", Label: "Time zone", Value: spec.GetTimeZone(), Hint: "For cron, such as Europe/Berlin. Empty: UTC"},
 		{Name: "kind", Label: "Kind of the task", Value: spec.GetTask().GetKind(), Required: true},
 		{Name: "jitter", Label: "Spread over", Value: durationField(spec.GetJitter()), Hint: "Delays each fire at random, such as 10m"},
-	}, payloadInputs(spec.GetTask().GetPayload()), []input{
+	}, payloadInputs(spec.GetTask().GetPayload(), format), []input{
 		{Name: "overlap", Label: "If the last task has not ended", Value: max(spec.GetOverlap(), v1.ScheduleSpec_OVERLAP_ALLOW).String(), Options: []fact{
 			{"OVERLAP_ALLOW", "Add the new one anyway"}, {"OVERLAP_SKIP", "Add none"}, {"OVERLAP_REPLACE", "Cancel the last one"},
 		}},
@@ -35,17 +44,66 @@ func durationField(d *durationpb.Duration) string {
 	return strings.Replace(strings.Replace(d.AsDuration().String(), "m0s", "m", 1), "h0m", "h", 1)
 }
 
-// applyToSchedule puts into spec the fields that the user has changed. The others stay as they are, even if a field cannot
-// hold them exactly, and so does all that the form does not have.
-func (r *request) applyToSchedule(spec *v1.ScheduleSpec) error {
-	changed := map[string]bool{}
+// digest stands for the text of a field, so that a form need not carry a payload twice.
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(strings.ReplaceAll(text, "\r\n", "\n")))
+	return base64.RawURLEncoding.EncodeToString(sum[:])
+}
+
+// scheduleEdits says which fields the user has changed since the form was made, and which somebody else has. spec is the present one.
+func (r *request) scheduleEdits(spec *v1.ScheduleSpec) (mine, theirs map[string]bool) {
+	mine, theirs = map[string]bool{}, map[string]bool{}
 	for _, in := range scheduleInputs(spec) {
-		shown := in.Value
-		if in.Lines == 0 {
-			shown = show.Plain(shown)
-		}
-		changed[in.Name] = r.Form.Has(in.Name) && strings.ReplaceAll(r.Form.Get(in.Name), "\r\n", "\n") != shown
+		now, typed := digest(in.shown()), digest(r.Form.Get(in.Name))
+		was := cmp.Or(r.Form.Get("was."+in.Name), now)
+		mine[in.Name] = r.Form.Has(in.Name) && typed != was
+		// If both have made the same change, nothing can be lost.
+		theirs[in.Name] = now != was && now != typed
 	}
+	// A payload means nothing without its format, so the two are one field.
+	for _, changed := range []map[string]bool{mine, theirs} {
+		changed["payload"] = changed["payload"] || changed["format"]
+		changed["format"] = changed["payload"]
+	}
+	return mine, theirs
+}
+
+// checkScheduleConflicts refuses to overwrite a field that somebody else has changed too. The entry is then brought up to
+// date, so that the user can send it again.
+func (r *request) checkScheduleConflicts(e *entry, spec *v1.ScheduleSpec) error {
+	mine, theirs := r.scheduleEdits(spec)
+	_, notInterval := r.typedDuration("when")
+	erasesZone := mine["when"] && notInterval == nil && spec.GetTimeZone() != ""
+	var now []string
+	current := scheduleInputs(spec)
+	for _, in := range current {
+		// Of a payload and its format, only what differs is named.
+		if theirs[in.Name] && digest(in.shown()) != r.Form.Get("was."+in.Name) && (mine[in.Name] || in.Name == "zone" && erasesZone) {
+			text := in.Value
+			if i := slices.IndexFunc(in.Options, func(o fact) bool { return o.Name == in.Value }); i >= 0 {
+				text = in.Options[i].Value
+			}
+			if len(text) > quotedBytes {
+				text = strings.ToValidUTF8(text[:quotedBytes], "") + "…"
+			}
+			now = append(now, "“"+in.Label+"” now has “"+text+"”")
+		}
+	}
+	if len(now) == 0 {
+		return nil
+	}
+	for i, in := range current {
+		if e.Hidden.Set("was."+in.Name, digest(in.shown())); !mine[in.Name] {
+			e.Inputs[i].Value = in.shown()
+		}
+	}
+	return conflict(now)
+}
+
+// applyToSchedule puts into spec the fields that the user has changed. The others stay as they are, even if a field cannot
+// hold them exactly or somebody else has changed them, and so does all that the form does not have.
+func (r *request) applyToSchedule(spec *v1.ScheduleSpec) error {
+	changed, _ := r.scheduleEdits(spec)
 	typed, err := r.typedTask()
 	if err != nil {
 		return err
@@ -56,12 +114,8 @@ func (r *request) applyToSchedule(spec *v1.ScheduleSpec) error {
 	if changed["kind"] {
 		spec.Task.Kind = typed.Kind
 	}
-	if changed["payload"] || changed["format"] {
-		spec.Task.Payload = typed.Payload
-		// Bytes in Base64 may have any format, such as protobuf.
-		if changed["format"] || typed.PayloadFormat != nil {
-			spec.Task.PayloadFormat = typed.PayloadFormat
-		}
+	if changed["payload"] {
+		spec.Task.Payload, spec.Task.PayloadFormat = typed.Payload, typed.PayloadFormat
 	}
 	if changed["when"] {
 		spec.Cron = ""
@@ -127,18 +181,26 @@ func (r *request) editedSpec() (*v1.ScheduleSpec, error) {
 func askEditSchedule(r *request) (*entry, error) {
 	spec, err := r.editedSpec()
 	queue, name := r.Query.Get("queue"), r.Query.Get("name")
+	// The form remembers what it has shown at first, also when it comes back with an error.
+	inputs, was := scheduleInputs(spec), url.Values{}
+	for _, in := range inputs {
+		was.Set("was."+in.Name, cmp.Or(r.Form.Get("was."+in.Name), digest(in.shown())))
+	}
 	return &entry{
 		question: question{
 			Title: "Edit " + name, Button: "Save the schedule", Facts: []fact{{"Queue", queue}}, Back: r.URL("schedules"),
 			Text: "What this form does not show stays as it is. A program that puts this schedule when it starts will undo the change.",
 		},
-		Inputs:  scheduleInputs(spec),
+		Inputs: inputs, Hidden: was,
 		Instead: &link{Name: "Delete", URL: r.URL("schedule/delete", "queue", queue, "name", name)},
 	}, err
 }
 
-func editSchedule(r *request, _ *entry) (*view, error) {
+func editSchedule(r *request, e *entry) (*view, error) {
 	spec, err := r.editedSpec()
+	if err == nil {
+		err = r.checkScheduleConflicts(e, spec)
+	}
 	if err == nil {
 		err = r.applyToSchedule(spec)
 	}

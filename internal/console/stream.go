@@ -76,7 +76,7 @@ func (r *request) stream() {
 		c.opts.Node.Waste(r.ctx, 0)
 		http.Error(w, http.StatusText(status), status)
 	}
-	if r.http.Method != http.MethodGet || r.http.ContentLength != 0 || r.route.get == nil || r.route.public {
+	if r.http.Method != http.MethodGet || r.http.ContentLength != 0 || r.route.get == nil || r.route.public || r.badQuery != nil {
 		refuse(http.StatusNotFound)
 		return
 	}
@@ -112,6 +112,8 @@ func (r *request) stream() {
 	r.Query.Del("shown")
 	hr.URL.RawQuery = r.Query.Encode()
 
+	// The forms of a stream count as those of one page. A new token in every refresh would have them all sent again.
+	salt := c.sent.salt()
 	sent := map[string][sha256.Size]byte{}
 	events, more, rest := []byte(": open\n\n"), true, minPause
 	for {
@@ -121,7 +123,9 @@ func (r *request) stream() {
 		_ = pace.Sleep(ctx, rest) // The context is looked at below.
 		began := time.Now()
 		if ctx.Err() == nil {
-			events, more = c.newRequest(w, hr, r.Path).refresh(shown, sent)
+			again := c.newRequest(w, hr, r.Path)
+			again.salt = salt
+			events, more = again.refresh(shown, sent)
 		}
 		if c.life.Err() != nil {
 			return

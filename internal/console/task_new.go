@@ -3,9 +3,9 @@ package console
 import (
 	"cmp"
 	"encoding/base64"
-	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -17,19 +17,37 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
-// payloadInputs returns the fields for a payload. What a text field would change is put in as Base64.
-func payloadInputs(payload []byte) []input {
-	text, format := string(payload), "text"
-	switch {
-	case !utf8.Valid(payload) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) && r != '\n' && r != '\t' }):
-		text, format = base64.StdEncoding.EncodeToString(payload), "base64"
-	case json.Valid(payload):
-		format = "json"
+// payloadForm is a way to type a payload of some format.
+type payloadForm struct {
+	key, label string
+	format     v1.PayloadFormat
+	base64     bool
+}
+
+// payloadForms has each format in both ways, so that any payload comes back from a form as it went in.
+var payloadForms = []payloadForm{
+	{"text", "Text", v1.PayloadFormat_PAYLOAD_FORMAT_TEXT, false},
+	{"json", "JSON", v1.PayloadFormat_PAYLOAD_FORMAT_JSON, false},
+	{"bytes", "Bytes, as typed", v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED, false},
+	{"base64", "Bytes, in Base64", v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED, true},
+	{"text-base64", "Text, in Base64", v1.PayloadFormat_PAYLOAD_FORMAT_TEXT, true},
+	{"json-base64", "JSON, in Base64", v1.PayloadFormat_PAYLOAD_FORMAT_JSON, true},
+}
+
+// payloadInputs returns the fields for a payload. What a text field would hide or change is put in as Base64.
+func payloadInputs(payload []byte, format v1.PayloadFormat) []input {
+	text := string(payload)
+	encoded := !utf8.Valid(payload) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) && r != '\n' && r != '\t' })
+	if encoded {
+		text = base64.StdEncoding.EncodeToString(payload)
 	}
-	return []input{
-		{Name: "payload", Label: "Payload", Value: text, Lines: 6},
-		{Name: "format", Label: "The payload is", Value: format, Options: []fact{{"text", "Text"}, {"json", "JSON"}, {"base64", "Bytes, in Base64"}}},
+	choice := input{Name: "format", Label: "The payload is"}
+	for _, f := range payloadForms {
+		if choice.Options = append(choice.Options, fact{f.key, f.label}); f.format == format && f.base64 == encoded {
+			choice.Value = f.key
+		}
 	}
+	return []input{{Name: "payload", Label: "Payload", Value: text, Lines: 6}, choice}
 }
 
 // typedTask returns the task that a form describes.
@@ -38,15 +56,21 @@ func (r *request) typedTask() (*v1.TaskSpec, error) {
 	text := strings.ReplaceAll(r.Form.Get("payload"), "\r\n", "\n")
 	t := &v1.TaskSpec{Kind: cmp.Or(r.typed("kind"), "default"), Payload: []byte(text), Key: r.typed("key"), FairnessKey: r.typed("fairness-key"), Priority: r.typedPriority()}
 	var err error
-	switch r.Form.Get("format") {
-	case "json":
-		t.PayloadFormat = v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()
-	case "base64":
+	form := payloadForms[max(0, slices.IndexFunc(payloadForms, func(f payloadForm) bool { return f.key == r.Form.Get("format") }))]
+	if form.format != v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED {
+		t.PayloadFormat = form.format.Enum()
+	}
+	if form.base64 {
 		if t.Payload, err = base64.StdEncoding.DecodeString(strings.TrimSpace(text)); err != nil {
 			return nil, invalid("the payload is not Base64: %v", err)
 		}
-	default:
-		t.PayloadFormat = v1.PayloadFormat_PAYLOAD_FORMAT_TEXT.Enum()
+	}
+	if typed := r.typed("fairness-weight"); typed != "" {
+		weight, err := strconv.ParseFloat(typed, 32)
+		if err != nil || !(weight > 0) {
+			return nil, invalid("the fairness weight %.40q is not a number above 0", typed)
+		}
+		t.FairnessWeight = float32(weight)
 	}
 	t.Headers = map[string]string{}
 	for line := range strings.Lines(r.Form.Get("headers")) {
@@ -67,15 +91,19 @@ func askNewTask(r *request) (*entry, error) {
 	if err := r.need("add"); err != nil {
 		return nil, err
 	}
-	queue, like := r.Query.Get("queue"), &v1.Task{}
+	queue, like := r.Query.Get("queue"), &v1.Task{PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_TEXT.Enum()}
 	e := &entry{question: question{Title: "Add a task", Button: "Add the task", Back: r.URL("tasks", "queue", queue),
 		Text: "A worker of the queue gets it like any other task."}}
 	if id := r.Query.Get("clone"); id != "" && !r.posted() {
-		var err error
+		// Without this right, the copy would have no payload and no headers.
+		err := r.need("payloads", queue)
+		if err != nil {
+			return nil, err
+		}
 		if like, err = r.namedTask(id); err != nil {
 			return nil, err
 		}
-		e.Text, e.Back = "This is a copy with an ID of its own, and without the dependencies, the unique value and the limits of the original.", r.TaskURL(queue, id)
+		e.Text, e.Back = "This is a copy with an ID of its own, and without the dependencies, the unique value, the retry policy and the limits of the original.", r.TaskURL(queue, id)
 	}
 	var headers []string
 	for _, name := range slices.Sorted(maps.Keys(like.GetHeaders())) {
@@ -92,14 +120,19 @@ func askNewTask(r *request) (*entry, error) {
 		e.Text += " The " + what + " “" + text + "” is left out, because this form cannot hold it as it is."
 		return ""
 	}
+	var weight string
+	if w := like.GetFairnessWeight(); w != 0 {
+		weight = strconv.FormatFloat(float64(w), 'g', -1, 32)
+	}
 	e.Inputs = slices.Concat([]input{
 		{Name: "queue", Label: "Queue", Value: queue, Required: true},
 		{Name: "kind", Label: "Kind", Value: copied("kind", like.GetKind()), Hint: "Selects the worker’s handler, such as email.send. Empty: default"},
-	}, payloadInputs(like.GetPayload()), []input{
+	}, payloadInputs(like.GetPayload(), like.GetPayloadFormat()), []input{
 		priorityInput(cmp.Or(like.GetPriority(), 3)),
 		{Name: "headers", Label: "Headers", Value: strings.Join(headers, "\n"), Hint: "One name=value in a line", Lines: 3},
 		{Name: "key", Label: "Key", Value: copied("key", like.GetKey()), Hint: "For limits and order per customer"},
 		{Name: "fairness-key", Label: "Fairness key", Value: copied("fairness key", like.GetFairnessKey()), Hint: "Tasks with different ones take turns"},
+		{Name: "fairness-weight", Label: "Fairness weight", Value: weight, Hint: "The share of its fairness key. Empty: 1"},
 		{Name: "delay", Label: "Delay", Hint: "Such as 90s or 2h. Empty: none"},
 	})
 	return e, nil

@@ -33,7 +33,12 @@ type scope struct {
 	queues []scopedQueue
 	// Partial says that the namespace has more.
 	Partial bool
+	// Unreached are not among the queues.
+	Unreached unreached
 }
+
+// incomplete reports whether the page leaves out any queue.
+func (s scope) incomplete() bool { return s.Partial || len(s.Unreached) > 0 }
 
 type scopedQueue struct {
 	name   string
@@ -46,7 +51,11 @@ func (r *request) scope(queue string) (scope, error) {
 		d, err := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: queue}, r.seldom())
 		return scope{queues: []scopedQueue{{queue, d.GetCounts()}}}, err
 	}
-	list, err := r.queues.ListQueues(r.ctx, &v1.ListQueuesRequest{Namespace: r.Namespace, PageSize: scopeByName}, r.seldom())
+	var list *v1.ListQueuesResponse
+	part, err := r.allOrReach(func(ctx context.Context) (err error) {
+		list, err = r.queues.ListQueues(ctx, &v1.ListQueuesRequest{Namespace: r.Namespace, PageSize: scopeByName}, r.seldom())
+		return err
+	})
 	if err != nil {
 		return scope{}, err
 	}
@@ -54,15 +63,23 @@ func (r *request) scope(queue string) (scope, error) {
 	for _, e := range list.GetQueues() {
 		s.queues = append(s.queues, scopedQueue{e.GetQueue().GetName(), e.GetCounts()})
 	}
-	if s.Partial {
-		rows, _, err := r.queuesByNeed("", scopeByNeed)
-		if err != nil {
+	var rows []queueRow
+	if part != nil {
+		rows, s.Partial = part.rows, part.more
+		r.countRows(rows)
+	} else if s.Partial {
+		if rows, _, err = r.queuesByNeed("", scopeByNeed); err != nil {
 			return scope{}, err
 		}
-		for _, q := range rows {
+	}
+	for _, q := range rows {
+		if q.Unreached() {
+			s.Unreached = append(s.Unreached, q.Name)
+		} else {
 			s.queues = append(s.queues, scopedQueue{q.Name, q.Counts})
 		}
 	}
+	s.queues = slices.DeleteFunc(s.queues, func(q scopedQueue) bool { return slices.Contains(s.Unreached, q.name) })
 	slices.SortStableFunc(s.queues, func(a, b scopedQueue) int { return strings.Compare(a.name, b.name) })
 	s.queues = slices.CompactFunc(s.queues, func(a, b scopedQueue) bool { return a.name == b.name })
 	return s, nil

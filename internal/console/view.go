@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -88,8 +89,8 @@ func (c *Console) parseTemplates() (map[string]*template.Template, error) {
 		"plural":       func(n any, noun string) string { return show.Plural(integer(n), noun) },
 		"duration":     func(d any) string { return show.Duration(duration(d)) },
 		"wholePercent": show.WholePercent, "word": func(n any) string { return word(int(integer(n))) },
-		"placeholders": show.Placeholders,
-		"asset":        c.assetURL,
+		"placeholders": show.Placeholders, "exactValue": exactValue,
+		"asset": c.assetURL,
 	}).ParseFS(templateFiles, "templates/frame/*.html")
 	if err != nil {
 		return nil, err
@@ -124,6 +125,20 @@ func duration(d any) time.Duration {
 		return p.AsDuration()
 	}
 	return d.(time.Duration)
+}
+
+// exactValue returns the attribute of a hidden field that must come back as it is. What is invisible becomes a character reference.
+func exactValue(s string) template.HTMLAttr {
+	var b strings.Builder
+	for _, r := range template.HTMLEscapeString(s) {
+		// Browsers read references to 128 through 159 as other characters.
+		if unicode.IsPrint(r) || r >= 128 && r < 160 {
+			b.WriteRune(r)
+		} else {
+			fmt.Fprintf(&b, "&#%d;", r)
+		}
+	}
+	return template.HTMLAttr(`value="` + b.String() + `"`)
 }
 
 // sentence makes a sentence of the message of an error.

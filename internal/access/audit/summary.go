@@ -49,7 +49,7 @@ type summaryWriter struct {
 func (w *summaryWriter) message(m protoreflect.Message) {
 	switch known := m.Interface().(type) {
 	case *v1.TaskSpec:
-		m = (&v1.TaskSpec{Kind: known.GetKind()}).ProtoReflect()
+		m = (&v1.TaskSpec{Id: known.GetId(), Kind: known.GetKind()}).ProtoReflect()
 	case *v1.TaskFilter:
 		// The values of headers are as private as payloads.
 		if len(known.GetHeaders()) > 0 {
