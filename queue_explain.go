@@ -80,7 +80,7 @@ type WorkerDemand struct {
 	// ToKeepUp workers complete as much as is added, and ToFinishInHour workers
 	// also the ready tasks within an hour, if no limit holds them back.
 	ToKeepUp, ToFinishInHour int
-	// CappedBy is why more workers would not help, or QueueKeepsUp if nothing
+	// CappedBy is why no more workers are wanted, or QueueKeepsUp if nothing
 	// stands in their way.
 	CappedBy QueueCause
 }
