@@ -35,14 +35,14 @@ func TestDead_namesTheErrorAndKeepsItsFilter(t *testing.T) {
 	const list = "dead?error=post&queue=hooks"
 	b := n.Browser()
 	p := awaitText(t, b, list, "20 dead tasks")
-	require.Regexp(t, `No address stands out. A sample of \w+ leads to partner.example.`, p.Text())
+	require.Contains(t, p.Text(), "https://partner.example/… 20")
 	awaitText(t, b, linkTo(t, p, "See them"), "errors such as")
 
 	trial := awaitText(t, b, linkTo(t, p, "Redrive ten"), "Redrive 10 tasks")
-	require.Contains(t, trial.Text(), "Errors such as post https://partner.example")
+	require.Contains(t, trial.Text(), "Errors such as post <address> failed")
 	require.Equal(t, "/console/"+list, answerEntry(b, trial).Request.URL.RequestURI())
 	awaitText(t, b, list, "Any that fail again are listed as")
-	awaitText(t, b, "schedules", "State dead, error has post, errors such as post https://partner.example")
+	awaitText(t, b, "schedules", "State dead, error has post, errors such as post <address> failed")
 	marked := b.Submit(p.Find(`action="/console/(dead/mark[^"]*)"`), "mark", "resolve")
 	require.Equal(t, "/console/"+list, marked.Request.URL.RequestURI())
 }

@@ -98,10 +98,11 @@ func (r *request) operations(ctx context.Context) []operation {
 	return shown
 }
 
-// sampleCondition stands for that of an error group where people read it. It selects nothing.
+// sampleCondition stands for that of an error group where people read it. It selects nothing. It leaves out the
+// sample's values, which would make the group seem narrower than it is.
 func sampleCondition(sample string) taskquery.Condition {
 	const most = 60
-	text := []rune(taskview.Headline(sample))
+	text := []rune(taskview.Pattern(sample))
 	if len(text) > most {
 		text = append(text[:most], '…')
 	}

@@ -368,21 +368,12 @@ func (g *errorRow) Values() (tables []valueTable) {
 	return tables
 }
 
-// scattered describes values of which none is frequent. The server keeps only a few, so tasks cannot be counted by host.
+// scattered describes values of which none is frequent.
 func scattered(top []*v1.ErrorGroup_Values_Count) string {
-	var hosts []string
-	for _, c := range top {
-		u, err := url.Parse(c.GetValue())
-		if err != nil || u.Host == "" {
-			return "No value stands out. One is " + top[0].GetValue() + "."
-		}
-		hosts = append(hosts, u.Host)
-	}
-	if len(hosts) == 0 {
+	if len(top) == 0 {
 		return "No value stands out."
 	}
-	slices.Sort(hosts)
-	return "No address stands out. A sample of " + word(len(top)) + " leads to " + strings.Join(slices.Compact(hosts), ", ") + "."
+	return "No value stands out. One is " + top[0].GetValue() + "."
 }
 
 var errorMarks = map[string]struct {

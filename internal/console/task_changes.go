@@ -196,7 +196,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			// The ID of a group tells nobody which error it is.
 			if c.filter.GetErrorGroup() != "" {
 				if f, _ := r.search(s, filter, queue, "", 1); len(f.tasks) > 0 {
-					e.Facts = append(e.Facts, fact{sampleFact, taskview.Headline(f.tasks[0].GetLastError())})
+					e.Facts = append(e.Facts, fact{sampleFact, taskview.Pattern(f.tasks[0].GetLastError())})
 				}
 			}
 			count, err = r.countTasks(s.queues[0], filter)
@@ -208,7 +208,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 				return count, nil, err
 			}
 			if c.filter.GetErrorGroup() != "" && len(f.tasks) > 0 {
-				e.Facts = append(e.Facts, fact{sampleFact, taskview.Headline(f.tasks[0].GetLastError())})
+				e.Facts = append(e.Facts, fact{sampleFact, taskview.Pattern(f.tasks[0].GetLastError())})
 			}
 			e.Hidden.Del("task")
 			for _, t := range f.tasks {

@@ -137,5 +137,8 @@ func foldShort(indented string) string {
 // Headline returns an error without its stack trace.
 func Headline(text string) string { return errorgroup.Headline(text) }
 
+// Pattern returns an error with placeholders for its values, which is true of all errors of its group.
+func Pattern(text string) string { return errorgroup.Parse(text).String() }
+
 // Group returns the ID of the group of an error.
 func Group(text string) string { return errorgroup.Parse(text).ID() }

@@ -49,6 +49,27 @@ type Group[T any] struct {
 type Variable struct {
 	Class Class // of the first value
 	Counter
+	hosts Counter // the same values, with URLs cut after their hosts
+}
+
+func (v *Variable) add(value string) {
+	v.Counter.add(value)
+	if _, rest, isURL := strings.Cut(value, "://"); isURL {
+		if i := strings.IndexAny(rest, "/?"); i >= 0 {
+			value = value[:len(value)-len(rest)+i] + "/…"
+		}
+	}
+	v.hosts.add(value)
+}
+
+// Telling returns the counter that says more about the values. URLs with IDs in them are all different, so they are
+// counted by host if most of them had no room.
+func (v *Variable) Telling() *Counter {
+	_, others := v.Top()
+	if _, otherHosts := v.hosts.Top(); 2*others > v.total && otherHosts < others {
+		return &v.hosts
+	}
+	return &v.Counter
 }
 
 // Tasks returns the number of tasks in the group.

@@ -247,7 +247,7 @@ func errorGroupProto(g *errorGroup, first int64, mark errorgroup.Mark, now int64
 	p.LastHour, p.LastDay = historyProto(g.Hour), historyProto(g.Day)
 	for i := range g.Variables {
 		if v := &g.Variables[i]; v.Varies() {
-			p.Varied = append(p.Varied, valuesProto(string(v.Class), &v.Counter))
+			p.Varied = append(p.Varied, valuesProto(string(v.Class), v.Telling()))
 		}
 	}
 	return p
