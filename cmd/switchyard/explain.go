@@ -144,6 +144,11 @@ func (a *app) explainTask(ctx context.Context, req *v1.ExplainTaskRequest) error
 			t.field("Starts", estimateText(e.GetStart()))
 		case e.GetState() == v1.TaskState_TASK_STATE_LEASED:
 			t.field("Starts", "a worker has it already")
+			// The task may have ended meanwhile. An error only costs these lines.
+			resp, _ := conn.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Id: req.GetId(), Key: req.GetKey()})
+			worker, lease := leaseTexts(resp.GetTask(), time.Now())
+			t.field("Worker", worker)
+			t.field("Lease", lease)
 		}
 		if e.GetWhatIfStart() != nil {
 			t.field("What if", "with "+whatIfText(req.GetWhatIf())+": "+estimateText(e.GetWhatIfStart()))
@@ -151,6 +156,25 @@ func (a *app) explainTask(ctx context.Context, req *v1.ExplainTaskRequest) error
 		t.field("Based on", basisText(e.GetBasis()))
 		return errors.Join(t.flush(), a.printWaitReasons(e.GetReasons()))
 	})
+}
+
+// leaseTexts says who holds a task and since when, and what happens when its lease ends. Both are empty unless it is leased.
+func leaseTexts(task *v1.Task, now time.Time) (worker, lease string) {
+	if task.GetState() != v1.TaskState_TASK_STATE_LEASED {
+		return "", ""
+	}
+	worker = cmp.Or(printable(task.GetWorkerIdentity(), 255), "one without a name")
+	for _, at := range task.GetAttempts() {
+		if at.GetOutcome() == v1.Attempt_OUTCOME_RUNNING && at.GetStartedAt() != nil {
+			worker += ", since " + viewTimeText(viewTime(at.GetStartedAt()))
+		}
+	}
+	then := "the attempt then counts as failed, and the task is delivered again"
+	if limit := task.GetMaxAttempts(); limit > 0 && task.GetAttempt() >= limit {
+		then = "the task is then dead, because this is its last attempt"
+	}
+	end := task.GetLeaseDeadline().AsTime()
+	return worker, fmt.Sprintf("expires at %s (in %s) unless the worker extends it; %s", viewTimeText(&end), max(end.Sub(now), 0).Round(time.Second), then)
 }
 
 func (a *app) printWaitReasons(reasons []*v1.WaitReason) error {

@@ -118,10 +118,56 @@ func (a *app) explainQueue(ctx context.Context, conn *conn, req *v1.ExplainQueue
 	}
 	origins := a.letterOrigins(ctx, conn, req.GetQueue(), resp.GetExplanation())
 	err = a.printQueueExplanation(req.GetQueue(), resp.GetExplanation(), history.GetMinutes(), origins, time.Now())
-	if err != nil || resp.GetForecast() == nil {
-		return err
+	if err == nil && resp.GetForecast() != nil {
+		err = a.printForecast(resp.GetForecast(), req.GetWhatIf())
 	}
-	return a.printForecast(resp.GetForecast(), req.GetWhatIf())
+	// A queue in which nothing is completed has a summary that says so.
+	if e := resp.GetExplanation(); err == nil && e.GetLeased() > 0 && e.GetCompleteRate() > 0 {
+		ctx, cancel := context.WithTimeout(ctx, hintTime)
+		defer cancel()
+		// An error only costs the remark.
+		d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), IncludeWorkers: true})
+		if text := silentWorkersText(e, d.GetPollers(), time.Now()); text != "" {
+			_, err = fmt.Fprintf(a.stdout, "\n%s\nTo see which: %s\n", text, printable(a.command("task list", req.GetQueue(), "--state", "leased"), unlimited))
+		}
+	}
+	return err
+}
+
+// silentWorkersText warns of workers that hold tasks and have not polled for far longer than tasks take, or returns "".
+// The server counts them as working, because a worker that was killed looks like one with a long task.
+func silentWorkersText(e *v1.QueueExplanation, pollers []*v1.Poller, now time.Time) string {
+	// The leases of silent workers make this estimate of the run time too long, which errs on the side of saying nothing.
+	patience := max(30, 4*float64(e.GetLeased())/e.GetCompleteRate())
+	var silent int64
+	var since time.Time
+	for _, p := range pollers {
+		held := p.GetLoad().GetHeldMillis()
+		if len(held) == 0 || p.GetWaiting() > 0 {
+			continue
+		}
+		// The last poll is not always known, but the worker got its newest task from one.
+		last := now.Add(-time.Duration(held[len(held)-1]) * time.Millisecond)
+		if at := p.GetLastPollAt().AsTime(); at.After(last) {
+			last = at
+		}
+		if now.Sub(last).Seconds() <= patience {
+			continue
+		}
+		if silent++; last.After(since) {
+			since = last
+		}
+	}
+	if silent == 0 {
+		return ""
+	}
+	who := count(silent) + " workers hold tasks but have"
+	if silent == 1 {
+		who = "1 worker holds tasks but has"
+	}
+	return who + " not polled since " + viewTimeText(&since) + ", far longer than tasks take here.\n" +
+		"Workers that have died count as working until their leases expire. The pace above is then too low, more workers\n" +
+		"seem needed than are, and a forecast is too hopeful."
 }
 
 // letterOrigins returns the queues in which the dead letters of a queue without workers have died. One that is not known is "".
