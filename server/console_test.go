@@ -27,12 +27,17 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 	defer cancel()
 	client := connect(t, c.nodes["n1"].Server)
 	for i := range 8 {
-		req := &v1.AddTasksRequest{Queue: fmt.Sprint("q", i), Tasks: []*v1.TaskSpec{{Kind: "k"}}}
+		req := &v1.AddTasksRequest{Queue: fmt.Sprint("q", i), Tasks: []*v1.TaskSpec{{Kind: "k"}, {Kind: "k"}, {Kind: "k"}}}
 		if _, err := despiteElections(ctx, v1.NewTaskServiceClient(client).AddTasks, req); err != nil {
 			t.Fatal(err)
 		}
 		spec := &v1.ScheduleSpec{Cron: "0 0 29 2 *", Task: req.Tasks[0]}
 		if _, err := despiteElections(ctx, v1.NewScheduleServiceClient(client).PutSchedule, &v1.PutScheduleRequest{Queue: req.Queue, Name: "leap", Spec: spec}); err != nil {
+			t.Fatal(err)
+		}
+		// At this rate, the operation runs for longer than the test.
+		slow := &v1.UpdateTasksRequest{Queue: req.Queue, OperationId: "slow", All: true, Action: v1.TaskAction_TASK_ACTION_SET_PRIORITY, Priority: 1, RateLimit: 0.01}
+		if _, err := despiteElections(ctx, v1.NewQueueServiceClient(client).UpdateTasks, slow); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -57,7 +62,7 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 		"tasks":        {leftOut, "or more match", "/console/task?id="},
 		"dead":         {leftOut, "No dead task was found"},
 		"schedules":    {leftOut, "name=leap"},
-		"workers":      {leftOut},
+		"workers":      {leftOut, "Reprioritising tasks of", "operation/stop"},
 	}
 	check := func(path string) error {
 		resp, err := browser.Get(stays.ConsoleURL() + path)

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
@@ -34,28 +36,58 @@ type operation struct {
 	sample string
 }
 
+// listOperations returns a page of the operations of a queue, or of all queues. It returns nil if the call fails, because
+// a page is of use without them.
+func (r *request) listOperations(ctx context.Context, queue string, running bool, age maxAge) *v1.ListOperationsResponse {
+	req := &v1.ListOperationsRequest{Namespace: r.Namespace, Queue: queue, RunningOnly: running, PageSize: listedOperations}
+	resp, _ := r.queues.ListOperations(ctx, req, age)
+	return resp
+}
+
+// operationsInReach asks the queues one by one if some are out of reach, since then the list of all operations fails.
+func (r *request) operationsInReach(ctx context.Context) []*v1.Operation {
+	list, _ := r.queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Limit: api.ListedHistories}, lately)
+	rows := r.rowsOf(list)
+	// A server that is merely slow must not get a hundred calls more.
+	if !slices.ContainsFunc(rows, queueRow.Unreached) {
+		return nil
+	}
+	var mu sync.Mutex
+	var all []*v1.Operation
+	each(slices.DeleteFunc(rows, queueRow.Unreached), func(q *queueRow) {
+		found := r.listOperations(ctx, q.Name, false, lately).GetOperations()
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, found...)
+	})
+	return all
+}
+
 // operations returns those that are running or have just ended, the running and the newest first.
 func (r *request) operations(ctx context.Context) []operation {
-	list := func(queue string, running bool, age maxAge) *v1.ListOperationsResponse {
-		req := &v1.ListOperationsRequest{Namespace: r.Namespace, Queue: queue, RunningOnly: running, PageSize: listedOperations}
-		resp, _ := r.queues.ListOperations(ctx, req, age) // A page is of use without them.
-		return resp
-	}
 	// The list reads up to a thousand queues. If there are that many, it is only kept current while something runs.
 	current := maxAge{age: time.Second}
-	first := list("", false, seldom)
-	if first.GetNextPageToken() == "" || slices.ContainsFunc(first.GetOperations(), func(op *v1.Operation) bool { return op.GetEndedAt() == nil }) {
-		first = list("", false, current)
+	first := r.listOperations(ctx, "", false, seldom)
+	if first != nil && first.GetNextPageToken() == "" || slices.ContainsFunc(first.GetOperations(), func(op *v1.Operation) bool { return op.GetEndedAt() == nil }) {
+		first = r.listOperations(ctx, "", false, current)
 	}
-	all := first.GetOperations()
-	if first.GetNextPageToken() != "" {
-		// Old operations can fill the list, and it covers only so many queues.
-		if len(all) == listedOperations {
-			all = append(all, list("", true, current).GetOperations()...)
-		}
-		if queue := r.Query.Get("queue"); queue != "" && r.May("read", queue) {
-			all = append(list(queue, false, current).GetOperations(), all...) // Of two copies, the first counts.
-		}
+	if first == nil {
+		// The list may have used up all the time, waiting for a queue that does not answer.
+		var cancel context.CancelFunc
+		ctx, cancel = r.briefly()
+		defer cancel()
+	}
+	// Of two copies of an operation, the first counts.
+	var all []*v1.Operation
+	if queue := r.Query.Get("queue"); (first == nil || first.GetNextPageToken() != "") && queue != "" && r.May("read", queue) {
+		all = r.listOperations(ctx, queue, false, current).GetOperations()
+	}
+	all = append(all, first.GetOperations()...)
+	if first == nil {
+		all = append(all, r.operationsInReach(ctx)...)
+	} else if first.GetNextPageToken() != "" && len(first.GetOperations()) == listedOperations {
+		// Old operations can fill the list.
+		all = append(all, r.listOperations(ctx, "", true, current).GetOperations()...)
 	}
 	var shown []operation
 	for _, op := range all {
@@ -67,7 +99,7 @@ func (r *request) operations(ctx context.Context) []operation {
 		if twice || op.GetRequest().GetDryRun() || !o.Running() && r.Now.Sub(op.GetEndedAt().AsTime()) > keep {
 			continue
 		}
-		if op.GetIdCount() == 0 && (op.GetState() != v1.Operation_STATE_DONE || op.GetSkipped() > 0) {
+		if op.GetIdCount() == 0 && (op.GetState() != v1.Operation_STATE_DONE || op.GetSkipped() > 0) && r.maySearchLike(op) {
 			o.Rest = r.searchURL("tasks", taskquery.Of(op.GetRequest().GetFilter()).With("queue", op.GetQueue()))
 		}
 		removes := op.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_CANCEL || op.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_DROP
@@ -176,5 +208,13 @@ func stopOperation(r *request) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !r.maySearchLike(resp.GetOperation()) {
+		return redirect(r.URL("tasks", "queue", queue)), nil
+	}
 	return redirect(r.searchURL("tasks", taskquery.Of(resp.GetOperation().GetRequest().GetFilter()).With("queue", queue))), nil
+}
+
+// maySearchLike reports whether the caller may search with the filter of an operation. Headers tell what tasks carry.
+func (r *request) maySearchLike(op *v1.Operation) bool {
+	return len(op.GetRequest().GetFilter().GetHeaders()) == 0 || r.May("payloads", op.GetQueue())
 }

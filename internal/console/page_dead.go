@@ -10,6 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
@@ -25,6 +28,9 @@ const (
 	recentTime = time.Minute
 	// shownValues limits the values of a placeholder in its table.
 	shownValues = 4
+	// A call that is refused for lack of memory is repeated refusedTries times, after pauses that grow by refusedPause.
+	refusedTries = 5
+	refusedPause = 50 * time.Millisecond
 )
 
 // errorList is the data of the page of dead or retrying tasks.
@@ -78,7 +84,7 @@ func deadPage(r *request) (*view, error) {
 	}
 	list := &errorList{Retrying: r.Query.Get("state") == "retrying", Partial: s.Partial, Unreached: s.Unreached}
 	calls := list.plan(s, r.Query.Get("error") != "")
-	each(calls, func(c *groupCall) {
+	ask := func(c *groupCall) {
 		// A task that has failed counts as retrying also while it is ready or running again.
 		filter := &v1.TaskFilter{ErrorContains: r.Query.Get("error"), States: []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}}
 		if c.retrying {
@@ -90,7 +96,10 @@ func deadPage(r *request) (*view, error) {
 		c.resp, c.err = r.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{
 			Namespace: r.Namespace, Queue: c.queue, Filter: filter, IncludeHidden: r.Query.Has("hidden"),
 		}, r.seldom())
-	})
+	}
+	if err := askWithinBudget(r.ctx, calls, ask); err != nil {
+		return nil, err
+	}
 	for _, c := range calls {
 		list.add(c)
 	}
@@ -104,6 +113,28 @@ func deadPage(r *request) (*view, error) {
 	}
 	r.arrangeErrors(list)
 	return page("dead", title, list), nil
+}
+
+// askWithinBudget makes the calls, several at once. Each reserves much memory, so the node may refuse some only because of
+// the others. That says nothing about their queues, so they are repeated one at a time. It returns a refusal that lasts.
+func askWithinBudget(ctx context.Context, calls []groupCall, ask func(*groupCall)) error {
+	each(calls, ask)
+	for i := range calls {
+		c := &calls[i]
+		for try := 0; c.err != nil && reason.From(c.err).Code() == codes.ResourceExhausted; try++ {
+			if try == refusedTries {
+				return c.err
+			}
+			// Other pages may be making the same calls.
+			select {
+			case <-time.After(time.Duration(try) * refusedPause):
+			case <-ctx.Done():
+				return c.err
+			}
+			ask(c)
+		}
+	}
+	return nil
 }
 
 // plan returns the calls for the queues with the most dead tasks, and for those that probably have the most retrying ones.

@@ -206,7 +206,7 @@ func (s scheduleRow) Outcome() string {
 func askAboutSchedule(verb, effect string) func(*request) (*question, error) {
 	return func(r *request) (*question, error) {
 		queue, name := r.Query.Get("queue"), r.Query.Get("name")
-		q := &question{Title: verb + " " + name + "?", Text: effect, Button: verb + " the schedule", Facts: []fact{{"Queue", queue}}, Back: r.URL("schedules")}
+		q := &question{Title: verb + " " + name + "?", Text: effect, Button: verb + " the schedule", Facts: []fact{{"Queue", queue}}, Back: r.backToSchedules()}
 		if verb == "Delete" {
 			q.Type, q.Grave = name, true
 		}
@@ -221,12 +221,15 @@ var (
 	askDeleteSchedule = askAboutSchedule("Delete", "The tasks that it has added stay. This cannot be undone.")
 )
 
+// backToSchedules returns the address of the list in which a change was begun. "view" has the queue that it was limited to.
+func (r *request) backToSchedules() string { return r.URL("schedules", "queue", r.Query.Get("view")) }
+
 // afterSchedule returns to the list, unless the change has failed.
 func (r *request) afterSchedule(verb string, err error) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.done(r.URL("schedules"), "%s %s.", verb, r.Query.Get("name")), nil
+	return r.done(r.backToSchedules(), "%s %s.", verb, r.Query.Get("name")), nil
 }
 
 func runSchedule(r *request) (*view, error) {

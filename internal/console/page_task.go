@@ -166,6 +166,7 @@ func askAboutTask(verb, effect string, grave bool) func(*request) (*question, er
 		return &question{
 			Title: verb + " this task?", Text: effect, Button: verb + " the task", Grave: grave, Back: r.TaskURL(t.GetQueue(), t.GetId()),
 			Facts: []fact{{"Queue", t.GetQueue()}, {"Kind", t.GetKind()}, {"ID", t.GetId()}, {"State", taskState(t.GetState()).String()}},
+			Seen:  taskState(t.GetState()).String(),
 		}, err
 	}
 }
@@ -194,6 +195,16 @@ func redriveTask(r *request) (*view, error) {
 
 func cancelTask(r *request) (*view, error) {
 	queue, id := r.Query.Get("queue"), r.Query.Get("id")
+	// Whoever agrees to remove a dead task has not agreed to remove one that somebody has redriven since.
+	if r.Form.Get("seen") == taskState(v1.TaskState_TASK_STATE_DEAD).String() {
+		t, err := r.namedTask(id)
+		if err != nil {
+			return nil, err
+		}
+		if !taskState(t.GetState()).Dead() {
+			return nil, invalid("nothing was changed, because the task is no longer dead")
+		}
+	}
 	if _, err := r.tasks.CancelTask(r.ctx, &v1.CancelTaskRequest{Namespace: r.Namespace, Queue: queue, Id: id}); err != nil {
 		return nil, err
 	}

@@ -26,6 +26,8 @@ type question struct {
 	// Button repeats the change and the count: "Redrive 29,870". Grave marks it as one that destroys something.
 	Button string
 	Grave  bool
+	// Seen is the state of what the question is about. It arrives as "seen" in the request's Form.
+	Seen string
 	// Back is the address to return to.
 	Back string
 	// Again tells somebody who sends the form twice what it did the first time, if the change leaves no notice.

@@ -188,11 +188,11 @@ func askEditSchedule(r *request) (*entry, error) {
 	}
 	return &entry{
 		question: question{
-			Title: "Edit " + name, Button: "Save the schedule", Facts: []fact{{"Queue", queue}}, Back: r.URL("schedules"),
+			Title: "Edit " + name, Button: "Save the schedule", Facts: []fact{{"Queue", queue}}, Back: r.backToSchedules(),
 			Text: "What this form does not show stays as it is. A program that puts this schedule when it starts will undo the change.",
 		},
 		Inputs: inputs, Hidden: was,
-		Instead: &link{Name: "Delete", URL: r.URL("schedule/delete", "queue", queue, "name", name)},
+		Instead: &link{Name: "Delete", URL: r.URL("schedule/delete", "queue", queue, "name", name, "view", r.Query.Get("view"))},
 	}, err
 }
 

@@ -274,10 +274,14 @@ func changeTasks(r *request, e *entry) (*view, error) {
 	if c.all {
 		selected = map[string][]string{c.query.Get("queue"): nil}
 	}
-	// Each queue gets an operation with the form's ID. So if one fails, the form can be sent again.
+	var starts []changeStart
 	for _, queue := range slices.Sorted(maps.Keys(selected)) {
+		starts = append(starts, changeStart{queue: queue})
+	}
+	// Each queue gets an operation with the form's ID. So if one fails, the others go on, and the form can be sent again.
+	each(starts, func(s *changeStart) {
 		req := &v1.UpdateTasksRequest{
-			Namespace: r.Namespace, Queue: queue, OperationId: "console-" + e.ID, Ids: selected[queue],
+			Namespace: r.Namespace, Queue: s.queue, OperationId: "console-" + e.ID, Ids: selected[s.queue],
 			Action: c.action, Delay: delay, Priority: r.typedPriority(), ToQueue: r.typed("to"), RateLimit: rate,
 		}
 		// Ticked tasks get the filter too: one that was ticked as dead may be at a worker by now.
@@ -286,13 +290,45 @@ func changeTasks(r *request, e *entry) (*view, error) {
 		} else {
 			req.All = c.all
 		}
-		if _, err := r.queues.UpdateTasks(r.ctx, req); err != nil {
-			// A mistyped destination can be mended in the form, which still has the ticked tasks.
-			if refusal := reason.From(err); req.ToQueue != "" && refusal.Code() == codes.NotFound {
-				return nil, invalid("%s", refusal.Message())
-			}
-			return nil, err
+		_, s.err = r.queues.UpdateTasks(r.ctx, req)
+		// A mistyped destination can be mended in the form, which still has the ticked tasks.
+		if s.err != nil && req.ToQueue != "" && reason.From(s.err).Code() == codes.NotFound {
+			s.err = invalid("%s", reason.From(s.err).Message())
 		}
+	})
+	if err := failureOf(starts); err != nil {
+		return nil, err
 	}
 	return redirect(e.Back), nil
+}
+
+// changeStart is the attempt to start a change in one queue.
+type changeStart struct {
+	queue string
+	err   error
+}
+
+// failureOf returns nil if a change has started in all its queues. If it has in only some, the error names both kinds.
+func failureOf(starts []changeStart) error {
+	var started, failed []string
+	var cause error
+	for _, s := range starts {
+		if s.err == nil {
+			started = append(started, s.queue)
+			continue
+		}
+		// An unknown outcome counts most, so that the page does not say that nothing was changed.
+		if failed = append(failed, s.queue); cause == nil || unsure(s.err) && !unsure(cause) {
+			cause = s.err
+		}
+	}
+	if cause == nil || len(started) == 0 {
+		return cause
+	}
+	code := codes.FailedPrecondition
+	if unsure(cause) {
+		code = reason.From(cause).Code()
+	}
+	return reason.New(code, reason.Of(cause), nil, "the change has started for the tasks of %s, but failed for those of %s: %s",
+		listed(started), listed(failed), reason.From(cause).Message())
 }
