@@ -243,3 +243,17 @@ func TestExplain_takesNoShortDropForSlowerTasks(t *testing.T) {
 	s, minutes := live(healthy, healthy.with(func(p *phase) { p.minutes, p.perWorker = 2, 4 }))
 	require.Equal(t, TooFewWorkers, Explain(s, minutes, Options{}).Cause)
 }
+
+func TestWanted_doesNotKeepTheWorkersThatAnOutageHasKilled(t *testing.T) {
+	// Tasks take a second. Four workers were restarted under new names again and again, and the outage has just ended.
+	minutes := []Minute{
+		{Start: noon, Work: Work{Seconds: 60, Added: 120, Completed: 118, Busy: 130}, Workers: 4},
+		{Start: noon.Add(time.Minute), Work: Work{Seconds: 60, Added: 120, Completed: 30, Busy: 289}, Ready: 83, Age: 41 * time.Second, Workers: 11},
+		{Start: noon.Add(2 * time.Minute), Work: Work{Seconds: 60, Added: 120, Completed: 20, Failed: 11, Busy: 868}, Ready: 179, Age: 83 * time.Second, Workers: 19},
+	}
+	s := State{
+		Now: noon.Add(3 * time.Minute), RateLimit: NoLimit, Concurrency: NoLimit, Ready: 179, Leased: 11, Workers: 11, Age: 84 * time.Second,
+		LongestRun: 46 * time.Second, Quiet: 200 * time.Millisecond, Recent: Work{Seconds: 30, Added: 60, Completed: 20, Failed: 8},
+	}
+	require.LessOrEqual(t, Explain(s, minutes, Options{}).Wanted, 8)
+}

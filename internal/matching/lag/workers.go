@@ -105,7 +105,12 @@ func (q *queue) findDemand() {
 // partlyFailing reports whether tasks are being completed beside the attempts that fail, and no lease is so old that its
 // worker may be one that has been stopped.
 func (q *queue) partlyFailing() bool {
-	patience := max(leastPatience.Seconds(), patientRuns*q.runTime)
+	// The leases of such workers make tasks look long, so the best pace of the last minutes says how long they take.
+	runTime := q.runTime
+	if q.best > q.PerWorker && q.PerWorker > 0 {
+		runTime *= q.PerWorker / q.best
+	}
+	patience := max(leastPatience.Seconds(), patientRuns*runTime)
 	return q.CappedBy == Failures && q.failShare < nearlyAll && !q.recovering && q.Recent.Completed > 0 &&
 		max(q.Quiet, q.LongestRun).Seconds() < patience
 }
