@@ -29,6 +29,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 )
 
@@ -145,6 +146,8 @@ func TestAudit_recordsEveryChangeAndRefusals(t *testing.T) {
 	for method, need := range access.Needs {
 		if name := filepath.Base(method); access.Changes(name, need.Right) {
 			overGRPC(shortly(t), t, conn, method, admin)
+			// A stream is recorded when it ends, which can be after its first message has arrived.
+			await.True(t, name+" is recorded", func() bool { return last()[0] == name })
 			require.Equal(t, []any{name, id, "127.0.0.1", true}, last())
 		}
 	}

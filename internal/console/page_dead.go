@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -126,9 +127,7 @@ func askWithinBudget(ctx context.Context, calls []groupCall, ask func(*groupCall
 				return c.err
 			}
 			// Other pages may be making the same calls.
-			select {
-			case <-time.After(time.Duration(try) * refusedPause):
-			case <-ctx.Done():
+			if !pace.Sleep(ctx, time.Duration(try)*refusedPause) {
 				return c.err
 			}
 			ask(c)
