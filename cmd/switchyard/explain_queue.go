@@ -230,6 +230,7 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	} else if e.GetBehind() {
 		t.field("Done", "never at these rates")
 	}
+	// In an outage there is no present pace, but the server may still know the need from before it.
 	if w.GetRatePerWorker() > 0 {
 		t.field("Workers", fmt.Sprintf("%s; a busy one completes %s", count(w.GetPresent()), perSecond(w.GetRatePerWorker())))
 		t.field("Needed", fmt.Sprintf("%s to keep up, %s to be done in an hour", count(w.GetToKeepUp()), count(w.GetToFinishInHour())))
@@ -242,6 +243,7 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		t.field("Workers", count(w.GetPresent()))
 		t.field("Needed", "not known until workers complete tasks")
 	}
+	// More workers may well help in a stall or while only some attempts fail; the number just does not ask for them.
 	wanted := count(w.GetWanted()) + " for an autoscaler"
 	switch capped := w.GetCappedBy(); {
 	case capped == v1.QueueExplanation_CAUSE_STALLED:
@@ -261,6 +263,7 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	case len(origins) > 0 && cause != v1.QueueExplanation_CAUSE_DEAD_LETTERS:
 		t.field("Caution", "it holds dead letters, which a worker would consume")
 	}
+	// The origin is in a header, so it is empty for a caller without the right "payloads".
 	for _, origin := range origins {
 		origin = cmp.Or(origin, "QUEUE")
 		t.field("Send back", printable(a.command("task update", queue, "--state", "dead", "--header", api.HeaderOriginQueue+"="+origin, "--move-to", origin), unlimited))

@@ -189,6 +189,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	if len(d.GetPollers()) > 0 {
 		fmt.Fprintln(a.stdout)
 		columns := []string{"WORKER", "LAST POLL", "WAITING", "KINDS"}
+		// Loads are sent only on request, and then for all workers.
 		loads := d.GetPollers()[0].GetLoad() != nil
 		if loads {
 			columns = slices.Insert(columns, 3, "HELD", "FREE", "FINISHED")

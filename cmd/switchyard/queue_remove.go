@@ -138,6 +138,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 		if limit > 0 {
 			size = min(size, limit-shown)
 		}
+		// The timeout is for each page, so that a long list can be read to its end.
 		call, cancel := context.WithTimeout(ctx, a.timeout)
 		resp, err := conn.queues.ListDeadTasks(call, &v1.ListDeadTasksRequest{Namespace: a.namespace, Queue: queue, PageSize: int32(size), PageToken: token})
 		cancel()
@@ -175,6 +176,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 	if err := t.flush(); err != nil {
 		return err
 	}
+	// An empty list misleads if the tasks have gone to a dead-letter queue, or if this is one.
 	switch {
 	case shown == 0:
 		fmt.Fprintf(a.stderr, "Queue %s has no dead tasks.\n", queue)
@@ -225,6 +227,7 @@ filter the tasks and limit the rate.`,
 			if err != nil {
 				return err
 			}
+			// The hint is deferred so that it follows the result.
 			if all {
 				defer a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) { a.hintNotRedriven(ctx, conn, args[0], to, redriven, limit) })
 			}

@@ -87,6 +87,7 @@ attempts failed whose tasks still wait for a retry.`, taskcmd.DefaultDeadExitCod
 			if c.ArgsLenAtDash() == 0 {
 				command = args[2:]
 			}
+			// A mistyped command would otherwise use up the attempts of every task in the queue.
 			if _, err := exec.LookPath(command[0]); err != nil {
 				return usageOf(c, fmt.Errorf("cannot run the command: %w", err))
 			}

@@ -36,7 +36,7 @@ type Options struct {
 	Forget func(replicaSet string)
 	// Internal reports whether operators may not call a function. With nil, they may call all.
 	Internal func(function string) bool
-	// RepairQueue carries out the call of that name. With nil, it is not implemented.
+	// RepairQueue carries out the call of that name. A service without queues leaves it nil, and answers UNIMPLEMENTED.
 	RepairQueue RepairFunc
 	// Logger takes what was changed. Default: nothing.
 	Logger *slog.Logger

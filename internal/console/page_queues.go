@@ -92,6 +92,7 @@ func queuesPage(r *request) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Each filter shows its count, so all of them are applied and not just the chosen one.
 	all := list.Rows
 	for _, f := range queueFilters {
 		rows := slices.DeleteFunc(slices.Clone(all), func(q queueRow) bool { return !f.has(q) })
@@ -118,12 +119,14 @@ func queuesPage(r *request) (*view, error) {
 		case c.value != nil:
 			slices.SortStableFunc(list.Rows, func(a, b queueRow) int { return cmp.Compare(c.value(b), c.value(a)) })
 			fallthrough
+		// A column without a value stands for the order in which the rows came.
 		default:
 			head.Sort = "descending"
 		}
 		list.Columns = append(list.Columns, head)
 	}
 	for _, q := range list.Rows {
+		// Queues that are out of reach add nothing, which makes the sums lower bounds.
 		if q.Counts != nil && !q.Unreached() {
 			list.Sum.Known++
 		}

@@ -24,7 +24,7 @@ import (
 type Options struct {
 	// Backend does the work. Required.
 	Backend Backend
-	// Namespaces gets the checked calls of NamespaceService; with nil they are not implemented.
+	// Namespaces gets the checked calls of NamespaceService. If it is nil, they are answered with UNIMPLEMENTED.
 	Namespaces v1.NamespaceServiceServer
 	// Limits; the zero value means api.DefaultLimits.
 	Limits api.Limits

@@ -489,7 +489,7 @@ type WorkerDemand struct {
 	// Unset while no pace is known.
 	ToKeepUp       *int32 `protobuf:"varint,4,opt,name=to_keep_up,json=toKeepUp,proto3,oneof" json:"to_keep_up,omitempty"`
 	ToFinishInHour *int32 `protobuf:"varint,5,opt,name=to_finish_in_hour,json=toFinishInHour,proto3,oneof" json:"to_finish_in_hour,omitempty"`
-	// Why more workers would not help: CAUSE_PAUSED, CAUSE_RATE_LIMIT, CAUSE_CONCURRENCY_LIMIT,
+	// Why no more workers are wanted: CAUSE_PAUSED, CAUSE_RATE_LIMIT, CAUSE_CONCURRENCY_LIMIT,
 	// CAUSE_FAILURES or CAUSE_STALLED. Otherwise CAUSE_NONE.
 	CappedBy      QueueExplanation_Cause `protobuf:"varint,6,opt,name=capped_by,json=cappedBy,proto3,enum=switchyard.v1.QueueExplanation_Cause" json:"capped_by,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -258,6 +258,7 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	// This refuses early, before the mark disturbs callers. Each partition checks again when it is dropped.
 	if !req.GetForce() && !row.GetDeleting() {
 		if err := q.checkNoSchedules(ctx, routing.Root(req.GetNamespace(), req.GetQueue())); err != nil {
 			return nil, err
@@ -266,8 +267,9 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 		if err != nil {
 			return nil, err
 		}
-		if c := counts[0].GetCounts(); c.GetReady()+c.GetDelayed()+c.GetRetrying()+c.GetLeased()+c.GetDead()+c.GetHeld() > 0 {
-			return nil, queueNotEmpty(req.GetQueue(), c.GetReady()+c.GetDelayed()+c.GetRetrying()+c.GetLeased()+c.GetDead()+c.GetHeld())
+		c := counts[0].GetCounts()
+		if n := c.GetReady() + c.GetDelayed() + c.GetRetrying() + c.GetLeased() + c.GetDead() + c.GetHeld(); n > 0 {
+			return nil, queueNotEmpty(req.GetQueue(), n)
 		}
 	}
 	mark := func(on bool) (err error) {
@@ -279,6 +281,7 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 	}
 	var mu sync.Mutex
 	var left int64
+	// Partitions from before the queue shrank may still have rows.
 	err = q.each(ctx, max(CountsOf(row).GetRead(), row.GetLeftPartitions()), func(ctx context.Context, n int32) error {
 		tasks, err := q.DropPartition(ctx, routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: n}, req.GetForce())
 		mu.Lock()

@@ -36,6 +36,7 @@ func takePictures(ctx context.Context, console, key string) (err error) {
 			panic(p)
 		}
 	}()
+	// A tab expects a function that does not return, as testing.T.Fatal does not.
 	fail := func(args ...any) { panic(failure{errors.New(fmt.Sprint(args...))}) }
 	tab := browser.NewTab(chromium, console, fail)
 	take := func(name, text string) {
@@ -64,6 +65,7 @@ func takePictures(ctx context.Context, console, key string) (err error) {
 	tab.Open("/add?queue=emails")
 	take("add", "Add a task")
 
+	// The redrive comes last, because its banner would be on all later pictures.
 	tab.Open("/dead")
 	tab.PressIn("i/o timeout", "See them")
 	tab.See("errors such as")
