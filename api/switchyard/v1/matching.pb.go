@@ -442,8 +442,10 @@ type PartitionPollTasksResponse struct {
 	// A lease of the worker has expired since it sent the poll. It may be frozen, so the poll must
 	// not go on waiting elsewhere.
 	Stale bool `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`
-	// How long the last of the tasks had been ready, in nanoseconds. 0 if they are of another partition.
+	// What the poll has left behind: the most urgent priority that has ready tasks, and how long the oldest
+	// of them has been ready, in nanoseconds. Both are 0 if there are none, or if the poll got no task here.
 	TaskWaited    int64 `protobuf:"varint,4,opt,name=task_waited,json=taskWaited,proto3" json:"task_waited,omitempty"`
+	TaskPriority  int32 `protobuf:"varint,5,opt,name=task_priority,json=taskPriority,proto3" json:"task_priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -502,6 +504,13 @@ func (x *PartitionPollTasksResponse) GetStale() bool {
 func (x *PartitionPollTasksResponse) GetTaskWaited() int64 {
 	if x != nil {
 		return x.TaskWaited
+	}
+	return 0
+}
+
+func (x *PartitionPollTasksResponse) GetTaskPriority() int32 {
+	if x != nil {
+		return x.TaskPriority
 	}
 	return 0
 }
@@ -3887,8 +3896,10 @@ type DescribePartitionResponse struct {
 	ReviveRate float64 `protobuf:"fixed64,30,opt,name=revive_rate,json=reviveRate,proto3" json:"revive_rate,omitempty"`
 	// The partition has taken in tasks that died in other queues, and has handed a task to a worker.
 	// Both hold from the first time on.
-	DeadLetters   bool `protobuf:"varint,31,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	Worked        bool `protobuf:"varint,32,opt,name=worked,proto3" json:"worked,omitempty"`
+	DeadLetters bool `protobuf:"varint,31,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	Worked      bool `protobuf:"varint,32,opt,name=worked,proto3" json:"worked,omitempty"`
+	// With activity: queues that have lately moved tasks out of this partition or into it.
+	Movers        []string `protobuf:"bytes,50,rep,name=movers,proto3" json:"movers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4012,6 +4023,13 @@ func (x *DescribePartitionResponse) GetWorked() bool {
 		return x.Worked
 	}
 	return false
+}
+
+func (x *DescribePartitionResponse) GetMovers() []string {
+	if x != nil {
+		return x.Movers
+	}
+	return nil
 }
 
 // QueueActivity is what some partitions of a queue have done since their last report, and who works
@@ -6600,13 +6618,14 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x129\n" +
 	"\arequest\x18\x02 \x01(\v2\x1f.switchyard.v1.PollTasksRequestR\arequest\x12\x17\n" +
 	"\apoll_id\x18\x03 \x01(\tR\x06pollId\x12\x16\n" +
-	"\x06waited\x18\x04 \x01(\x03R\x06waited\"\xc9\x01\n" +
+	"\x06waited\x18\x04 \x01(\x03R\x06waited\"\xee\x01\n" +
 	"\x1aPartitionPollTasksResponse\x12<\n" +
 	"\bresponse\x18\x01 \x01(\v2 .switchyard.v1.PollTasksResponseR\bresponse\x126\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x1f\n" +
 	"\vtask_waited\x18\x04 \x01(\x03R\n" +
-	"taskWaited\"\x96\x01\n" +
+	"taskWaited\x12#\n" +
+	"\rtask_priority\x18\x05 \x01(\x05R\ftaskPriority\"\x96\x01\n" +
 	"\x1dPartitionCompleteTasksRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12=\n" +
 	"\arequest\x18\x02 \x01(\v2#.switchyard.v1.CompleteTasksRequestR\arequest\"b\n" +
@@ -6844,7 +6863,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0eonly_if_loaded\x18\x05 \x01(\bR\fonlyIfLoaded\x12#\n" +
 	"\rwith_activity\x18\n" +
 	" \x01(\bR\fwithActivity\x12!\n" +
-	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\"\xce\x04\n" +
+	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\"\xe6\x04\n" +
 	"\x19DescribePartitionResponse\x12\x16\n" +
 	"\x06loaded\x18\x01 \x01(\bR\x06loaded\x12A\n" +
 	"\tpartition\x18\x02 \x01(\v2#.switchyard.v1.PartitionDescriptionR\tpartition\x12/\n" +
@@ -6860,7 +6879,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\vrevive_rate\x18\x1e \x01(\x01R\n" +
 	"reviveRate\x12!\n" +
 	"\fdead_letters\x18\x1f \x01(\bR\vdeadLetters\x12\x16\n" +
-	"\x06worked\x18  \x01(\bR\x06worked\"\xd6\x03\n" +
+	"\x06worked\x18  \x01(\bR\x06worked\x12\x16\n" +
+	"\x06movers\x182 \x03(\tR\x06movers\"\xd6\x03\n" +
 	"\rQueueActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
