@@ -30,7 +30,8 @@ const (
 	ErrorStatus_ERROR_STATUS_UNSPECIFIED ErrorStatus = 0
 	// Failures keep coming.
 	ErrorStatus_ERROR_STATUS_FAILING ErrorStatus = 1
-	// No failure has come for ten times the usual gap between them, and for at least an hour.
+	// No failure has come for ten times the usual gap between them: for a minute to a day, and for at
+	// least an hour while some of its tasks have attempts left.
 	ErrorStatus_ERROR_STATUS_QUIET ErrorStatus = 2
 	// Marked as resolved, and no task has failed like this since.
 	ErrorStatus_ERROR_STATUS_RESOLVED ErrorStatus = 3

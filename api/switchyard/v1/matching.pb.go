@@ -5478,9 +5478,11 @@ type StoredQueue struct {
 	// The error groups that are resolved or ignored, the oldest mark first.
 	ErrorMarks []*StoredErrorMark `protobuf:"bytes,15,rep,name=error_marks,json=errorMarks,proto3" json:"error_marks,omitempty"`
 	// As in Queue and DescribeQueueResponse.
-	PausedAt      *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=paused_at,json=pausedAt,proto3" json:"paused_at,omitempty"`
-	PausedBy      string                 `protobuf:"bytes,17,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
-	LastChange    *SettingsChange        `protobuf:"bytes,18,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"`
+	PausedAt   *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=paused_at,json=pausedAt,proto3" json:"paused_at,omitempty"`
+	PausedBy   string                 `protobuf:"bytes,17,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
+	LastChange *SettingsChange        `protobuf:"bytes,18,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"`
+	// The last queues from which an operation was started that moves tasks to this one, the oldest first.
+	MoveSources   []string `protobuf:"bytes,19,rep,name=move_sources,json=moveSources,proto3" json:"move_sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5637,6 +5639,13 @@ func (x *StoredQueue) GetPausedBy() string {
 func (x *StoredQueue) GetLastChange() *SettingsChange {
 	if x != nil {
 		return x.LastChange
+	}
+	return nil
+}
+
+func (x *StoredQueue) GetMoveSources() []string {
+	if x != nil {
+		return x.MoveSources
 	}
 	return nil
 }
@@ -6980,7 +6989,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.AnswerCallsRequestR\arequest\"^\n" +
 	"\x1cPartitionAnswerCallsResponse\x12>\n" +
-	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.AnswerCallsResponseR\bresponse\"\xe4\x06\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.AnswerCallsResponseR\bresponse\"\x87\a\n" +
 	"\vStoredQueue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -7004,7 +7013,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\tpaused_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bpausedAt\x12\x1b\n" +
 	"\tpaused_by\x18\x11 \x01(\tR\bpausedBy\x12>\n" +
 	"\vlast_change\x18\x12 \x01(\v2\x1d.switchyard.v1.SettingsChangeR\n" +
-	"lastChange\"Q\n" +
+	"lastChange\x12!\n" +
+	"\fmove_sources\x18\x13 \x03(\tR\vmoveSources\"Q\n" +
 	"\x0fStoredErrorMark\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x18\n" +

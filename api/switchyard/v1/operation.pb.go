@@ -41,6 +41,8 @@ const (
 	TaskAction_TASK_ACTION_SET_PRIORITY TaskAction = 5
 	// Moves a waiting or dead task to to_queue, where it has all its attempts. A task that waits for
 	// its dependencies or for a task with its unique value stays, and so does one in a sticky queue.
+	// A queue has one move at a time. If it is ordered, it must be paused, unless the selected tasks are
+	// dead or dead letters.
 	TaskAction_TASK_ACTION_MOVE TaskAction = 6
 	// Removes a waiting or dead task, like PurgeQueue. Its dependents stay unless they are selected too,
 	// and are treated as after a cancellation.
@@ -378,7 +380,8 @@ type Operation struct {
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// Unset until it is DONE, STOPPED or FAILED.
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	// What holds it up at the moment, why it has failed, or what a stopped move has left on its way.
+	// What holds it up at the moment, why it has failed, what a stopped move has left on its way, or why
+	// the move that a dry run has counted would be refused.
 	Problem string `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`
 	// The name of the API key, certificate or token that started it. Empty if the server needed none.
 	StartedBy     string `protobuf:"bytes,14,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`

@@ -50,8 +50,8 @@ const (
 type QueueServiceClient interface {
 	CreateQueue(ctx context.Context, in *CreateQueueRequest, opts ...grpc.CallOption) (*CreateQueueResponse, error)
 	UpdateQueue(ctx context.Context, in *UpdateQueueRequest, opts ...grpc.CallOption) (*UpdateQueueResponse, error)
-	// DeleteQueue deletes a queue with all its tasks. If the queue still has tasks, it fails unless
-	// force is set.
+	// DeleteQueue deletes a queue with all its tasks. If the queue still has tasks, or an operation is
+	// moving some to it, it fails unless force is set.
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
 	// DescribeQueue returns the configuration, counts, rates and pollers of a queue.
@@ -312,8 +312,8 @@ func (c *queueServiceClient) EndWorkerPolls(ctx context.Context, in *EndWorkerPo
 type QueueServiceServer interface {
 	CreateQueue(context.Context, *CreateQueueRequest) (*CreateQueueResponse, error)
 	UpdateQueue(context.Context, *UpdateQueueRequest) (*UpdateQueueResponse, error)
-	// DeleteQueue deletes a queue with all its tasks. If the queue still has tasks, it fails unless
-	// force is set.
+	// DeleteQueue deletes a queue with all its tasks. If the queue still has tasks, or an operation is
+	// moving some to it, it fails unless force is set.
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
 	// DescribeQueue returns the configuration, counts, rates and pollers of a queue.
