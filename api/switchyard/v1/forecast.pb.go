@@ -58,6 +58,8 @@ const (
 	WaitCause_WAIT_CAUSE_EXPIRES WaitCause = 15
 	// Attempts fail, hang or are put back, so that workers get through few tasks or none.
 	WaitCause_WAIT_CAUSE_FAILURES WaitCause = 16
+	// Tasks that silent workers hold until their leases expire; see SilentLeases.
+	WaitCause_WAIT_CAUSE_SILENT_WORKERS WaitCause = 17
 )
 
 // Enum value maps for WaitCause.
@@ -80,6 +82,7 @@ var (
 		14: "WAIT_CAUSE_DEAD",
 		15: "WAIT_CAUSE_EXPIRES",
 		16: "WAIT_CAUSE_FAILURES",
+		17: "WAIT_CAUSE_SILENT_WORKERS",
 	}
 	WaitCause_value = map[string]int32{
 		"WAIT_CAUSE_UNSPECIFIED":         0,
@@ -99,6 +102,7 @@ var (
 		"WAIT_CAUSE_DEAD":                14,
 		"WAIT_CAUSE_EXPIRES":             15,
 		"WAIT_CAUSE_FAILURES":            16,
+		"WAIT_CAUSE_SILENT_WORKERS":      17,
 	}
 )
 
@@ -642,7 +646,7 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\tcaught_up\x18\x01 \x01(\v2\x17.switchyard.v1.EstimateR\bcaughtUp\x127\n" +
 	"\n" +
 	"limited_by\x18\x02 \x01(\x0e2\x18.switchyard.v1.WaitCauseR\tlimitedBy\x12\x18\n" +
-	"\aworkers\x18\x03 \x01(\x05R\aworkers*\xd0\x03\n" +
+	"\aworkers\x18\x03 \x01(\x05R\aworkers*\xef\x03\n" +
 	"\tWaitCause\x12\x1a\n" +
 	"\x16WAIT_CAUSE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fWAIT_CAUSE_TIME\x10\x01\x12\x15\n" +
@@ -661,7 +665,8 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\x1cWAIT_CAUSE_NO_WORKER_OF_KIND\x10\r\x12\x13\n" +
 	"\x0fWAIT_CAUSE_DEAD\x10\x0e\x12\x16\n" +
 	"\x12WAIT_CAUSE_EXPIRES\x10\x0f\x12\x17\n" +
-	"\x13WAIT_CAUSE_FAILURES\x10\x10BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x13WAIT_CAUSE_FAILURES\x10\x10\x12\x1d\n" +
+	"\x19WAIT_CAUSE_SILENT_WORKERS\x10\x11BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_forecast_proto_rawDescOnce sync.Once

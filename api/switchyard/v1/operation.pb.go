@@ -24,7 +24,7 @@ const (
 )
 
 // TaskAction is what an operation does to each selected task. A task to which it does not apply is
-// skipped. Only CANCEL applies to leased tasks.
+// skipped. Only CANCEL and RELEASE apply to leased tasks.
 type TaskAction int32
 
 const (
@@ -47,6 +47,9 @@ const (
 	// Removes a waiting or dead task, like PurgeQueue. Its dependents stay unless they are selected too,
 	// and are treated as after a cancellation.
 	TaskAction_TASK_ACTION_DROP TaskAction = 7
+	// Takes a leased task from its worker, whose token is refused from then on. The task returns to its
+	// place, and the attempt does not count. A worker that is alive may still be running it.
+	TaskAction_TASK_ACTION_RELEASE TaskAction = 8
 )
 
 // Enum value maps for TaskAction.
@@ -60,6 +63,7 @@ var (
 		5: "TASK_ACTION_SET_PRIORITY",
 		6: "TASK_ACTION_MOVE",
 		7: "TASK_ACTION_DROP",
+		8: "TASK_ACTION_RELEASE",
 	}
 	TaskAction_value = map[string]int32{
 		"TASK_ACTION_UNSPECIFIED":  0,
@@ -70,6 +74,7 @@ var (
 		"TASK_ACTION_SET_PRIORITY": 5,
 		"TASK_ACTION_MOVE":         6,
 		"TASK_ACTION_DROP":         7,
+		"TASK_ACTION_RELEASE":      8,
 	}
 )
 
@@ -930,7 +935,7 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\"O\n" +
 	"\x15StopOperationResponse\x126\n" +
-	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation*\xd4\x01\n" +
+	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation*\xed\x01\n" +
 	"\n" +
 	"TaskAction\x12\x1b\n" +
 	"\x17TASK_ACTION_UNSPECIFIED\x10\x00\x12\x16\n" +
@@ -940,7 +945,8 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\x11TASK_ACTION_DELAY\x10\x04\x12\x1c\n" +
 	"\x18TASK_ACTION_SET_PRIORITY\x10\x05\x12\x14\n" +
 	"\x10TASK_ACTION_MOVE\x10\x06\x12\x14\n" +
-	"\x10TASK_ACTION_DROP\x10\aBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x10TASK_ACTION_DROP\x10\a\x12\x17\n" +
+	"\x13TASK_ACTION_RELEASE\x10\bBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_operation_proto_rawDescOnce sync.Once

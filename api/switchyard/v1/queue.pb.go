@@ -1500,7 +1500,10 @@ type WorkerLoad struct {
 	// Attempts per second that it has completed or failed, over about the last 30 seconds.
 	FinishRate float64 `protobuf:"fixed64,4,opt,name=finish_rate,json=finishRate,proto3" json:"finish_rate,omitempty"`
 	// Number of its leases that have expired since it last polled.
-	LostLeases    int32 `protobuf:"varint,5,opt,name=lost_leases,json=lostLeases,proto3" json:"lost_leases,omitempty"`
+	LostLeases int32 `protobuf:"varint,5,opt,name=lost_leases,json=lostLeases,proto3" json:"lost_leases,omitempty"`
+	// Number of the tasks that it holds for which it is silent; see SilentLeases. If that is not all of
+	// them, a new process has usually taken over the identity of one that has died.
+	Silent        int32 `protobuf:"varint,6,opt,name=silent,proto3" json:"silent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1566,6 +1569,13 @@ func (x *WorkerLoad) GetFinishRate() float64 {
 func (x *WorkerLoad) GetLostLeases() int32 {
 	if x != nil {
 		return x.LostLeases
+	}
+	return 0
+}
+
+func (x *WorkerLoad) GetSilent() int32 {
+	if x != nil {
+		return x.Silent
 	}
 	return 0
 }
@@ -3088,7 +3098,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"lastPollAt\x12\x18\n" +
 	"\awaiting\x18\x03 \x01(\x05R\awaiting\x12\x14\n" +
 	"\x05kinds\x18\x04 \x03(\tR\x05kinds\x12-\n" +
-	"\x04load\x18\x05 \x01(\v2\x19.switchyard.v1.WorkerLoadR\x04load\"\x97\x01\n" +
+	"\x04load\x18\x05 \x01(\v2\x19.switchyard.v1.WorkerLoadR\x04load\"\xaf\x01\n" +
 	"\n" +
 	"WorkerLoad\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\x05R\x04held\x12\x12\n" +
@@ -3098,7 +3108,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\vfinish_rate\x18\x04 \x01(\x01R\n" +
 	"finishRate\x12\x1f\n" +
 	"\vlost_leases\x18\x05 \x01(\x05R\n" +
-	"lostLeases\"\xd9\x03\n" +
+	"lostLeases\x12\x16\n" +
+	"\x06silent\x18\x06 \x01(\x05R\x06silent\"\xd9\x03\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +

@@ -1016,9 +1016,13 @@ type PollTasksRequest struct {
 	// ExplainTask, and have no effect on which tasks the poll gets. A list of more than 100 kinds or
 	// 2 KiB is ignored. Not every poll has to repeat them: they are forgotten when the worker has
 	// polled without them for 2 minutes.
-	Kinds         []string `protobuf:"bytes,10,rep,name=kinds,proto3" json:"kinds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Kinds []string `protobuf:"bytes,10,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	// A promise to extend each lease of this poll at least every so many seconds, however long it is;
+	// at most 3600. After twice this time without an extension, the worker is taken to be silent; see
+	// SilentLeases. The leases stay valid all the same. 0 promises nothing.
+	HeartbeatSeconds int32 `protobuf:"varint,11,opt,name=heartbeat_seconds,json=heartbeatSeconds,proto3" json:"heartbeat_seconds,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
@@ -1119,6 +1123,13 @@ func (x *PollTasksRequest) GetKinds() []string {
 		return x.Kinds
 	}
 	return nil
+}
+
+func (x *PollTasksRequest) GetHeartbeatSeconds() int32 {
+	if x != nil {
+		return x.HeartbeatSeconds
+	}
+	return 0
 }
 
 // LeasedTask is a task that a worker holds until lease_deadline.
@@ -2338,7 +2349,11 @@ type TaskFilter struct {
 	ErrorContains string `protobuf:"bytes,10,opt,name=error_contains,json=errorContains,proto3" json:"error_contains,omitempty"`
 	// The task is dead or has had a failed attempt, and its last error is in the group with this ID; see
 	// ListErrorGroups.
-	ErrorGroup    string `protobuf:"bytes,11,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
+	ErrorGroup string `protobuf:"bytes,11,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
+	// The task is leased to a worker with any of these identities; at most 100.
+	Workers []string `protobuf:"bytes,12,rep,name=workers,proto3" json:"workers,omitempty"`
+	// The task is leased, and its lease was last granted or extended at least so long ago.
+	SilentFor     *durationpb.Duration `protobuf:"bytes,13,opt,name=silent_for,json=silentFor,proto3" json:"silent_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2448,6 +2463,20 @@ func (x *TaskFilter) GetErrorGroup() string {
 		return x.ErrorGroup
 	}
 	return ""
+}
+
+func (x *TaskFilter) GetWorkers() []string {
+	if x != nil {
+		return x.Workers
+	}
+	return nil
+}
+
+func (x *TaskFilter) GetSilentFor() *durationpb.Duration {
+	if x != nil {
+		return x.SilentFor
+	}
+	return nil
 }
 
 type ListTasksRequest struct {
@@ -2721,6 +2750,7 @@ type ExplainTaskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State TaskState              `protobuf:"varint,1,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
 	// What holds the task, the most important first. Empty if nothing does, or if it does not wait.
+	// A leased task waits only if its worker is silent.
 	Reasons []*WaitReason `protobuf:"bytes,2,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// When a worker will get it. Unset if one has it, or if it has ended.
 	Start *Estimate `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
@@ -3572,7 +3602,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\ralready_added\x18\x02 \x01(\bR\falreadyAdded\x12.\n" +
 	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\x12\x16\n" +
 	"\x06merged\x18\x04 \x01(\bR\x06merged\x12\x1a\n" +
-	"\bsequence\x18\x05 \x01(\x04R\bsequence\"\xf8\x02\n" +
+	"\bsequence\x18\x05 \x01(\x04R\bsequence\"\xa5\x03\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -3585,7 +3615,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rsticky_worker\x18\a \x01(\tR\fstickyWorker\x12)\n" +
 	"\x11max_tasks_per_key\x18\t \x01(\x05R\x0emaxTasksPerKey\x12\x14\n" +
 	"\x05kinds\x18\n" +
-	" \x03(\tR\x05kinds\"\x89\x05\n" +
+	" \x03(\tR\x05kinds\x12+\n" +
+	"\x11heartbeat_seconds\x18\v \x01(\x05R\x10heartbeatSeconds\"\x89\x05\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -3725,7 +3756,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\":\n" +
 	"\x0fGetTaskResponse\x12'\n" +
-	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\xa7\x04\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\xfb\x04\n" +
 	"\n" +
 	"TaskFilter\x120\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x18.switchyard.v1.TaskStateR\x06states\x12\x14\n" +
@@ -3741,7 +3772,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0eerror_contains\x18\n" +
 	" \x01(\tR\rerrorContains\x12\x1f\n" +
 	"\verror_group\x18\v \x01(\tR\n" +
-	"errorGroup\x1a:\n" +
+	"errorGroup\x12\x18\n" +
+	"\aworkers\x18\f \x03(\tR\aworkers\x128\n" +
+	"\n" +
+	"silent_for\x18\r \x01(\v2\x19.google.protobuf.DurationR\tsilentFor\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -3967,55 +4001,56 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	47, // 52: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
 	49, // 53: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
 	49, // 54: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	28, // 55: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	25, // 56: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	50, // 57: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	1,  // 58: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	51, // 59: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	52, // 60: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	52, // 61: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	53, // 62: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	49, // 63: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	48, // 64: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	1,  // 65: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	1,  // 66: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	9,  // 67: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	48, // 68: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 69: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	49, // 70: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	9,  // 71: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	48, // 72: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	49, // 73: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	9,  // 74: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	10, // 75: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	12, // 76: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	16, // 77: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	18, // 78: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	20, // 79: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	22, // 80: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	26, // 81: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	29, // 82: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	31, // 83: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	33, // 84: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	35, // 85: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	37, // 86: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	11, // 87: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	14, // 88: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	17, // 89: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	19, // 90: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	21, // 91: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	23, // 92: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	27, // 93: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	30, // 94: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	32, // 95: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	34, // 96: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	36, // 97: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	38, // 98: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	87, // [87:99] is the sub-list for method output_type
-	75, // [75:87] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	48, // 55: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	28, // 56: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	25, // 57: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	50, // 58: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	1,  // 59: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	51, // 60: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	52, // 61: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	52, // 62: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	53, // 63: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	49, // 64: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	48, // 65: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	1,  // 66: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	1,  // 67: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	9,  // 68: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	48, // 69: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 70: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	49, // 71: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	9,  // 72: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	48, // 73: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	49, // 74: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	9,  // 75: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	10, // 76: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	12, // 77: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	16, // 78: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	18, // 79: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	20, // 80: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	22, // 81: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	26, // 82: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	29, // 83: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	31, // 84: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	33, // 85: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	35, // 86: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	37, // 87: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	11, // 88: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	14, // 89: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	17, // 90: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	19, // 91: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	21, // 92: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	23, // 93: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	27, // 94: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	30, // 95: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	32, // 96: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	34, // 97: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	36, // 98: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	38, // 99: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	88, // [88:100] is the sub-list for method output_type
+	76, // [76:88] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }

@@ -298,7 +298,9 @@ type QueueExplanation struct {
 	// Tasks per second that workers put back by releasing or snoozing them, over the last 30 s.
 	ReleaseRate float64 `protobuf:"fixed64,21,opt,name=release_rate,json=releaseRate,proto3" json:"release_rate,omitempty"`
 	// Tasks that have left for other queues and not yet arrived, as when those are full.
-	Outgoing      int64 `protobuf:"varint,22,opt,name=outgoing,proto3" json:"outgoing,omitempty"`
+	Outgoing int64 `protobuf:"varint,22,opt,name=outgoing,proto3" json:"outgoing,omitempty"`
+	// Set if silent workers hold some of the leased tasks.
+	Silent        *SilentLeases `protobuf:"bytes,23,opt,name=silent,proto3" json:"silent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,11 +475,109 @@ func (x *QueueExplanation) GetOutgoing() int64 {
 	return 0
 }
 
+func (x *QueueExplanation) GetSilent() *SilentLeases {
+	if x != nil {
+		return x.Silent
+	}
+	return nil
+}
+
+// SilentLeases are leases whose workers have probably died: they have missed two of the heartbeats
+// that their polls promised, or have promised none and done nothing for far longer than tasks take.
+// The leases are valid until they expire, but do not count as work or as places of workers.
+type SilentLeases struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Tasks int64                  `protobuf:"varint,1,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// The number of their workers, and the identities of the first 5.
+	WorkerCount int32    `protobuf:"varint,2,opt,name=worker_count,json=workerCount,proto3" json:"worker_count,omitempty"`
+	Workers     []string `protobuf:"bytes,3,rep,name=workers,proto3" json:"workers,omitempty"`
+	// None of the leases has been granted or extended for this long.
+	SilentFor *durationpb.Duration `protobuf:"bytes,4,opt,name=silent_for,json=silentFor,proto3" json:"silent_for,omitempty"`
+	// When the last of them expires.
+	Until *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=until,proto3" json:"until,omitempty"`
+	// A command line that takes the tasks back.
+	ReleaseCommand string `protobuf:"bytes,6,opt,name=release_command,json=releaseCommand,proto3" json:"release_command,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SilentLeases) Reset() {
+	*x = SilentLeases{}
+	mi := &file_switchyard_v1_trend_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SilentLeases) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SilentLeases) ProtoMessage() {}
+
+func (x *SilentLeases) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_trend_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SilentLeases.ProtoReflect.Descriptor instead.
+func (*SilentLeases) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SilentLeases) GetTasks() int64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *SilentLeases) GetWorkerCount() int32 {
+	if x != nil {
+		return x.WorkerCount
+	}
+	return 0
+}
+
+func (x *SilentLeases) GetWorkers() []string {
+	if x != nil {
+		return x.Workers
+	}
+	return nil
+}
+
+func (x *SilentLeases) GetSilentFor() *durationpb.Duration {
+	if x != nil {
+		return x.SilentFor
+	}
+	return nil
+}
+
+func (x *SilentLeases) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *SilentLeases) GetReleaseCommand() string {
+	if x != nil {
+		return x.ReleaseCommand
+	}
+	return ""
+}
+
 // WorkerDemand compares the workers of a queue with its work. Workers are told apart by their
 // identities, and are assumed to be alike.
 type WorkerDemand struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Workers that hold a task, wait for one, or have polled within the last 15 s.
+	// Workers that hold a task, wait for one, or have polled within the last 15 s. Silent ones do not count.
 	Present int32 `protobuf:"varint,1,opt,name=present,proto3" json:"present,omitempty"`
 	// The number for an autoscaler; see docs/autoscaling.md. It is at least 1 while a task is leased.
 	// It does not exceed present, or 1, while a limit, a pause, failures or a stall hold the queue back.
@@ -498,7 +598,7 @@ type WorkerDemand struct {
 
 func (x *WorkerDemand) Reset() {
 	*x = WorkerDemand{}
-	mi := &file_switchyard_v1_trend_proto_msgTypes[3]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -510,7 +610,7 @@ func (x *WorkerDemand) String() string {
 func (*WorkerDemand) ProtoMessage() {}
 
 func (x *WorkerDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_trend_proto_msgTypes[3]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -523,7 +623,7 @@ func (x *WorkerDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerDemand.ProtoReflect.Descriptor instead.
 func (*WorkerDemand) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *WorkerDemand) GetPresent() int32 {
@@ -591,7 +691,7 @@ type QueueMinute struct {
 
 func (x *QueueMinute) Reset() {
 	*x = QueueMinute{}
-	mi := &file_switchyard_v1_trend_proto_msgTypes[4]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +703,7 @@ func (x *QueueMinute) String() string {
 func (*QueueMinute) ProtoMessage() {}
 
 func (x *QueueMinute) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_trend_proto_msgTypes[4]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +716,7 @@ func (x *QueueMinute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueMinute.ProtoReflect.Descriptor instead.
 func (*QueueMinute) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QueueMinute) GetStart() *timestamppb.Timestamp {
@@ -685,7 +785,7 @@ type GetQueueHistoryRequest struct {
 
 func (x *GetQueueHistoryRequest) Reset() {
 	*x = GetQueueHistoryRequest{}
-	mi := &file_switchyard_v1_trend_proto_msgTypes[5]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -697,7 +797,7 @@ func (x *GetQueueHistoryRequest) String() string {
 func (*GetQueueHistoryRequest) ProtoMessage() {}
 
 func (x *GetQueueHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_trend_proto_msgTypes[5]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -710,7 +810,7 @@ func (x *GetQueueHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetQueueHistoryRequest) GetNamespace() string {
@@ -738,7 +838,7 @@ type GetQueueHistoryResponse struct {
 
 func (x *GetQueueHistoryResponse) Reset() {
 	*x = GetQueueHistoryResponse{}
-	mi := &file_switchyard_v1_trend_proto_msgTypes[6]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +850,7 @@ func (x *GetQueueHistoryResponse) String() string {
 func (*GetQueueHistoryResponse) ProtoMessage() {}
 
 func (x *GetQueueHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_trend_proto_msgTypes[6]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,7 +863,7 @@ func (x *GetQueueHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetQueueHistoryResponse) GetMinutes() []*QueueMinute {
@@ -790,7 +890,7 @@ type ListQueueHistoriesRequest struct {
 
 func (x *ListQueueHistoriesRequest) Reset() {
 	*x = ListQueueHistoriesRequest{}
-	mi := &file_switchyard_v1_trend_proto_msgTypes[7]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +902,7 @@ func (x *ListQueueHistoriesRequest) String() string {
 func (*ListQueueHistoriesRequest) ProtoMessage() {}
 
 func (x *ListQueueHistoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_trend_proto_msgTypes[7]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +915,7 @@ func (x *ListQueueHistoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueHistoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueHistoriesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListQueueHistoriesRequest) GetNamespace() string {
@@ -866,7 +966,7 @@ type ListQueueHistoriesResponse struct {
 
 func (x *ListQueueHistoriesResponse) Reset() {
 	*x = ListQueueHistoriesResponse{}
-	mi := &file_switchyard_v1_trend_proto_msgTypes[8]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +978,7 @@ func (x *ListQueueHistoriesResponse) String() string {
 func (*ListQueueHistoriesResponse) ProtoMessage() {}
 
 func (x *ListQueueHistoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_trend_proto_msgTypes[8]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +991,7 @@ func (x *ListQueueHistoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueHistoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueHistoriesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListQueueHistoriesResponse) GetQueues() []*ListQueueHistoriesResponse_Entry {
@@ -923,7 +1023,7 @@ type ListQueueHistoriesResponse_Entry struct {
 
 func (x *ListQueueHistoriesResponse_Entry) Reset() {
 	*x = ListQueueHistoriesResponse_Entry{}
-	mi := &file_switchyard_v1_trend_proto_msgTypes[9]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -935,7 +1035,7 @@ func (x *ListQueueHistoriesResponse_Entry) String() string {
 func (*ListQueueHistoriesResponse_Entry) ProtoMessage() {}
 
 func (x *ListQueueHistoriesResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_trend_proto_msgTypes[9]
+	mi := &file_switchyard_v1_trend_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -948,7 +1048,7 @@ func (x *ListQueueHistoriesResponse_Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueHistoriesResponse_Entry.ProtoReflect.Descriptor instead.
 func (*ListQueueHistoriesResponse_Entry) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{8, 0}
+	return file_switchyard_v1_trend_proto_rawDescGZIP(), []int{9, 0}
 }
 
 func (x *ListQueueHistoriesResponse_Entry) GetQueue() string {
@@ -996,7 +1096,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x14ExplainQueueResponse\x12A\n" +
 	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
 	"\bforecast\x18\n" +
-	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xab\b\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xe0\b\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -1019,7 +1119,8 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x04dead\x18\x10 \x01(\x03R\x04dead\x12\x1b\n" +
 	"\tnext_step\x18\x11 \x01(\tR\bnextStep\x12!\n" +
 	"\frelease_rate\x18\x15 \x01(\x01R\vreleaseRate\x12\x1a\n" +
-	"\boutgoing\x18\x16 \x01(\x03R\boutgoing\"\xdf\x02\n" +
+	"\boutgoing\x18\x16 \x01(\x03R\boutgoing\x123\n" +
+	"\x06silent\x18\x17 \x01(\v2\x1b.switchyard.v1.SilentLeasesR\x06silent\"\xdf\x02\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -1039,7 +1140,15 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\n" +
 	"CAUSE_HELD\x10\r\x12\x11\n" +
 	"\rCAUSE_BLOCKED\x10\x0e\x12\x16\n" +
-	"\x12CAUSE_DEAD_LETTERS\x10\x0f\"\xa4\x02\n" +
+	"\x12CAUSE_DEAD_LETTERS\x10\x0f\"\xf6\x01\n" +
+	"\fSilentLeases\x12\x14\n" +
+	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\x12!\n" +
+	"\fworker_count\x18\x02 \x01(\x05R\vworkerCount\x12\x18\n" +
+	"\aworkers\x18\x03 \x03(\tR\aworkers\x128\n" +
+	"\n" +
+	"silent_for\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\tsilentFor\x120\n" +
+	"\x05until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12'\n" +
+	"\x0frelease_command\x18\x06 \x01(\tR\x0ereleaseCommand\"\xa4\x02\n" +
 	"\fWorkerDemand\x12\x18\n" +
 	"\apresent\x18\x01 \x01(\x05R\apresent\x12\x16\n" +
 	"\x06wanted\x18\x02 \x01(\x05R\x06wanted\x12&\n" +
@@ -1094,49 +1203,53 @@ func file_switchyard_v1_trend_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_trend_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_trend_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_switchyard_v1_trend_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_switchyard_v1_trend_proto_goTypes = []any{
 	(QueueExplanation_Cause)(0),              // 0: switchyard.v1.QueueExplanation.Cause
 	(*ExplainQueueRequest)(nil),              // 1: switchyard.v1.ExplainQueueRequest
 	(*ExplainQueueResponse)(nil),             // 2: switchyard.v1.ExplainQueueResponse
 	(*QueueExplanation)(nil),                 // 3: switchyard.v1.QueueExplanation
-	(*WorkerDemand)(nil),                     // 4: switchyard.v1.WorkerDemand
-	(*QueueMinute)(nil),                      // 5: switchyard.v1.QueueMinute
-	(*GetQueueHistoryRequest)(nil),           // 6: switchyard.v1.GetQueueHistoryRequest
-	(*GetQueueHistoryResponse)(nil),          // 7: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesRequest)(nil),        // 8: switchyard.v1.ListQueueHistoriesRequest
-	(*ListQueueHistoriesResponse)(nil),       // 9: switchyard.v1.ListQueueHistoriesResponse
-	(*ListQueueHistoriesResponse_Entry)(nil), // 10: switchyard.v1.ListQueueHistoriesResponse.Entry
-	(*durationpb.Duration)(nil),              // 11: google.protobuf.Duration
-	(*WhatIf)(nil),                           // 12: switchyard.v1.WhatIf
-	(*QueueForecast)(nil),                    // 13: switchyard.v1.QueueForecast
-	(*timestamppb.Timestamp)(nil),            // 14: google.protobuf.Timestamp
+	(*SilentLeases)(nil),                     // 4: switchyard.v1.SilentLeases
+	(*WorkerDemand)(nil),                     // 5: switchyard.v1.WorkerDemand
+	(*QueueMinute)(nil),                      // 6: switchyard.v1.QueueMinute
+	(*GetQueueHistoryRequest)(nil),           // 7: switchyard.v1.GetQueueHistoryRequest
+	(*GetQueueHistoryResponse)(nil),          // 8: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesRequest)(nil),        // 9: switchyard.v1.ListQueueHistoriesRequest
+	(*ListQueueHistoriesResponse)(nil),       // 10: switchyard.v1.ListQueueHistoriesResponse
+	(*ListQueueHistoriesResponse_Entry)(nil), // 11: switchyard.v1.ListQueueHistoriesResponse.Entry
+	(*durationpb.Duration)(nil),              // 12: google.protobuf.Duration
+	(*WhatIf)(nil),                           // 13: switchyard.v1.WhatIf
+	(*QueueForecast)(nil),                    // 14: switchyard.v1.QueueForecast
+	(*timestamppb.Timestamp)(nil),            // 15: google.protobuf.Timestamp
 }
 var file_switchyard_v1_trend_proto_depIdxs = []int32{
-	11, // 0: switchyard.v1.ExplainQueueRequest.late_after:type_name -> google.protobuf.Duration
-	11, // 1: switchyard.v1.ExplainQueueRequest.drain_time:type_name -> google.protobuf.Duration
-	12, // 2: switchyard.v1.ExplainQueueRequest.what_if:type_name -> switchyard.v1.WhatIf
+	12, // 0: switchyard.v1.ExplainQueueRequest.late_after:type_name -> google.protobuf.Duration
+	12, // 1: switchyard.v1.ExplainQueueRequest.drain_time:type_name -> google.protobuf.Duration
+	13, // 2: switchyard.v1.ExplainQueueRequest.what_if:type_name -> switchyard.v1.WhatIf
 	3,  // 3: switchyard.v1.ExplainQueueResponse.explanation:type_name -> switchyard.v1.QueueExplanation
-	13, // 4: switchyard.v1.ExplainQueueResponse.forecast:type_name -> switchyard.v1.QueueForecast
+	14, // 4: switchyard.v1.ExplainQueueResponse.forecast:type_name -> switchyard.v1.QueueForecast
 	0,  // 5: switchyard.v1.QueueExplanation.cause:type_name -> switchyard.v1.QueueExplanation.Cause
-	14, // 6: switchyard.v1.QueueExplanation.since:type_name -> google.protobuf.Timestamp
-	11, // 7: switchyard.v1.QueueExplanation.backlog_age:type_name -> google.protobuf.Duration
-	11, // 8: switchyard.v1.QueueExplanation.done_in:type_name -> google.protobuf.Duration
-	4,  // 9: switchyard.v1.QueueExplanation.workers:type_name -> switchyard.v1.WorkerDemand
-	0,  // 10: switchyard.v1.WorkerDemand.capped_by:type_name -> switchyard.v1.QueueExplanation.Cause
-	14, // 11: switchyard.v1.QueueMinute.start:type_name -> google.protobuf.Timestamp
-	11, // 12: switchyard.v1.QueueMinute.backlog_age:type_name -> google.protobuf.Duration
-	11, // 13: switchyard.v1.QueueMinute.recorded:type_name -> google.protobuf.Duration
-	5,  // 14: switchyard.v1.GetQueueHistoryResponse.minutes:type_name -> switchyard.v1.QueueMinute
-	11, // 15: switchyard.v1.ListQueueHistoriesRequest.late_after:type_name -> google.protobuf.Duration
-	10, // 16: switchyard.v1.ListQueueHistoriesResponse.queues:type_name -> switchyard.v1.ListQueueHistoriesResponse.Entry
-	3,  // 17: switchyard.v1.ListQueueHistoriesResponse.Entry.explanation:type_name -> switchyard.v1.QueueExplanation
-	5,  // 18: switchyard.v1.ListQueueHistoriesResponse.Entry.minutes:type_name -> switchyard.v1.QueueMinute
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	15, // 6: switchyard.v1.QueueExplanation.since:type_name -> google.protobuf.Timestamp
+	12, // 7: switchyard.v1.QueueExplanation.backlog_age:type_name -> google.protobuf.Duration
+	12, // 8: switchyard.v1.QueueExplanation.done_in:type_name -> google.protobuf.Duration
+	5,  // 9: switchyard.v1.QueueExplanation.workers:type_name -> switchyard.v1.WorkerDemand
+	4,  // 10: switchyard.v1.QueueExplanation.silent:type_name -> switchyard.v1.SilentLeases
+	12, // 11: switchyard.v1.SilentLeases.silent_for:type_name -> google.protobuf.Duration
+	15, // 12: switchyard.v1.SilentLeases.until:type_name -> google.protobuf.Timestamp
+	0,  // 13: switchyard.v1.WorkerDemand.capped_by:type_name -> switchyard.v1.QueueExplanation.Cause
+	15, // 14: switchyard.v1.QueueMinute.start:type_name -> google.protobuf.Timestamp
+	12, // 15: switchyard.v1.QueueMinute.backlog_age:type_name -> google.protobuf.Duration
+	12, // 16: switchyard.v1.QueueMinute.recorded:type_name -> google.protobuf.Duration
+	6,  // 17: switchyard.v1.GetQueueHistoryResponse.minutes:type_name -> switchyard.v1.QueueMinute
+	12, // 18: switchyard.v1.ListQueueHistoriesRequest.late_after:type_name -> google.protobuf.Duration
+	11, // 19: switchyard.v1.ListQueueHistoriesResponse.queues:type_name -> switchyard.v1.ListQueueHistoriesResponse.Entry
+	3,  // 20: switchyard.v1.ListQueueHistoriesResponse.Entry.explanation:type_name -> switchyard.v1.QueueExplanation
+	6,  // 21: switchyard.v1.ListQueueHistoriesResponse.Entry.minutes:type_name -> switchyard.v1.QueueMinute
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_trend_proto_init() }
@@ -1145,14 +1258,14 @@ func file_switchyard_v1_trend_proto_init() {
 		return
 	}
 	file_switchyard_v1_forecast_proto_init()
-	file_switchyard_v1_trend_proto_msgTypes[3].OneofWrappers = []any{}
+	file_switchyard_v1_trend_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_trend_proto_rawDesc), len(file_switchyard_v1_trend_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
