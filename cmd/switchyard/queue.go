@@ -165,7 +165,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	}
 	t.field("Rates, last 30 s", fmt.Sprintf("added %s, delivered %s, completed %s, failed %s",
 		perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), perSecond(s.GetCompleteRate()), perSecond(s.GetFailRate())))
-	t.field("Sync matches", fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
+	t.field("Sync matches", fmt.Sprintf("%.0f %%", 100*s.GetSyncMatchShare()))
 	if s.GetConcurrencyLimited() {
 		t.field("Concurrency limit", "reached; tasks are waiting")
 	}
@@ -221,7 +221,7 @@ func (a *app) printPriorities(stats []*v1.PriorityStats) error {
 	t := a.newTable("PRIORITY", "READY", "OLDEST", "ADDED", "DELIVERED", "SYNC")
 	for _, s := range stats {
 		t.row(count(s.GetPriority()), count(s.GetReady()), ageText(s.GetBacklogAge()), perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()),
-			fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
+			fmt.Sprintf("%.0f %%", 100*s.GetSyncMatchShare()))
 	}
 	return t.flush()
 }
@@ -254,7 +254,7 @@ func (a *app) printPartitions(all []*v1.PartitionDescription) error {
 			n, s := p.GetCounts(), p.GetStats()
 			row := []string{indent + count(p.GetPartition()), count(n.GetReady()), count(n.GetDelayed()), count(n.GetRetrying()), count(n.GetLeased()), count(n.GetDead()), count(n.GetHeld())}
 			if p.GetLoaded() {
-				row = append(row, ageText(s.GetBacklogAge()), perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
+				row = append(row, ageText(s.GetBacklogAge()), perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), fmt.Sprintf("%.0f %%", 100*s.GetSyncMatchShare()))
 			} else {
 				row = append(row, "-", "-", "-", "-")
 			}

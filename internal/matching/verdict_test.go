@@ -21,7 +21,7 @@ func TestExplainQueue_asksForNoMoreWorkersWhileTasksHang(t *testing.T) {
 		summary string
 		next    string
 	}{
-		"with a timeout": {20 * time.Second, "^100% of the attempts fail$", "switchyard queue errors q"},
+		"with a timeout": {20 * time.Second, "^100 % of the attempts fail$", "switchyard queue errors q"},
 		"without":        {time.Hour, `^no task has ended for \dm\d+s, although workers hold 2; they hang or have died$`, "switchyard task list q --state leased"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestExplainQueue_callsNoQueueIdleOrCaughtUpWhoseTasksCannotStart(t *testing
 			&v1.QueueConfig{KeyConcurrency: new(int32(1))}, "k", func(f *fixture) { f.poll("q", 1, time.Second, time.Hour) },
 			[]int64{9, 0, 0}, "switchyard task list q --state held", 0,
 		},
-		"100% of the attempts fail": {
+		"100 % of the attempts fail": {
 			&v1.QueueConfig{Retry: &v1.RetryPolicy{InitialBackoff: durationpb.New(time.Hour)}}, "", func(f *fixture) { fail(f, 10) },
 			[]int64{0, 10, 0}, "switchyard queue errors q", 0,
 		},

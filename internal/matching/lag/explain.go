@@ -140,11 +140,11 @@ func (q *queue) findTrouble() {
 func (q *queue) failureText() string {
 	switch {
 	case q.PutBack && q.Recent.Failed == 0:
-		return fmt.Sprintf("workers put back %.0f%% of the tasks that they take", 100*q.failShare)
+		return fmt.Sprintf("workers put back %.0f %% of the tasks that they take", 100*q.failShare)
 	case q.PutBack:
-		return fmt.Sprintf("%.0f%% of the attempts fail or are put back", 100*q.failShare)
+		return fmt.Sprintf("%.0f %% of the attempts fail or are put back", 100*q.failShare)
 	}
-	return fmt.Sprintf("%.0f%% of the attempts fail", 100*q.failShare)
+	return fmt.Sprintf("%.0f %% of the attempts fail", 100*q.failShare)
 }
 
 func (q *queue) stallText() string {

@@ -58,7 +58,7 @@ func TestExplain_namesWhatChangedWhenTheQueueFellBehind(t *testing.T) {
 		"no worker polls":           {func(p *phase) { p.workers = 0 }, NoWorkers},
 		"all 25 workers are gone":   {func(p *phase) { p.workers, p.minutes = 0, 3 }, WorkersGone},
 		"15 of 25 workers are gone": {func(p *phase) { p.workers = 10 }, WorkersGone},
-		"50% of the attempts fail":  {func(p *phase) { p.failing = 0.5 }, Failures},
+		"50 % of the attempts fail": {func(p *phase) { p.failing = 0.5 }, Failures},
 		"tasks take longer: a worker completes 4/s, down from 10/s": {func(p *phase) { p.perWorker = 4 }, SlowerTasks},
 		"more is added: 500/s, up from 200/s":                       {func(p *phase) { p.add = 500 }, MoreAdded},
 		"more is added (240/s) than completed (180/s)":              {func(p *phase) { p.add, p.workers, p.perWorker = 240, 20, 9 }, TooFewWorkers},
