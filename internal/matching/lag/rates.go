@@ -48,7 +48,16 @@ func (q *queue) findRates() {
 	if !q.stalled && q.Released > q.Recent.Failed && q.mostlyPutBack() {
 		q.PutBack, q.failShare = true, (q.Released+q.Recent.Failed)/(q.Released+attempts(q.Recent))
 	}
+	if q.idle() {
+		q.failShare, q.FailRate, q.PutBack = 0, 0, false
+	}
 	q.failing = q.failShare > 0
+}
+
+// idle reports whether no attempt is under way, to be expected or only seconds ago. Earlier failures are then over,
+// although no success has followed them.
+func (q *queue) idle() bool {
+	return q.Ready+q.Leased+q.Retrying == 0 && q.AddRate == 0 && attempts(q.Recent)+q.Released == 0
 }
 
 // arrivals returns the adds per second that can be expected to go on. A burst is a backlog, and must not count again as a rate.

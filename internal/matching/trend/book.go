@@ -249,6 +249,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		s.ready, s.age = pack(c.Ready), pack(int64(c.Age/time.Second))
 		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: int64(c.Leased), Age: c.Age}
 		state.Held, state.Delayed, state.Dead = one(c.Held), one(c.Delayed), one(c.Dead)
+		state.Retrying = state.Delayed // A count does not tell them apart.
 		state.DeadLetters = c.DeadLetters
 		// Two ticks are the 30 s over which partitions measure the rates for a call.
 		a := reports[name]
