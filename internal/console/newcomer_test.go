@@ -3,6 +3,7 @@ package console_test
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"testing"
 	"time"
 
@@ -61,4 +62,20 @@ func TestFreshServer_followsTheFirstQueueUnlessItHasRealWork(t *testing.T) {
 	p := answerEntry(b, b.Get("key/new"), "name", "first", "namespace", "*", "admin", "on", "operate", "on", "read", "on")
 	require.Equal(t, http.StatusOK, p.StatusCode, p.Text())
 	require.NotContains(t, p.Text(), "needs a look")
+}
+
+func TestDead_leadsFromAValueToItsTasks(t *testing.T) {
+	n := consoletest.Start(t)
+	failTasks(t, n, "hooks", &v1.TaskSpec{Kind: "deliver"}, 30, true, func(i int) string {
+		host := []string{"shop.example/", "shop.example.au/", "other.example?page="}[i%3]
+		return fmt.Sprintf(`Post "https://%s%d": gave up after %d tries`, host, i, []int{5, 55}[i%2])
+	})
+	b := n.Browser()
+	p := awaitText(t, b, "dead", "30 dead tasks")
+	require.Contains(t, p.Text(), " https://shop.example/… 10")
+	for value, want := range map[string]string{"https://shop.example/…": "10 match", "https://other.example?…": "10 match", "5": "15 match"} {
+		path := p.Find(`href="/console/([^"]*)">(?:<bdi>)?` + regexp.QuoteMeta(value) + `<`)
+		require.NotEmpty(t, path, value)
+		awaitText(t, b, path, want)
+	}
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 
@@ -64,6 +66,8 @@ type errorRow struct {
 	Recent, Open bool
 	// Toggle, See, Change and Trial are addresses.
 	Toggle, See, Change, Trial string
+	// Values has the tables of an open row.
+	Values []valueTable
 	// Strip draws when its tasks have failed last.
 	Strip template.HTML
 	// Struggle is the time from the first attempt of the sample to the end of its last, or 0 if that is not known.
@@ -218,14 +222,17 @@ func (r *request) arrangeErrors(l *errorList) {
 		// The group's count is that of the search, so the change has the same text to look for.
 		q := taskquery.Query{}.With("queue", g.Queue).With("error-group", g.Id).With("error", r.Query.Get("error"))
 		if l.Retrying {
-			g.Change = r.searchURL("tasks/change", q.With("state", "retrying"), "action", "run", "select", "all", "back", "dead", "view", l.View)
-			g.See = r.searchURL("tasks", q.With("state", "retrying").With("state", "ready").With("state", "leased").With("state", "held").With("state", "delayed"))
-			continue
+			q = q.With("state", "retrying")
+			g.Change = r.searchURL("tasks/change", q, "action", "run", "select", "all", "back", "dead", "view", l.View)
+			q = q.With("state", "ready").With("state", "leased").With("state", "held").With("state", "delayed")
+		} else {
+			q = q.With("state", "dead")
+			g.Change = r.searchURL("tasks/change", q, "action", "redrive", "select", "all", "back", "dead", "view", l.View)
+			g.Trial = r.searchURL("tasks/change", q, "action", "redrive", "select", "some", "back", "dead", "view", l.View)
 		}
-		q = q.With("state", "dead")
-		g.See = r.searchURL("tasks", q)
-		g.Change = r.searchURL("tasks/change", q, "action", "redrive", "select", "all", "back", "dead", "view", l.View)
-		g.Trial = r.searchURL("tasks/change", q, "action", "redrive", "select", "some", "back", "dead", "view", l.View)
+		if g.See = r.searchURL("tasks", q); g.Open {
+			g.Values = g.values(func(name, value string) string { return r.searchURL("tasks", q.With(name, value)) })
+		}
 	}
 }
 
@@ -365,37 +372,79 @@ type valueTable struct {
 
 type valueRow struct {
 	Value string
+	// See is the address of the tasks with this value. The row of the others has none.
+	See   string
 	Tasks int64
 	// Width is the share in percent, but enough to be seen.
 	Width string
 }
 
-// Values returns the tables for the first placeholders, or else one of the kinds.
-func (g *errorRow) Values() (tables []valueTable) {
+// values returns the tables for the first placeholders, or else one of the kinds. see returns the address of the group's
+// tasks that meet a further condition.
+func (g *errorRow) values(see func(name, value string) string) (tables []valueTable) {
 	varied := g.GetVaried()
 	if len(varied) == 0 {
 		varied = []*v1.ErrorGroup_Values{g.GetKinds()}
 	}
-	for _, v := range varied[:min(len(varied), 2)] {
+	for i, v := range varied[:min(len(varied), 2)] {
 		t, rest := valueTable{Name: strings.TrimSuffix(sentence(v.GetType()), ".")}, g.Tasks
 		if top := v.GetTop(); g.Tasks > shownValues && (len(top) == 0 || top[0].GetTasks() <= 1) {
 			t.Instead = scattered(top)
 			tables = append(tables, t)
 			continue
 		}
-		add := func(value string, tasks int64) {
-			t.Rows = append(t.Rows, valueRow{value, tasks, fmt.Sprintf("%.1f", max(100*float64(tasks)/float64(g.Tasks), 1))})
+		add := func(value, address string, tasks int64) {
+			t.Rows = append(t.Rows, valueRow{value, address, tasks, fmt.Sprintf("%.1f", max(100*float64(tasks)/float64(g.Tasks), 1))})
 			rest -= tasks
 		}
 		for _, c := range v.GetTop()[:min(len(v.GetTop()), shownValues)] {
-			add(c.GetValue(), c.GetTasks())
+			address := see("kind", c.GetValue())
+			if len(g.GetVaried()) > 0 {
+				address = see("error", g.textWith(i, c.GetValue()))
+			}
+			add(c.GetValue(), address, c.GetTasks())
 		}
 		if rest > 0 {
-			add("others", rest)
+			add("others", "", rest)
 		}
 		tables = append(tables, t)
 	}
 	return tables
+}
+
+// textWith returns what an error contains if it has this value in the place of a placeholder. That includes a character
+// on either side, so that a search for 5 does not find 503.
+func (g *errorRow) textWith(placeholder int, value string) string {
+	if start, shortened := strings.CutSuffix(value, "…"); shortened {
+		return start
+	}
+	pieces := g.Pieces()
+	for i, p := range pieces {
+		if !p.Marked {
+			continue
+		}
+		if placeholder--; placeholder >= 0 {
+			continue
+		}
+		if i > 0 && !pieces[i-1].Marked {
+			_, n := utf8.DecodeLastRuneInString(pieces[i-1].Text)
+			value = g.verbatim(pieces[i-1].Text[len(pieces[i-1].Text)-n:]) + value
+		}
+		if i+1 < len(pieces) && !pieces[i+1].Marked {
+			_, n := utf8.DecodeRuneInString(pieces[i+1].Text)
+			value += g.verbatim(pieces[i+1].Text[:n])
+		}
+		break
+	}
+	return value
+}
+
+// verbatim returns a character of the group's text, or "" if it may stand for another one: any white space is a space there.
+func (g *errorRow) verbatim(char string) string {
+	if char == " " && strings.ContainsFunc(strings.TrimSpace(g.GetSample().GetError()), func(r rune) bool { return r != ' ' && !unicode.IsPrint(r) }) {
+		return ""
+	}
+	return char
 }
 
 // scattered describes values of which none is frequent.

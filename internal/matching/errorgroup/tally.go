@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 const (
@@ -56,10 +57,18 @@ func (v *Variable) add(value string) {
 	v.Counter.add(value)
 	if _, rest, isURL := strings.Cut(value, "://"); isURL {
 		if i := strings.IndexAny(rest, "/?"); i >= 0 {
-			value = value[:len(value)-len(rest)+i] + "/…"
+			value = shortened(value[:len(value)-len(rest)+i+1])
 		}
 	}
 	v.hosts.add(value)
+}
+
+// shortened marks the beginning of a value as such. A quotation has lost its closing mark, so the opening one goes too.
+func shortened(start string) string {
+	if open, size := utf8.DecodeRuneInString(start); closingQuote(open) != 0 && !strings.ContainsRune(start[size:], closingQuote(open)) {
+		start = start[size:]
+	}
+	return start + "…"
 }
 
 // Telling returns the counter that says more about the values. URLs with IDs in them are all different, so they are
@@ -130,7 +139,7 @@ func (t *Tally[T]) Add(f Failure[T]) {
 	g.Kinds.add(f.Kind)
 	for i, v := range p.Values {
 		if len(v.Text) > maxValueBytes {
-			v.Text = cut(v.Text, maxValueBytes) + "…"
+			v.Text = shortened(cut(v.Text, maxValueBytes))
 		}
 		g.Variables[i].add(v.Text)
 	}
