@@ -48,8 +48,10 @@ type failingQueue struct {
 	Name  string
 	Share float64
 	Strip template.HTML
-	// Error is the most frequent one among its newest failed tasks, if there are any, and Kind the most frequent kind with it.
+	// Error is the most frequent one among its dead and retrying tasks, and Kind the most frequent kind with it.
 	Error, Kind string
+	// Instead says why there is no such error.
+	Instead string
 }
 
 func overviewPage(r *request) (*view, error) {
@@ -192,7 +194,14 @@ func (r *request) failing(rows []queueRow) (fails []failingQueue) {
 		ctx, cancel := r.briefly()
 		defer cancel()
 		// The share is worth showing without the error.
-		list, _ := r.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{Namespace: r.Namespace, Queue: f.Name, MaxGroups: 1, MaxTasks: sampledFailures}, seldom)
+		list, err := r.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{Namespace: r.Namespace, Queue: f.Name, MaxGroups: 1, MaxTasks: sampledFailures}, seldom)
+		switch {
+		case err != nil || len(list.GetGroups()) > 0:
+		case list.GetHiddenGroups() > 0:
+			f.Instead = "Its errors are resolved or ignored."
+		case !list.GetStoppedEarly():
+			f.Instead = "None of the tasks that failed is still there."
+		}
 		for _, g := range list.GetGroups() {
 			if f.Error = g.GetText(); len(g.GetKinds().GetTop()) > 0 {
 				f.Kind = g.GetKinds().GetTop()[0].GetValue()
