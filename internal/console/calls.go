@@ -5,6 +5,9 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"path"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -56,6 +59,9 @@ func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ..
 			return proto.Unmarshal(data, resp.(proto.Message))
 		}
 	}
+	if c.r.posted() && !onlyReads(method) {
+		c.r.changing.Store(true)
+	}
 	began := time.Now()
 	if err := console.opts.Node.Invoke(ctx, method, req, resp); err != nil {
 		return err
@@ -68,6 +74,11 @@ func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ..
 		return err
 	}
 	return nil
+}
+
+// onlyReads reports whether the name of a method says that it changes nothing.
+func onlyReads(method string) bool {
+	return slices.ContainsFunc([]string{"Get", "List", "Describe", "Explain"}, func(verb string) bool { return strings.HasPrefix(path.Base(method), verb) })
 }
 
 // NewStream implements grpc.ClientConnInterface.

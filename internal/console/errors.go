@@ -86,8 +86,9 @@ func (r *request) explain(err error) *view {
 		f.Heading, v.status = "Something went wrong", http.StatusInternalServerError
 	}
 	// Some changes are made in steps, so only a refusal is known to have come before the first.
-	f.Unchanged = r.posted() && (v.status == http.StatusForbidden || v.status == http.StatusBadRequest)
-	f.Unsure = r.posted() && v.status >= 500
+	refused := v.status == http.StatusForbidden || v.status == http.StatusBadRequest
+	f.Unchanged = r.posted() && (refused || r.route.post != nil && !r.changing.Load() && !r.repeated)
+	f.Unsure = (r.changing.Load() || r.repeated) && v.status >= 500
 	v.Title = f.Heading
 	return v
 }

@@ -140,3 +140,30 @@ func TestForms_areNotFilledWithWhatTheyCannotHold(t *testing.T) {
 		require.NotRegexp(t, "\u202e|\x1b", b.Get(path+url.QueryEscape(hostile)).HTML, path)
 	}
 }
+
+func TestForms_thatCameBackAreOneWithTheirOldCopy(t *testing.T) {
+	n := consoletest.Start(t)
+	fill(t, n, "mail", 3)
+	b := n.Browser()
+	old := b.Get("queue/purge?queue=mail")
+	require.Contains(t, answerEntry(b, answerEntry(b, old, "confirm", "male"), "confirm", "mail").Text(), "Purged 3 tasks")
+	fill(t, n, "mail", 2)
+	require.Contains(t, answerEntry(b, old, "confirm", "mail").Text(), "This form was sent before")
+	require.EqualValues(t, 2, describeQueue(t, n, "mail").GetCounts().GetReady())
+}
+
+func TestForms_removeHardlyMoreTasksThanTheyShowed(t *testing.T) {
+	n := consoletest.Start(t)
+	b := n.Browser()
+	for queue, path := range map[string]string{"a": "queue/purge?", "b": "queue/delete?", "c": "tasks/change?action=cancel&select=all&"} {
+		fill(t, n, queue, 3)
+		old := b.Get(path + "queue=" + queue)
+		fill(t, n, queue, 17)
+		again := answerEntry(b, old, "confirm", queue)
+		require.Regexp(t, "there are more tasks now than the question said.* 20", again.Text())
+		require.EqualValues(t, 20, describeQueue(t, n, queue).GetCounts().GetReady())
+
+		fill(t, n, queue, 2)
+		require.Equal(t, http.StatusOK, answerEntry(b, again, "confirm", queue).StatusCode, "a queue that is in use can be emptied")
+	}
+}

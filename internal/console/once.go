@@ -114,6 +114,13 @@ func (r *request) answer() (*view, error) {
 		}
 	}
 	defer r.console.sent.end(f)
+	// A form that comes back is still the same form. With a new token, it and its copy in the browser's history could
+	// each make the change.
+	defer func() {
+		if f.refused {
+			r.salt, _, _ = strings.Cut(token, ".")
+		}
+	}()
 
 	asked, q, err := r.route.post.ask(r)
 	if err != nil {
@@ -122,6 +129,9 @@ func (r *request) answer() (*view, error) {
 	if q.Type != "" && r.typed("confirm") != q.Type {
 		return rejected(asked, invalid("nothing was changed, because that is not the name"))
 	}
+	if q.outgrown(r.Form["destroys"]) {
+		return rejected(asked, invalid("nothing was changed, because there are more tasks now than the question said; these are the new numbers"))
+	}
 	// On a double click, a browser drops the first post and shows the answer to the second. So the first must go on.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), changeTime)
 	stop := context.AfterFunc(r.console.life, cancel)
@@ -129,7 +139,7 @@ func (r *request) answer() (*view, error) {
 	r.ctx, f.refused = ctx, false
 	v, err := r.route.post.do(r, asked)
 	if err != nil {
-		f.refused = !unsure(err)
+		f.refused = !unsure(err) || !r.changing.Load()
 		return rejected(asked, err)
 	}
 	if f.next, f.notice = cmp.Or(v.location, q.Back), cmp.Or(q.Again, v.notice); len(f.next) > keptAddress {
@@ -140,6 +150,7 @@ func (r *request) answer() (*view, error) {
 
 // answerAgain answers a later post of a form, and changes nothing.
 func (r *request) answerAgain(first, again *sentForm) (*view, error) {
+	r.repeated = true
 	if first.next != "" && first.content == again.content {
 		if first.notice == "" {
 			return r.done(first.next, "This form was sent before, so nothing was changed now."), nil

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
@@ -28,6 +29,9 @@ type question struct {
 	Grave  bool
 	// Seen is the state of what the question is about. It arrives as "seen" in the request's Form.
 	Seen string
+	// Destroys has the numbers of tasks that the change would remove. If one has grown much by the time of the answer, the
+	// question is asked again.
+	Destroys []tally
 	// Back is the address to return to.
 	Back string
 	// Again tells somebody who sends the form twice what it did the first time, if the change leaves no notice.
@@ -48,6 +52,18 @@ func (r *request) pose(template string, q *question, data any) *view {
 	v := page(template, q.Title, data)
 	v.still = true
 	return v
+}
+
+// outgrown reports whether a change would now remove over a tenth more tasks than its form has shown. Without that margin,
+// a queue that is in use could never be purged.
+func (q *question) outgrown(shown []string) bool {
+	for i, now := range q.Destroys[:min(len(q.Destroys), len(shown))] {
+		// The form has no number where it has said "or more".
+		if n, err := strconv.ParseInt(shown[i], 10, 64); err == nil && now.N-n > n/10 {
+			return true
+		}
+	}
+	return false
 }
 
 // fact is a line of a question. For a choice, Name is that of the field and Value its label.

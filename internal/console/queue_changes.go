@@ -70,8 +70,8 @@ func askPurge(r *request) (*question, error) {
 	name, counts := d.GetQueue().GetName(), d.GetCounts()
 	q := &question{
 		Title: "Purge " + name + "?", Type: name, Button: "Purge " + show.Plural(waiting(counts), "task"), Grave: true, Back: r.queueURL(),
-		Text:  "All waiting tasks are removed, also those that are added until you confirm. Tasks that workers hold stay. This cannot be undone.",
-		Facts: countFacts(counts),
+		Text:  "All waiting tasks are removed, and those that workers hold stay. If there are over a tenth more when you confirm, you are asked again. This cannot be undone.",
+		Facts: countFacts(counts), Destroys: []tally{{N: waiting(counts)}, {N: counts.GetDead()}},
 	}
 	if counts.GetDead() > 0 {
 		q.Choices = []fact{{"dead", "Also remove " + show.Plural(counts.GetDead(), "dead task")}}
@@ -95,13 +95,14 @@ func askDelete(r *request) (*question, error) {
 	}
 	name, counts := d.GetQueue().GetName(), d.GetCounts()
 	button := "Delete the queue"
-	if n := waiting(counts) + counts.GetLeased() + counts.GetDead(); n > 0 {
+	n := waiting(counts) + counts.GetLeased() + counts.GetDead()
+	if n > 0 {
 		button += " and " + show.Plural(n, "task")
 	}
 	return &question{
 		Title: "Delete " + name + "?", Type: name, Grave: true, Back: r.queueURL(), Facts: countFacts(counts),
 		Text:   "The queue is deleted with its settings, its schedules and all its tasks, also those that workers hold. This cannot be undone.",
-		Button: button,
+		Button: button, Destroys: []tally{{N: n}},
 	}, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -74,6 +75,10 @@ type request struct {
 	badQuery error
 	// salt makes the CSRF token differ between pages, so that their compressed sizes do not give it away.
 	salt string
+	// changing says that a call has been made that does more than read.
+	changing atomic.Bool
+	// repeated says that an earlier post of the same form has made its change, or may have.
+	repeated bool
 
 	mu   sync.Mutex
 	held []func() // called when the request ends

@@ -160,7 +160,7 @@ func askTaskChange(r *request) (*entry, error) {
 		e.Text += " The server does this by itself, to all tasks that match when it reaches them. You can stop it."
 		e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks a second", Hint: "Empty: as fast as possible"})
 		if c.Grave {
-			e.Type = queues[0]
+			e.Type, e.Destroys = queues[0], []tally{count}
 		}
 	} else if proto.Size(c.filter) > 0 {
 		e.Text += " A task that no longer matches the search stays as it is."

@@ -215,7 +215,8 @@ func TestNewTask_isAddedOnceAndCanBeCloned(t *testing.T) {
 	require.Equal(t, "{\n\"to\": 1}", string(got.GetTask().GetPayload()))
 	require.Equal(t, map[string]string{"a": "1", "b": "x=y"}, got.GetTask().GetHeaders())
 	require.EqualValues(t, 2, got.GetTask().GetPriority())
-	require.Contains(t, answerEntry(b, form, append(fields, "payload", "2")...).Text(), "nothing was added now")
+	require.Contains(t, answerEntry(b, form, append(fields, "payload", "2")...).Text(), "this form was sent before")
+	require.Contains(t, b.Submit("add", append(fields, "payload", "2", "id", got.GetTask().GetId())...).Text(), "nothing was added now")
 	require.Contains(t, b.Get(linkTo(t, p, "Clone and edit")).Text(), "a=1 b=x=y")
 }
 

@@ -167,7 +167,9 @@ func (r *request) respond(v *view, err error) {
 	var body bytes.Buffer
 	if v.location == "" {
 		v.request, v.Nonce, v.Frame = r, rand.Text(), r.frame()
-		r.salt = r.console.sent.salt()
+		if r.salt == "" {
+			r.salt = r.console.sent.salt()
+		}
 		v.Frame.Notice = r.take(noticeCookie)
 		if err := r.console.templates[v.template].ExecuteTemplate(&body, "layout", v); err != nil {
 			r.console.opts.Logger.Error("cannot write a page of the console", "page", v.template, "err", err)
