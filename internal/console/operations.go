@@ -201,17 +201,19 @@ func (o operation) Left() time.Duration {
 
 func (o operation) age() time.Duration { return max(o.now.Sub(o.GetStartedAt().AsTime()), time.Second) }
 
-// stopOperation asks no question, because whoever stops a change is in a hurry.
+// stopOperation asks no question, because whoever stops a change is in a hurry. It leads back to the page with the button:
+// that one has just worked, while those about the queue may be out of reach.
 func stopOperation(r *request) (*view, error) {
 	queue := r.Query.Get("queue")
 	resp, err := r.queues.StopOperation(r.ctx, &v1.StopOperationRequest{Namespace: r.Namespace, Queue: queue, Id: r.Query.Get("id")})
 	if err != nil {
 		return nil, err
 	}
-	if !r.maySearchLike(resp.GetOperation()) {
-		return redirect(r.URL("tasks", "queue", queue)), nil
+	back := ownPage(cmp.Or(r.Form.Get("next"), r.URL("")))
+	if o := (operation{Operation: resp.GetOperation()}); !o.Stopping() && !o.Stopped() {
+		return r.done(back, "The operation in %s had already ended.", queue), nil
 	}
-	return redirect(r.searchURL("tasks", taskquery.Of(resp.GetOperation().GetRequest().GetFilter()).With("queue", queue))), nil
+	return r.done(back, "Told the operation in %s to stop. What it has changed stays changed.", queue), nil
 }
 
 // maySearchLike reports whether the caller may search with the filter of an operation. Headers tell what tasks carry.

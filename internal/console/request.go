@@ -292,6 +292,14 @@ func (r *request) Here(pairs ...string) string {
 	return address(r.Path, r.http.URL.Query(), pairs)
 }
 
+// Revisit returns an address that leads back to this page, or to the overview if only a post can lead here.
+func (r *request) Revisit() string {
+	if r.route.get == nil {
+		return r.URL("")
+	}
+	return r.Here()
+}
+
 func address(path string, query url.Values, pairs []string) string {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if query.Set(pairs[i], pairs[i+1]); pairs[i+1] == "" {

@@ -149,7 +149,9 @@ func TestOperation_isShownEverywhereAndCanBeStopped(t *testing.T) {
 	b := n.Browser()
 	answerEntry(b, b.Get("tasks/change?queue=hooks&state=dead&select=all&action=redrive"), "rate", "0.01")
 	p := awaitText(t, b, "schedules", "Redriving tasks of hooks State dead.")
-	b.Submit(p.Find(`action="/console/(operation/stop[^"]*)"`))
+	p = b.Submit(p.Find(`action="/console/(operation/stop[^"]*)"`), "next", p.Find(`name="next" value="([^"]*)"`))
+	require.Equal(t, "/console/schedules", p.Request.URL.Path)
+	require.Contains(t, p.Text(), "Told the operation in hooks to stop.")
 	awaitText(t, b, "schedules", "then it was stopped")
 	require.Greater(t, describeQueue(t, n, "hooks").GetCounts().GetDead(), int64(40))
 }

@@ -56,6 +56,7 @@ func TestOperation_on30000TasksShowsItsProgressAndStops(t *testing.T) {
 		t.Fatalf("after the stop, the queue has %+v", c)
 	}
 
+	s.Press("See what still matches")
 	s.Press("select all")
 	s.See("are selected")
 	s.Press("Redrive")
