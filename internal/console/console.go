@@ -70,6 +70,7 @@ type Console struct {
 	streams   streams
 	recent    recent
 	sent      sentForms
+	matches   matchCounts
 	checking  sync.Mutex // held while the store is checked
 	life      context.Context
 	stop      context.CancelFunc

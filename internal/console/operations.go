@@ -20,8 +20,6 @@ const (
 	// An operation that has ended is shown for resultTime, or for failureTime if it has failed.
 	resultTime  = time.Minute
 	failureTime = 15 * time.Minute
-	// countLag is how old the counts of a running operation may be.
-	countLag = 3 * time.Second
 )
 
 // operation is a change of many tasks, as a line above a page.
@@ -34,6 +32,8 @@ type operation struct {
 	Into string
 	// sample is an error of the group that its filter names, if one was found.
 	sample string
+	// matches is about how many tasks it changes in all, or 0 if that is not known.
+	matches int64
 }
 
 // listOperations returns a page of the operations of a queue, or of all queues. It returns nil if the call fails, because
@@ -116,6 +116,7 @@ func (r *request) operations(ctx context.Context) []operation {
 	})
 	shown = shown[:min(len(shown), shownOperations)]
 	for i, o := range shown {
+		shown[i].matches = r.matchesOf(ctx, o)
 		if group := o.GetRequest().GetFilter().GetErrorGroup(); group != "" {
 			// Only tasks know the text of a group, so there is none once they are all gone.
 			resp, _ := r.tasks.ListTasks(ctx, &v1.ListTasksRequest{
@@ -147,12 +148,17 @@ func (o operation) Stopping() bool { return o.GetState() == v1.Operation_STATE_S
 func (o operation) Stopped() bool  { return o.GetState() == v1.Operation_STATE_STOPPED }
 func (o operation) Failed() bool   { return o.GetState() == v1.Operation_STATE_FAILED }
 
+func (o operation) action() taskAction {
+	if i := slices.IndexFunc(taskActions, func(a taskAction) bool { return a.action == o.GetRequest().GetAction() }); i >= 0 {
+		return taskActions[i]
+	}
+	// Another node may know more actions.
+	return taskAction{doing: "Changing", did: "Changed", applies: func(taskState) bool { return false }}
+}
+
 // Verb says what it does or has done.
 func (o operation) Verb() string {
-	a := taskAction{doing: "Changing", did: "Changed"} // Another node may know more actions.
-	if i := slices.IndexFunc(taskActions, func(a taskAction) bool { return a.action == o.GetRequest().GetAction() }); i >= 0 {
-		a = taskActions[i]
-	}
+	a := o.action()
 	if o.Running() {
 		return a.doing
 	}
@@ -182,24 +188,6 @@ func (o operation) Which() string {
 	}
 	return q.String()
 }
-
-// Rate returns the tasks that it has changed per second so far.
-func (o operation) Rate() float64 { return float64(o.GetChanged()) / o.age().Seconds() }
-
-// Left returns how long it will take at its speed so far, or 0 if that is not known.
-func (o operation) Left() time.Duration {
-	if o.GetExamined() == 0 || o.GetExamined() >= o.GetTotal() {
-		return 0
-	}
-	seconds := o.age().Seconds() * float64(o.GetTotal()-o.GetExamined()) / float64(o.GetExamined())
-	// The counts lag by a moment, so at first a limit tells the speed better than they do. Only changed tasks count against it.
-	if limit := o.GetRequest().GetRateLimit(); limit > 0 && o.GetChanged() > 0 && o.GetProblem() == "" && float64(o.GetChanged()) >= limit*(o.age()-countLag).Seconds() {
-		seconds = float64(o.GetTotal()-o.GetExamined()) * float64(o.GetChanged()) / float64(o.GetExamined()) / limit
-	}
-	return time.Duration(min(seconds+1, 1e9)) * time.Second
-}
-
-func (o operation) age() time.Duration { return max(o.now.Sub(o.GetStartedAt().AsTime()), time.Second) }
 
 // stopOperation asks no question, because whoever stops a change is in a hurry. It leads back to the page with the button:
 // that one has just worked, while those about the queue may be out of reach.

@@ -54,3 +54,14 @@ func TestSchedules_keepTheirFilterAfterAChange(t *testing.T) {
 		}
 	}
 }
+
+func TestOperation_measuresItsProgressByTheTasksThatMatch(t *testing.T) {
+	n := consoletest.Start(t)
+	failTasks(t, n, "mail", &v1.TaskSpec{Kind: "send"}, 4, true, func(int) string { return "timeout" })
+	failTasks(t, n, "mail", &v1.TaskSpec{Kind: "send"}, 96, true, gone)
+	b := n.Browser()
+	answerEntry(b, b.Get("tasks/change?queue=mail&state=dead&error=timeout&select=all&action=redrive"), "rate", "0.01")
+	p := awaitText(t, b, "schedules", "1 done")
+	require.Contains(t, p.HTML, "1 of 4 tasks changed")
+	require.Regexp(t, `about 5 min[^.]* left`, p.Text())
+}

@@ -91,6 +91,17 @@ func (c taskChange) touches(s taskState) bool {
 	return c.applies(s) && (len(c.filter.States) == 0 || slices.Contains(c.filter.States, v1.TaskState(s)))
 }
 
+// touched returns the filter with only those states to which the action applies, or nil if there is none. Cancelling applies to all.
+func (c taskChange) touched() *v1.TaskFilter {
+	filter := proto.CloneOf(c.filter)
+	if c.action != v1.TaskAction_TASK_ACTION_CANCEL {
+		if filter.States = statesWhere(c.touches); len(filter.States) == 0 {
+			return nil
+		}
+	}
+	return filter
+}
+
 // byQueue sorts the values of checkboxes, which are an ID and a queue with a space between them.
 func byQueue(ticked []string) map[string][]string {
 	ids := map[string][]string{}
@@ -186,12 +197,9 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			return count, nil, err
 		}
 		if c.all {
-			// The button counts only the tasks in states to which the action applies. Cancelling applies to all.
-			filter := proto.CloneOf(c.filter)
-			if c.action != v1.TaskAction_TASK_ACTION_CANCEL {
-				if filter.States = statesWhere(c.touches); len(filter.States) == 0 {
-					return count, []string{queue}, nil
-				}
+			filter := c.touched()
+			if filter == nil {
+				return count, []string{queue}, nil
 			}
 			// The ID of a group tells nobody which error it is.
 			if c.filter.GetErrorGroup() != "" {

@@ -57,3 +57,14 @@ func TestOperation_withALimitTellsTheTimeLeftByIt(t *testing.T) {
 	o.now = start.Add(80 * time.Second)
 	require.Greater(t, o.Left(), 30*time.Minute, "it is far slower than its limit")
 }
+
+func TestOperation_withAFilterGuessesNoTimeFromItsFirstTasks(t *testing.T) {
+	start := time.Date(2026, 12, 17, 14, 0, 0, 0, time.UTC)
+	o := operation{now: start.Add(5 * time.Second), Operation: &v1.Operation{
+		Request:   &v1.UpdateTasksRequest{RateLimit: 2, Filter: &v1.TaskFilter{ErrorContains: "timeout"}},
+		StartedAt: timestamppb.New(start), Total: 100_000, Examined: 10, Changed: 10,
+	}}
+	require.Zero(t, o.Left())
+	o.matches = 50
+	require.Equal(t, 21*time.Second, o.Left())
+}
