@@ -199,6 +199,9 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 			cells := []string{printable(p.GetIdentity(), 80), viewTimeText(viewTime(p.GetLastPollAt())), count(p.GetWaiting()), printable(strings.Join(p.GetKinds(), ", "), 200)}
 			if l := p.GetLoad(); loads {
 				cells = slices.Insert(cells, 3, count(l.GetHeld()), count(l.GetFree()), perSecond(l.GetFinishRate()))
+				if l.GetPollsEnded() {
+					cells[2] = "ended"
+				}
 			}
 			t.row(cells...)
 		}

@@ -89,6 +89,7 @@ type loadView struct {
 	HeldMillis []int64 `json:"held_millis,omitempty"`
 	FinishRate float64 `json:"finish_rate"`
 	LostLeases int32   `json:"lost_leases"`
+	PollsEnded bool    `json:"polls_ended,omitempty"`
 }
 
 type partitionView struct {
@@ -243,7 +244,7 @@ func viewPollers(pollers []*v1.Poller) []pollerView {
 	for _, p := range pollers {
 		v := pollerView{Identity: p.GetIdentity(), LastPollAt: viewTime(p.GetLastPollAt()), Waiting: p.GetWaiting(), Kinds: p.GetKinds()}
 		if l := p.GetLoad(); l != nil {
-			v.Load = &loadView{l.GetHeld(), l.GetFree(), l.GetHeldMillis(), l.GetFinishRate(), l.GetLostLeases()}
+			v.Load = &loadView{l.GetHeld(), l.GetFree(), l.GetHeldMillis(), l.GetFinishRate(), l.GetLostLeases(), l.GetPollsEnded()}
 		}
 		out = append(out, v)
 	}

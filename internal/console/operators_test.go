@@ -112,6 +112,11 @@ func TestWorkers_showWhatTheyHold(t *testing.T) {
 	b.Submit(linkTo(t, p, "End polls"))
 	_, err = n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "mail-01:77", Wait: durationpb.New(0)})
 	require.Error(t, err)
+	require.Regexp(t, `Gone 0 .* mail-01:77 .* polls ended`, b.Get("workers").Text(), "it still holds a task")
+
+	_, err = n.Tasks.CompleteTasks(t.Context(), &v1.CompleteTasksRequest{Queue: "mail", LeaseTokens: [][]byte{polled.GetTasks()[0].GetLeaseToken()}})
+	require.NoError(t, err)
+	require.Regexp(t, `Polling 0.*Gone 1 .* mail-01:77 .* polls ended`, b.Get("workers?show=gone").Text())
 }
 
 func TestCluster_ofOneNodeShowsItsBuckets(t *testing.T) {

@@ -114,9 +114,9 @@ func firstOf[T any](items []T, n int) ([]T, int) {
 	return items[:n], len(items) - n
 }
 
-// Silent reports whether a worker has not asked for tasks for a while.
+// Silent reports whether a worker has not asked for tasks for a while, or its polls were ended.
 func (r *request) Silent(p *v1.Poller) bool {
-	return p.GetWaiting() == 0 && r.Now.Sub(p.GetLastPollAt().AsTime()) > show.Late
+	return p.GetWaiting() == 0 && (p.GetLoad().GetPollsEnded() || r.Now.Sub(p.GetLastPollAt().AsTime()) > show.Late)
 }
 
 // ClassOf returns the class that marks an age within the queue.

@@ -20,7 +20,8 @@ const (
 	// shownLeases is the number of squares in a row, and of tasks below it. At first, only fewLeases are listed.
 	shownLeases = 24
 	fewLeases   = 3
-	// A worker is gone if it holds nothing and has not polled for goneAfter. A task is held for long from heldLong on.
+	// A worker is gone if it holds nothing and has not polled for goneAfter, or its polls were ended.
+	// A task is held for long from heldLong on.
 	goneAfter = 30 * time.Second
 	heldLong  = 20 * time.Second
 )
@@ -226,7 +227,8 @@ func (r *request) findWorkers(q *queueWorkers) {
 	})
 	for _, p := range d.GetPollers() {
 		last := p.GetLastPollAt().AsTime()
-		w := &workerRow{Poller: p, Queue: q.Name, Gone: p.GetLoad().GetHeld() == 0 && p.GetWaiting() == 0 && r.Now.Sub(last) > goneAfter}
+		away := p.GetLoad().GetPollsEnded() || r.Now.Sub(last) > goneAfter
+		w := &workerRow{Poller: p, Queue: q.Name, Gone: away && p.GetLoad().GetHeld() == 0 && p.GetWaiting() == 0}
 		if q.workers = append(q.workers, w); !w.Gone {
 			continue
 		}

@@ -156,7 +156,7 @@ func (c *Partition) cancelWorker(w *CancelWorker) {
 			w.count(p)
 		}
 	}
-	c.history.forget(w.Identity)
+	c.history.leave(w.Identity)
 	c.answerNow(w, nil)
 }
 

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -158,6 +159,8 @@ type pollerHistory struct {
 	limit int
 	by    map[string]*pollerRecord // by identity
 	lists []*kindList              // see poller_kinds.go
+	// left has the times of the last polls of workers whose polls were ended. They are only kept to be shown.
+	left map[string]int64
 	// lateAt is when a worker last turned out to be alive after it had lost a lease.
 	lateAt int64
 }
@@ -170,6 +173,7 @@ type pollerRecord struct {
 	// lapsedAt is when a lease of it expired, or 0 if it has polled since.
 	lapsedAt int64
 	lost     int32 // leases that have expired since it last polled
+	leaving  bool  // its polls were ended, and one is still on its way back
 	finishes finishes
 }
 
@@ -191,11 +195,12 @@ func (h *pollerHistory) began(identity string, now int64) {
 		}
 		r = &pollerRecord{finishes: finishes{since: now}}
 		h.by[identity] = r
+		delete(h.left, identity)
 	}
 	if r.lapsedAt != 0 {
 		r.lapsedAt, h.lateAt = 0, now
 	}
-	r.last, r.lost = now, 0
+	r.last, r.lost, r.leaving = now, 0, false
 	r.waiting++
 }
 
@@ -211,12 +216,15 @@ func (h *pollerHistory) ended(identity string, now int64) {
 	// The poller may have been left out when its poll began.
 	if r := h.by[identity]; r != nil && r.waiting > 0 {
 		r.last = now
-		r.waiting--
+		if r.waiting--; r.leaving {
+			h.leave(identity)
+		}
 	}
 }
 
 // prune forgets the workers that have been silent for longer than keep.
 func (h *pollerHistory) prune(now, keep int64) {
+	maps.DeleteFunc(h.left, func(_ string, last int64) bool { return now-last > goneTTL })
 	for id, r := range h.by {
 		switch silent := now - r.last; {
 		case r.waiting > 0:
@@ -229,9 +237,18 @@ func (h *pollerHistory) prune(now, keep int64) {
 	}
 }
 
-// forget drops a worker whose polls were cancelled, unless one is still on its way back.
-func (h *pollerHistory) forget(identity string) {
-	if r := h.by[identity]; r != nil && r.waiting == 0 {
-		delete(h.by, identity)
+// leave stops counting on a worker whose polls were ended, as soon as the last of them is back.
+func (h *pollerHistory) leave(identity string) {
+	r := h.by[identity]
+	if r == nil {
+		return
 	}
+	if r.leaving = true; r.waiting > 0 {
+		return
+	}
+	delete(h.by, identity)
+	if h.left == nil || len(h.left) >= h.limit {
+		h.left = map[string]int64{}
+	}
+	h.left[identity] = r.last
 }

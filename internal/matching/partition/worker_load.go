@@ -26,6 +26,8 @@ type WorkerLoad struct {
 	FinishRate float64
 	// Lost is how many of its leases have expired since it last polled.
 	Lost int
+	// Ended says that its polls were ended, and that it has not polled since.
+	Ended bool
 }
 
 // finishes counts the attempts that a worker has ended.
@@ -67,11 +69,15 @@ func (c *Partition) describeLoads() []PollerInfo {
 		loads[identity] = &WorkerLoad{FinishRate: r.finishes.rate(c.now), Lost: int(r.lost)}
 		list = append(list, c.pollerInfo(identity, r, loads[identity]))
 	}
+	for identity, last := range c.history.left {
+		loads[identity] = &WorkerLoad{Ended: true}
+		list = append(list, c.pollerInfo(identity, &pollerRecord{last: last}, loads[identity]))
+	}
 	for _, l := range c.leases.heap {
 		w := loads[l.Identity]
 		if w == nil {
 			// Leases outlast the history, which begins anew when the partition is loaded.
-			if len(loads) >= 2*c.limits.Pollers {
+			if len(loads)-len(c.history.left) >= 2*c.limits.Pollers {
 				continue
 			}
 			w = &WorkerLoad{}

@@ -49,3 +49,21 @@ func TestWorkerLoad_has_the_oldest_leases_first(t *testing.T) {
 		require.EqualValues(t, 99-i, age)
 	}
 }
+
+func TestPollerHistory_onlyShowsAWorkerWhosePollsWereEnded(t *testing.T) {
+	var h pollerHistory
+	h.init(1)
+	h.began("a", 1)
+	h.leave("a")
+	require.Contains(t, h.by, "a", "its poll is still at another partition")
+	h.ended("a", 2)
+	require.Empty(t, h.by)
+	require.Equal(t, map[string]int64{"a": 2}, h.left)
+
+	h.began("a", 3)
+	require.Empty(t, h.left, "it is back")
+	h.ended("a", 3)
+	h.leave("a")
+	h.prune(4+goneTTL, goneTTL)
+	require.Empty(t, h.left)
+}

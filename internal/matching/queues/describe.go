@@ -255,7 +255,10 @@ func mergePollers(all []*v1.DescribePartitionResponse) []*v1.Poller {
 				m.Kinds = p.GetKinds()
 			}
 			if p.GetLastPollAt().AsTime().After(m.GetLastPollAt().AsTime()) {
-				m.LastPollAt = p.GetLastPollAt()
+				// A worker that has been started again need not poll all partitions, so its latest poll decides.
+				if m.LastPollAt = p.GetLastPollAt(); m.Load != nil {
+					m.Load.PollsEnded = p.GetLoad().GetPollsEnded()
+				}
 			}
 		}
 	}
