@@ -29,6 +29,7 @@ var (
 	deepQueues = flag.Int("deep-queues", 10_000, "queues for -deep")
 	deepEach   = flag.Int("deep-tasks-each", 500, "tasks in each queue for -deep")
 	deepWindow = flag.Duration("deep-window", 15*time.Second, "length of each phase of -deep")
+	deepRounds = flag.Int("deep-rounds", 2, "how often -deep measures with and without consoles; a round takes over two minutes")
 	deepFile   = flag.String("deep-profile", "", "write a processor profile of the last phase with open consoles to this `file`")
 )
 
@@ -52,6 +53,7 @@ func TestScale_ofPagesAndOpenConsoles(t *testing.T) {
 	dir := t.TempDir()
 	n := consoletest.Start(t, consoletest.Protected(t), func(c *server.Config) {
 		c.Memory, c.DataDir, c.Durability, c.BucketCount = false, dir, server.DurabilityInterval, server.DefaultConfig().BucketCount
+		c.Matching.IdleTime = time.Hour // Otherwise all partitions would be unloaded in one of the phases.
 	})
 	tasks := slices.Repeat([]*v1.TaskSpec{{Kind: "job"}}, *deepEach)
 	var filling errgroup.Group
@@ -100,21 +102,21 @@ func TestScale_ofPagesAndOpenConsoles(t *testing.T) {
 		t.Logf("%-12s %4.1f %% of a core; %d adds, p50 %v, p99 %v", name,
 			100*float64(processorTime(t)-used)/float64(time.Since(began)), len(adds), quantile(adds, 0.5), quantile(adds, 0.99))
 	}
-	// Adds cost several times as much as the consoles, so these are measured without them. The server works in cycles of
-	// 15 seconds, and a phase that cut through one would be charged for it by chance.
+	// Adds cost several times as much as the consoles, so these are measured without them. Once a minute, the server sweeps
+	// every partition and confirms that it owns it. That too costs more than the consoles, so a phase must cover whole minutes.
 	quiet := func() float64 {
-		const cycle = 15 * time.Second
+		const cycle = time.Minute
 		began, used := time.Now(), processorTime(t)
 		time.Sleep((*deepWindow + cycle - 1).Truncate(cycle))
 		return 100 * float64(processorTime(t)-used) / float64(time.Since(began))
 	}
 	phase("settling")
-	for round := range 2 {
+	for round := range *deepRounds {
 		phase("no console")
 		without := quiet()
 		closeAll := open()
 		phase("20 consoles")
-		if *deepFile != "" && round == 1 {
+		if *deepFile != "" && round == *deepRounds-1 {
 			file, err := os.Create(*deepFile)
 			require.NoError(t, err)
 			defer file.Close()
