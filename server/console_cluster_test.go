@@ -1,12 +1,16 @@
 package server
 
 import (
+	"context"
+	"crypto/rand"
 	"fmt"
 	"html"
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,4 +57,50 @@ func TestConsole_followsAClusterThatGrowsAndLosesMembers(t *testing.T) {
 
 	require.NoError(t, b1.stop())
 	see(`16 of 32 buckets out of reach`, `No master answers`)
+}
+
+func TestConsole_showsBucketsWhileTheyAreCopied(t *testing.T) {
+	c := newTestCluster(t).with(func(c *Config) { c.Console.Shared, c.Storage.CopyBytesPerSecond = true, 1<<20 })
+	n1 := c.add("n1", "s1", allRoles...)
+	c.add("n2", "s2", allRoles...)
+	c.bootstrap(n1)
+	conn := connect(t, n1.Server)
+	cluster := v1.NewClusterServiceClient(conn)
+	_, err := despiteElections(t.Context(), cluster.SetRebalancing, &v1.SetRebalancingRequest{})
+	require.NoError(t, err)
+	payload := make([]byte, 64<<10)
+	_, _ = rand.Read(payload) // It does not fail.
+	add := &v1.AddTasksRequest{Queue: "q", Tasks: slices.Repeat([]*v1.TaskSpec{{Kind: "k", Payload: payload}}, 32)}
+	_, err = despiteElections(t.Context(), v1.NewTaskServiceClient(conn).AddTasks, add)
+	require.NoError(t, err)
+
+	// The buckets go to and fro until the page has been caught in the middle of a move.
+	ctx, cancel := context.WithCancel(t.Context())
+	var moving sync.WaitGroup
+	defer moving.Wait()
+	defer cancel()
+	moving.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			moves, err := cluster.MoveBuckets(ctx, &v1.MoveBucketsRequest{Buckets: []*v1.BucketSpan{{First: 1, Last: 32}}, ReplicaSet: fmt.Sprint("s", 1+i%2)})
+			for err == nil {
+				_, err = moves.Recv()
+			}
+		}
+	})
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	await.NoError(t, "the page shows buckets that leave and arrive", func() error {
+		resp, err := client.Get(n1.ConsoleURL() + "cluster")
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		page, err := io.ReadAll(resp.Body)
+		// While they are copied, all buckets can still be written.
+		for _, want := range []string{"All 32 buckets can be read and written.", "Buckets move to", "Sends ", "Receives ", `class="snd"`, `class="rcv"`} {
+			if !strings.Contains(string(page), want) {
+				return fmt.Errorf("the page lacks %q", want)
+			}
+		}
+		return err
+	})
 }

@@ -60,7 +60,10 @@ func (c *clusterState) arrange() {
 	most := 0
 	for _, s := range c.Store.GetReplicaSets() {
 		in := func(state string) int { return int(s.GetBuckets()[state]) }
-		yard := show.Yard{Pinned: in("PINNED"), Staying: in("ACTIVE"), Leaving: in("READONLY") + in("SENDING"), Arriving: in("RECEIVING")}
+		// A bucket keeps its state while it is copied, which is nearly all of a move. Only the list of moves tells that it leaves.
+		movable := in("ACTIVE") + in("READONLY") + in("SENDING")
+		leaving := min(max(len(underWay(s)), in("SENDING")), movable)
+		yard := show.Yard{Pinned: in("PINNED"), Staying: movable - leaving, Leaving: leaving, Arriving: in("RECEIVING")}
 		c.Sets, most = append(c.Sets, setRow{ReplicaSetStatus: s, yard: yard}), max(most, yard.Buckets(), int(s.GetTarget()))
 	}
 	c.Alerts = c.alerts()
@@ -68,6 +71,11 @@ func (c *clusterState) arrange() {
 	for i := range c.Sets {
 		c.Sets[i].scale = c.Scale
 	}
+}
+
+// underWay returns the moves of the buckets that a replica set has not handed over yet.
+func underWay(s *v1.ReplicaSetStatus) []*v1.BucketMove {
+	return slices.DeleteFunc(slices.Clone(s.GetMoves()), func(m *v1.BucketMove) bool { return m.GetPhase() == "commit" })
 }
 
 // Waiting says what the rebalancer waits for, without the details that the alerts have.
@@ -124,11 +132,11 @@ func number(n int, one, many string) string {
 	return verb(n, "One "+one, show.Count(int64(n))+" "+many)
 }
 
-// Receivers names the replica sets to which the rebalancer is moving buckets, if any.
+// Receivers names the replica sets to which the rebalancer or an operator is moving buckets, if any.
 func (c *clusterState) Receivers() string {
 	var names []string
 	for _, s := range c.Sets {
-		if c.Rebalancing.GetPhase() == "moving" && s.Owned() < int(s.GetTarget()) {
+		if s.yard.Arriving > 0 || c.Rebalancing.GetPhase() == "moving" && s.Owned() < int(s.GetTarget()) {
 			names = append(names, s.GetName())
 		}
 	}

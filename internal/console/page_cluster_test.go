@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
@@ -39,6 +40,12 @@ func TestCluster_explainsMovesAndASlowReplica(t *testing.T) {
 	require.Equal(t, "s2", c.Receivers())
 	require.Equal(t, "Sends 2 buckets to s2, 8 to 9.", c.Sets[0].Doing())
 	require.Equal(t, "Receives 2 buckets.", c.Sets[1].Doing())
+
+	// These two are being copied, and a third is read-only by an operator's wish.
+	c.Store.ReplicaSets[0].Buckets, c.Sets, c.Rebalancing = map[string]uint32{"ACTIVE": 8, "READONLY": 1}, nil, nil
+	c.arrange()
+	require.Equal(t, show.Yard{Staying: 7, Leaving: 2}, c.Sets[0].yard)
+	require.Equal(t, "s2", c.Receivers())
 
 	c.Store.Level = "red"
 	require.NotContains(t, c.Heading(), "in service")
