@@ -47,7 +47,7 @@ func TestExplain_offersNoWorkersForAnOutage(t *testing.T) {
 	}{
 		"snoozed":        {10 * time.Second, 0, `^workers put their tasks back \(.*\), and have completed none for`},
 		"released":       {0, 0, `^workers put their tasks back`},
-		"mostly snoozed": {10 * time.Second, 15, `^workers put back 9\d% of the tasks`},
+		"mostly snoozed": {10 * time.Second, 15, `^workers put back 9\d % of the tasks`},
 		"failed":         {-1, 0, `^100 % of the attempts fail`},
 	} {
 		t.Run(name, func(t *testing.T) {
