@@ -170,6 +170,17 @@ func TestDispatch_overdueTasksGoFirstInFirstOut(t *testing.T) {
 	})
 }
 
+// Tasks that wait are not extended, so keeping them would break the promise of a heartbeat.
+func TestDispatch_aTaskWithALongLeaseIsOverdueAfterOneHeartbeat(t *testing.T) {
+	d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})
+	jobs, now := batchOf(1), time.Now()
+	jobs[0].lease = time.Hour
+	d.deliver(d.reserve(), jobs, now)
+	if got := d.overdue(now.Add(longestSilence)); len(got) != 1 {
+		t.Errorf("%d are overdue", len(got))
+	}
+}
+
 func TestDispatch_overdueTasksMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})

@@ -31,6 +31,7 @@ const (
 	WaitDead              WaitCause = "dead"
 	WaitExpires           WaitCause = "expires"
 	WaitFailures          WaitCause = "failures"
+	WaitSilentWorkers     WaitCause = "silent_workers"
 )
 
 // Estimate says when something will happen if the present rates continue.

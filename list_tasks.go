@@ -39,11 +39,18 @@ type TaskFilter struct {
 	// ErrorGroup selects the tasks of the error group with this ID; see
 	// Queues.ErrorGroups.
 	ErrorGroup string
+	// Workers selects the tasks that are leased to any of these identities, at
+	// most 100.
+	Workers []string
+	// SilentFor selects leased tasks whose lease was last granted or extended at
+	// least so long ago. It is 0, or at least 1 s.
+	SilentFor time.Duration
 }
 
 func (f *TaskFilter) proto() *v1.TaskFilter {
 	p := &v1.TaskFilter{Kinds: f.Kinds, Headers: f.Headers, Key: f.Key, FairnessKey: f.FairnessKey,
-		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup}
+		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup,
+		Workers: f.Workers, SilentFor: durationProto(f.SilentFor)}
 	for _, s := range f.States {
 		p.States = append(p.States, v1.TaskState(saturate(int(s))))
 	}

@@ -23,7 +23,7 @@ var (
 )
 
 // Action is what an operation does to each selected task. A task to which it
-// does not apply is skipped. Only ActionCancel applies to leased tasks.
+// does not apply is skipped. Only ActionCancel and ActionRelease apply to leased tasks.
 type Action int
 
 // The actions.
@@ -44,6 +44,10 @@ const (
 	// ActionDrop removes waiting and dead tasks. Their dependents stay unless
 	// they are selected too, and are treated as after a cancellation.
 	ActionDrop = Action(v1.TaskAction_TASK_ACTION_DROP)
+	// ActionRelease takes leased tasks from their workers, whose results are
+	// refused from then on. The tasks return to their places, and the attempts
+	// do not count. A worker that is alive may still be running them.
+	ActionRelease = Action(v1.TaskAction_TASK_ACTION_RELEASE)
 )
 
 // String returns a name such as "redrive" or "set_priority".

@@ -64,12 +64,27 @@ type QueueExplanation struct {
 	// there is none, or if their number does not fall.
 	DoneIn  time.Duration
 	Workers WorkerDemand
+	// Silent is nil unless silent workers hold some of the leased tasks.
+	Silent *SilentLeases
+}
+
+// SilentLeases are leases whose workers have probably died. They are valid until
+// they expire or ActionRelease ends them, but do not count as work.
+type SilentLeases struct {
+	Tasks int64
+	// WorkerCount workers hold them. Workers has the identities of the first 5.
+	WorkerCount int
+	Workers     []string
+	// None of the leases has been extended within SilentFor. The last one expires at Until.
+	SilentFor time.Duration
+	Until     time.Time
 }
 
 // WorkerDemand compares the workers of a queue with its work. Workers are told
 // apart by their identities, and are assumed to be alike.
 type WorkerDemand struct {
 	// Present workers hold a task, wait for one, or have polled within 15 s.
+	// Silent ones do not count.
 	Present int
 	// Wanted is the number for an autoscaler. It is at least 1 while a task is leased.
 	Wanted int
@@ -116,12 +131,16 @@ func queueExplanationOf(e *v1.QueueExplanation) *QueueExplanation {
 		return QueueCause(strings.ToLower(strings.TrimPrefix(c.String(), "CAUSE_")))
 	}
 	w := e.GetWorkers()
+	var silent *SilentLeases
+	if s := e.GetSilent(); s != nil {
+		silent = &SilentLeases{s.GetTasks(), int(s.GetWorkerCount()), s.GetWorkers(), s.GetSilentFor().AsDuration(), timeOf(s.GetUntil())}
+	}
 	return &QueueExplanation{
 		Behind: e.GetBehind(), Cause: cause(e.GetCause()), Summary: e.GetSummary(), Since: timeOf(e.GetSince()), SinceOrEarlier: e.GetSinceOrEarlier(),
 		BacklogAge: e.GetBacklogAge().AsDuration(), Ready: e.GetReady(), Leased: e.GetLeased(),
 		Held: e.GetHeld(), Delayed: e.GetDelayed(), Retrying: e.GetRetrying(), Dead: e.GetDead(), NextStep: e.GetNextStep(),
 		AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: e.GetDoneIn().AsDuration(),
-		ReleaseRate: e.GetReleaseRate(), Outgoing: e.GetOutgoing(),
+		ReleaseRate: e.GetReleaseRate(), Outgoing: e.GetOutgoing(), Silent: silent,
 		Workers: WorkerDemand{
 			Present: int(w.GetPresent()), Wanted: int(w.GetWanted()), RatePerWorker: w.GetRatePerWorker(),
 			ToKeepUp: int(w.GetToKeepUp()), ToFinishInHour: int(w.GetToFinishInHour()), CappedBy: cause(w.GetCappedBy()),

@@ -147,8 +147,8 @@ func (d *dispatch) take() (job *Job, late []*Job) {
 // first extension to arrive in time.
 func minimumLeft(lease time.Duration) time.Duration { return lease / 5 }
 
-// longestWait is how long a task may wait here before it is handed back.
-func longestWait(lease time.Duration) time.Duration { return lease / 3 }
+// longestWait is how long a task may wait here before it is handed back: until its lease would have to be extended.
+func longestWait(lease time.Duration) time.Duration { return untilExtension(lease) }
 
 func (d *dispatch) dropBatch() {
 	n := copy(d.batches, d.batches[1:])

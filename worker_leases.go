@@ -35,6 +35,7 @@ func (w *Worker) startKeeper() (stop func()) {
 
 // longestSilence is how long a running task goes at most without an extension of its lease. The answer is
 // also how the worker learns that the task was cancelled, which must not take a third of an hour's lease.
+// Polls promise it as their heartbeat, so that the server can tell a worker that has died from a busy one.
 const longestSilence = 15 * time.Second
 
 // untilExtension is when a lease of that length is extended after it was granted.
@@ -148,7 +149,7 @@ func (w *Worker) extend(ctx context.Context, batch []extension) {
 		}
 		timeout = min(timeout, e.lease)
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(timeout/3, shortestLease))
+	ctx, cancel := context.WithTimeout(ctx, max(untilExtension(timeout), shortestLease))
 	defer cancel()
 	start := time.Now()
 	response, err := w.client.tasks.ExtendLeases(ctx, request)
@@ -184,7 +185,7 @@ func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
 		s.lost = true
 		s.cancel(leaseLost(err))
 	default:
-		s.extendAt = time.Now().Add(e.lease / 20)
+		s.extendAt = time.Now().Add(min(e.lease/20, longestSilence/10))
 	}
 	s.mu.Unlock()
 	if lost {

@@ -154,9 +154,10 @@ func (w *Worker) fetch(ctx context.Context, n int) ([]Job, error) {
 		Wait:      durationpb.New(w.opts.PollWait),
 		LeaseTime: durationProto(w.opts.LeaseTime),
 
-		MaxTasksPerKey: int32(w.opts.TasksPerKey),
-		StickyWorker:   w.opts.Sticky,
-		QueueMustExist: w.seen.Load(),
+		MaxTasksPerKey:   int32(w.opts.TasksPerKey),
+		StickyWorker:     w.opts.Sticky,
+		QueueMustExist:   w.seen.Load(),
+		HeartbeatSeconds: int32(longestSilence / time.Second),
 	}
 	response := pollResponse{now: time.Now}
 	start := time.Now()

@@ -222,3 +222,6 @@ func (l Limits) Validate() error {
 // CountedOutgoing is up to how many tasks on their way to other queues a partition counts for lists and explanations. A
 // number from this one on is a lower bound.
 const CountedOutgoing = 1000
+
+// MaxHeartbeatSeconds is the longest interval between extensions that a poll can promise.
+const MaxHeartbeatSeconds = 3600

@@ -217,6 +217,7 @@ func (a *app) printForecast(f *v1.QueueForecast, change *v1.WhatIf) error {
 		v1.WaitCause_WAIT_CAUSE_DEPENDENCY:          "tasks that wait for others",
 		v1.WaitCause_WAIT_CAUSE_WORKERS_BUSY:        "the workers",
 		v1.WaitCause_WAIT_CAUSE_BACKLOG:             "several things at once",
+		v1.WaitCause_WAIT_CAUSE_SILENT_WORKERS:      "tasks that silent workers hold",
 		v1.WaitCause_WAIT_CAUSE_FAILURES:            "attempts that fail, hang or are put back",
 	}
 	fmt.Fprintln(a.stdout)

@@ -24,6 +24,15 @@ type demandView struct {
 	CappedBy       string  `json:"capped_by"`
 }
 
+type silentView struct {
+	Tasks          int64     `json:"tasks"`
+	WorkerCount    int32     `json:"worker_count"`
+	Workers        []string  `json:"workers"`
+	SilentFor      float64   `json:"silent_for_seconds"`
+	Until          time.Time `json:"until"`
+	ReleaseCommand string    `json:"release_command"`
+}
+
 type minuteView struct {
 	Start      time.Time `json:"start"`
 	Recorded   float64   `json:"recorded_seconds"`
@@ -36,26 +45,27 @@ type minuteView struct {
 }
 
 type queueExplanationView struct {
-	Behind         bool       `json:"behind"`
-	Cause          string     `json:"cause"`
-	Summary        string     `json:"summary"`
-	Since          *time.Time `json:"since,omitempty"`
-	SinceOrEarlier bool       `json:"since_or_earlier,omitempty"`
-	BacklogAge     float64    `json:"backlog_age_seconds"`
-	Ready          int64      `json:"ready"`
-	Leased         int64      `json:"leased"`
-	Held           int64      `json:"held"`
-	Delayed        int64      `json:"delayed"`
-	Retrying       int64      `json:"retrying"`
-	Dead           int64      `json:"dead"`
-	AddRate        float64    `json:"add_rate"`
-	CompleteRate   float64    `json:"complete_rate"`
-	FailRate       float64    `json:"fail_rate"`
-	ReleaseRate    float64    `json:"release_rate,omitempty"`
-	Outgoing       int64      `json:"outgoing,omitempty"`
-	DoneIn         *float64   `json:"done_in_seconds,omitempty"`
-	Workers        demandView `json:"workers"`
-	NextStep       string     `json:"next_step,omitempty"`
+	Behind         bool        `json:"behind"`
+	Cause          string      `json:"cause"`
+	Summary        string      `json:"summary"`
+	Since          *time.Time  `json:"since,omitempty"`
+	SinceOrEarlier bool        `json:"since_or_earlier,omitempty"`
+	BacklogAge     float64     `json:"backlog_age_seconds"`
+	Ready          int64       `json:"ready"`
+	Leased         int64       `json:"leased"`
+	Held           int64       `json:"held"`
+	Delayed        int64       `json:"delayed"`
+	Retrying       int64       `json:"retrying"`
+	Dead           int64       `json:"dead"`
+	AddRate        float64     `json:"add_rate"`
+	CompleteRate   float64     `json:"complete_rate"`
+	FailRate       float64     `json:"fail_rate"`
+	ReleaseRate    float64     `json:"release_rate,omitempty"`
+	Outgoing       int64       `json:"outgoing,omitempty"`
+	DoneIn         *float64    `json:"done_in_seconds,omitempty"`
+	Workers        demandView  `json:"workers"`
+	Silent         *silentView `json:"silent,omitempty"`
+	NextStep       string      `json:"next_step,omitempty"`
 }
 
 // queueTrendView is a queue as "explain" and "top" show it. It has either an explanation or an error.
@@ -83,6 +93,9 @@ func viewQueueTrend(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMin
 			AddRate: e.GetAddRate(), CompleteRate: e.GetCompleteRate(), FailRate: e.GetFailRate(), DoneIn: viewSeconds(e.GetDoneIn()),
 			ReleaseRate: e.GetReleaseRate(), Outgoing: e.GetOutgoing(),
 			Workers: demandView{w.GetPresent(), w.GetWanted(), w.GetRatePerWorker(), w.ToKeepUp, w.ToFinishInHour, queueCauseName(w.GetCappedBy())},
+		}
+		if s := e.GetSilent(); s != nil {
+			v.Silent = &silentView{s.GetTasks(), s.GetWorkerCount(), s.GetWorkers(), s.GetSilentFor().AsDuration().Seconds(), s.GetUntil().AsTime(), s.GetReleaseCommand()}
 		}
 	}
 	return v
@@ -121,53 +134,20 @@ func (a *app) explainQueue(ctx context.Context, conn *conn, req *v1.ExplainQueue
 	if err == nil && resp.GetForecast() != nil {
 		err = a.printForecast(resp.GetForecast(), req.GetWhatIf())
 	}
-	// A queue in which nothing is completed has a summary that says so.
-	if e := resp.GetExplanation(); err == nil && e.GetLeased() > 0 && e.GetCompleteRate() > 0 {
-		ctx, cancel := context.WithTimeout(ctx, hintTime)
-		defer cancel()
-		// An error only costs the remark.
-		d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), IncludeWorkers: true})
-		if text := silentWorkersText(e, d.GetPollers(), time.Now()); text != "" {
-			_, err = fmt.Fprintf(a.stdout, "\n%s\nTo see which: %s\n", text, printable(a.command("task list", req.GetQueue(), "--state", "leased"), unlimited))
-		}
-	}
 	return err
 }
 
-// silentWorkersText warns of workers that hold tasks and have not polled for far longer than tasks take, or returns "".
-// The server counts them as working, because a worker that was killed looks like one with a long task.
-func silentWorkersText(e *v1.QueueExplanation, pollers []*v1.Poller, now time.Time) string {
-	// The leases of silent workers make this estimate of the run time too long, which errs on the side of saying nothing.
-	patience := max(30, 4*float64(e.GetLeased())/e.GetCompleteRate())
-	var silent int64
-	var since time.Time
-	for _, p := range pollers {
-		held := p.GetLoad().GetHeldMillis()
-		if len(held) == 0 || p.GetWaiting() > 0 {
-			continue
-		}
-		// The last poll is not always known, but the worker got its newest task from one.
-		last := now.Add(-time.Duration(held[len(held)-1]) * time.Millisecond)
-		if at := p.GetLastPollAt().AsTime(); at.After(last) {
-			last = at
-		}
-		if now.Sub(last).Seconds() <= patience {
-			continue
-		}
-		if silent++; last.After(since) {
-			since = last
-		}
+// silentText says who holds the tasks of silent workers, and until when.
+func silentText(s *v1.SilentLeases) string {
+	names := make([]string, len(s.GetWorkers()))
+	for i, name := range s.GetWorkers() {
+		names[i] = cmp.Or(printable(name, 80), "one without a name")
 	}
-	if silent == 0 {
-		return ""
+	if more := int(s.GetWorkerCount()) - len(names); more > 0 {
+		names = append(names, count(more)+" more")
 	}
-	who := count(silent) + " workers hold tasks but have"
-	if silent == 1 {
-		who = "1 worker holds tasks but has"
-	}
-	return who + " not polled since " + viewTimeText(&since) + ", far longer than tasks take here.\n" +
-		"Workers that have died count as working until their leases expire. The pace above is then too low, more workers\n" +
-		"seem needed than are, and a forecast is too hopeful."
+	return fmt.Sprintf("%s held until %s, without a sign of life for %s from %s",
+		plural(s.GetTasks(), "task"), viewTimeText(viewTime(s.GetUntil())), spanText(s.GetSilentFor()), strings.Join(names, ", "))
 }
 
 // letterOrigins returns the queues in which the dead letters of a queue without workers have died. One that is not known is "".
@@ -205,6 +185,9 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	}
 	t.field("Ready", ready)
 	t.field("Leased", count(e.GetLeased()))
+	if s := e.GetSilent(); s != nil {
+		t.field("Silent", silentText(s))
+	}
 	if e.GetHeld() > 0 {
 		t.field("Held", count(e.GetHeld())+", by their keys or by other tasks")
 	}
@@ -255,7 +238,13 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	}
 	t.field("Wanted", wanted)
 	t.field("Next", printable(a.adoptCommand(e.GetNextStep()), unlimited))
+	release := e.GetSilent().GetReleaseCommand()
+	if release != "" && release != e.GetNextStep() {
+		t.field("Take back", printable(a.adoptCommand(release), unlimited))
+	}
 	switch cause := e.GetCause(); {
+	case release != "" && release == e.GetNextStep():
+		t.field("Caution", "a silent worker that is alive may still be running its tasks")
 	case e.GetNextStep() != "" && (cause == v1.QueueExplanation_CAUSE_RATE_LIMIT || cause == v1.QueueExplanation_CAUSE_CONCURRENCY_LIMIT):
 		t.field("Caution", "the limit "+limitCaution)
 	case cause == v1.QueueExplanation_CAUSE_STALLED && e.GetReleaseRate() == 0:

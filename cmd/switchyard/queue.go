@@ -198,7 +198,11 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 		for _, p := range d.GetPollers() {
 			cells := []string{printable(p.GetIdentity(), 80), viewTimeText(viewTime(p.GetLastPollAt())), count(p.GetWaiting()), printable(strings.Join(p.GetKinds(), ", "), 200)}
 			if l := p.GetLoad(); loads {
-				cells = slices.Insert(cells, 3, count(l.GetHeld()), count(l.GetFree()), perSecond(l.GetFinishRate()))
+				held := count(l.GetHeld())
+				if l.GetSilent() > 0 {
+					held += " (" + count(l.GetSilent()) + " silent)"
+				}
+				cells = slices.Insert(cells, 3, held, count(l.GetFree()), perSecond(l.GetFinishRate()))
 				if l.GetPollsEnded() {
 					cells[2] = "ended"
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -24,6 +25,8 @@ type filterFlags struct {
 	addedBefore, addedAfter     string
 	minAttempts, maxAttempts    int32
 	errorGroup                  string
+	workers                     []string
+	silentFor                   time.Duration
 }
 
 var (
@@ -49,6 +52,8 @@ func (f *filterFlags) add(c *cobra.Command) {
 	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks that have had at most `N` attempts")
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, in upper or lower case")
 	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
+	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks that are leased to the worker with this `IDENTITY`; repeat it for any of several")
+	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago")
 	f.set = fs
 	c.Flags().AddFlagSet(fs)
 	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateWords, cobra.ShellCompDirectiveNoFileComp)) // fails only for a flag that is not there
@@ -80,6 +85,9 @@ func (f *filterFlags) filter(now time.Time) (*v1.TaskFilter, error) {
 		return nil, errors.New("--min-attempts and --max-attempts must not be negative")
 	}
 	filter := &v1.TaskFilter{Kinds: f.kinds, Key: f.key, FairnessKey: f.fairnessKey, MinAttempts: f.minAttempts, ErrorContains: f.errorText, ErrorGroup: f.errorGroup}
+	if filter.Workers = f.workers; f.set.Changed("silent-for") {
+		filter.SilentFor = durationpb.New(f.silentFor)
+	}
 	if f.set.Changed("max-attempts") {
 		filter.MaxAttempts = &f.maxAttempts
 	}

@@ -32,7 +32,7 @@ func (f *updateFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.id, "operation-id", "", "`ID` of the operation; repeating the command with the same one starts nothing new")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "return as soon as the operation has started")
 	c.Flags().BoolVar(&f.progress, "progress", false, "show progress even if standard error is not a terminal")
-	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before tasks are removed")
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before tasks are removed or taken from workers")
 }
 
 // queueAndIDs accepts a queue and any number of IDs.
@@ -50,21 +50,24 @@ func newTaskUpdateCommand(a *app) *cobra.Command {
 	req := &v1.UpdateTasksRequest{}
 	c := &cobra.Command{
 		Use:   "update QUEUE [ID...] ACTION",
-		Short: "Change many tasks: cancel, redrive, run now, delay, reprioritise, move or drop them",
+		Short: "Change many tasks: cancel, redrive, run now, delay, reprioritise, move, release or drop them",
 		Long: `Change the tasks that IDs, a filter or --all select. ACTION is one of --cancel,
---redrive, --run-now, --delay, --run-at, --priority, --move-to and --drop. The
-filter flags are those of "task list". Tasks that are added later are left alone.
+--redrive, --run-now, --delay, --run-at, --priority, --move-to, --release and
+--drop. The filter flags are those of "task list". Tasks that are added later are
+left alone.
 
 The server carries the change out as an operation, which survives the loss of a
 node or of this command and changes no task twice. The command shows its
 progress; Ctrl-C stops it. "switchyard operation" shows it from elsewhere.
 
-Only --cancel applies to leased tasks. To cancel or drop tasks without naming
-them, the command asks for confirmation; scripts need --yes.`,
+Only --cancel and --release apply to leased tasks. To cancel or drop tasks without
+naming them, the command asks for confirmation; scripts need --yes. So it does to
+release tasks that neither IDs, --worker nor --silent-for select.`,
 		Example: `  switchyard task update mail --state dead --error timeout --redrive --dry-run
   switchyard task update mail --state dead --error timeout --redrive --rate 200
   switchyard task update mail --kind newsletter --delay 2h
   switchyard task update mail --header customer=acme --priority 1
+  switchyard task update mail --worker host-7:4211 --release
   switchyard task update mail --all --move-to mail-v2 --no-wait`,
 		Args: queueAndIDs,
 		RunE: func(c *cobra.Command, args []string) (err error) {
@@ -87,6 +90,7 @@ them, the command asks for confirmation; scripts need --yes.`,
 	c.Flags().TimeVar(&at, "run-at", time.Time{}, []string{time.RFC3339}, "let waiting tasks start no earlier than this `TIME` (RFC 3339)")
 	c.Flags().Int32Var(&req.Priority, "priority", 0, "give the tasks priority `N`, 1 (first) to 5")
 	c.Flags().StringVar(&req.ToQueue, "move-to", "", "move the tasks to this `QUEUE`")
+	c.Flags().Bool("release", false, "take leased tasks back from their workers; the attempts do not count")
 	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, it spares leased ones")
 	flags.add(c)
 	return c
@@ -95,7 +99,7 @@ them, the command asks for confirmation; scripts need --yes.`,
 var actionFlags = map[string]v1.TaskAction{
 	"cancel": v1.TaskAction_TASK_ACTION_CANCEL, "redrive": v1.TaskAction_TASK_ACTION_REDRIVE, "run-now": v1.TaskAction_TASK_ACTION_RUN_NOW,
 	"delay": v1.TaskAction_TASK_ACTION_DELAY, "run-at": v1.TaskAction_TASK_ACTION_DELAY, "priority": v1.TaskAction_TASK_ACTION_SET_PRIORITY,
-	"move-to": v1.TaskAction_TASK_ACTION_MOVE, "drop": v1.TaskAction_TASK_ACTION_DROP,
+	"move-to": v1.TaskAction_TASK_ACTION_MOVE, "drop": v1.TaskAction_TASK_ACTION_DROP, "release": v1.TaskAction_TASK_ACTION_RELEASE,
 }
 
 func actionOf(c *cobra.Command) (v1.TaskAction, error) {
@@ -108,7 +112,7 @@ func actionOf(c *cobra.Command) (v1.TaskAction, error) {
 	}
 	switch slices.Sort(given); len(given) {
 	case 0:
-		return 0, errors.New("say what to do: --cancel, --redrive, --run-now, --delay, --run-at, --priority, --move-to or --drop")
+		return 0, errors.New("say what to do: --cancel, --redrive, --run-now, --delay, --run-at, --priority, --move-to, --release or --drop")
 	case 1:
 		return actionFlags[given[0]], nil
 	}
@@ -135,6 +139,11 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 			which = "the tasks with " + filterText(req.Filter)
 		}
 		if err := a.confirm(f.yes, fmt.Sprintf("Remove %s of queue %q in namespace %q?", printable(which, 300), req.Queue, a.namespace)); err != nil {
+			return err
+		}
+	}
+	if req.Action == v1.TaskAction_TASK_ACTION_RELEASE && len(req.Ids)+len(req.Filter.Workers) == 0 && req.Filter.SilentFor == nil && !f.dryRun {
+		if err := a.confirm(f.yes, fmt.Sprintf("Take tasks of queue %q from workers that may be running them, so that they run twice?", req.Queue)); err != nil {
 			return err
 		}
 	}
@@ -213,6 +222,8 @@ func (a *app) hintUnchanged(ctx context.Context, f *updateFlags, req *v1.UpdateT
 		fmt.Fprintln(a.stderr, "--redrive applies only to dead tasks. For those that wait for a retry, use --run-now.")
 	case action == v1.TaskAction_TASK_ACTION_RUN_NOW:
 		fmt.Fprintln(a.stderr, "--run-now applies only to delayed and retrying tasks. For dead ones, use --redrive.")
+	case action == v1.TaskAction_TASK_ACTION_RELEASE:
+		fmt.Fprintln(a.stderr, "--release applies only to leased tasks. To see who holds which:", a.command("task list", req.GetQueue(), "--state", "leased"))
 	}
 	a.hintRetrying(req.GetFilter())
 }
@@ -226,6 +237,7 @@ var outcomes = map[v1.TaskAction][2]string{
 	v1.TaskAction_TASK_ACTION_SET_PRIORITY: {"changed the priority of", "change the priority of"},
 	v1.TaskAction_TASK_ACTION_MOVE:         {"moved", "move"},
 	v1.TaskAction_TASK_ACTION_DROP:         {"dropped", "drop"},
+	v1.TaskAction_TASK_ACTION_RELEASE:      {"released", "release"},
 }
 
 // printOutcome reports what an operation has done.

@@ -119,6 +119,18 @@ func TestWorkers_showWhatTheyHold(t *testing.T) {
 	require.Regexp(t, `Polling 0.*Gone 1 .* mail-01:77 .* polls ended`, b.Get("workers?show=gone").Text())
 }
 
+func TestWorkers_thatAreSilentAreMarkedAndTheirTasksCanBeTakenBack(t *testing.T) {
+	n := consoletest.Start(t)
+	fill(t, n, "mail", 2)
+	_, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "w", MaxTasks: 2, LeaseTime: anHour, HeartbeatSeconds: 1})
+	require.NoError(t, err)
+	b := n.Browser()
+	awaitText(t, b, "workers?queue=mail", "1 silent worker of mail holds 2 tasks until")
+	awaitText(t, b, "workers?queue=mail", "w silent")
+	list := linkTo(t, b.Get("workers?queue=mail"), "List the tasks")
+	require.Contains(t, b.Get(list).Text(), "Take back")
+}
+
 func TestCluster_ofOneNodeShowsItsBuckets(t *testing.T) {
 	p := consoletest.Start(t).Browser().Get("cluster")
 	require.Contains(t, p.Text(), "All 16 buckets can be read and written.")

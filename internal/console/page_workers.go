@@ -32,7 +32,9 @@ type workerList struct {
 	Filters []link
 	// Missed has the queues whose tasks wait because workers are missing.
 	Missed []queueWorkers
-	// Present counts the workers that are not gone, and Held their tasks.
+	// Stranded has those in which silent workers hold tasks.
+	Stranded []queueWorkers
+	// Present counts the workers that are neither gone nor silent, and Held their tasks.
 	Present int
 	Held    tally
 	// Partial says that there are more queues.
@@ -45,7 +47,9 @@ type workerList struct {
 
 // Heading is the verdict of the page.
 func (l *workerList) Heading() string {
-	if len(l.Missed) == 0 {
+	if len(l.Missed) == 0 && len(l.Stranded) > 0 {
+		return "Silent workers hold tasks"
+	} else if len(l.Missed) == 0 {
 		return "Workers"
 	} else if len(l.Missed) > 1 {
 		return strconv.Itoa(len(l.Missed)) + " queues are short of workers"
@@ -94,6 +98,11 @@ func (w *workerRow) Longest() time.Duration {
 
 // Slow reports whether it has held a task for more than a minute.
 func (w *workerRow) Slow() bool { return w.Longest() > show.Late }
+
+// Silent reports whether it has given no sign of life for any of its tasks, and asks for no others.
+func (w *workerRow) Silent() bool {
+	return w.GetWaiting() == 0 && w.GetLoad().GetSilent() > 0 && w.GetLoad().GetSilent() == w.GetLoad().GetHeld()
+}
 
 // Unlisted returns the number of its tasks that the open row does not list.
 func (w *workerRow) Unlisted() int { return max(int(w.GetLoad().GetHeld())-len(w.Tasks), 0) }
@@ -153,6 +162,11 @@ func listed(words []string) string {
 	return strings.Join(words, "")
 }
 
+// SilentFor returns the condition that selects the tasks of its silent workers.
+func (q queueWorkers) SilentFor() string {
+	return q.Explanation.GetSilent().GetSilentFor().AsDuration().Truncate(time.Second).String()
+}
+
 // Within returns how far apart the last polls of those that are gone were, or 0 if they did not go together.
 func (q queueWorkers) Within() time.Duration {
 	if d := q.To.Sub(q.From); d < time.Minute {
@@ -186,13 +200,16 @@ func workersPage(r *request) (*view, error) {
 		if q.because(v1.QueueExplanation_CAUSE_WORKERS_GONE) || q.Unattended() {
 			list.Missed = append(list.Missed, q)
 		}
+		if q.Explanation.GetSilent() != nil {
+			list.Stranded = append(list.Stranded, q)
+		}
 		if q.silent {
 			list.Unreached = append(list.Unreached, q.Name)
 		}
 		list.Held.AtLeast = list.Held.AtLeast || q.incomplete
 		for _, w := range q.workers {
-			all, list.Held.N = append(all, w), list.Held.N+int64(w.GetLoad().GetHeld())
-			if !w.Gone {
+			all, list.Held.N = append(all, w), list.Held.N+int64(w.GetLoad().GetHeld()-w.GetLoad().GetSilent())
+			if !w.Gone && !w.Silent() {
 				present[w.GetIdentity()] = true
 			}
 		}
@@ -244,9 +261,11 @@ func (r *request) findWorkers(q *queueWorkers) {
 
 // heldTasks returns the tasks of an open row. If they cannot be read, the row still links to the queue's.
 func (r *request) heldTasks(w *workerRow) (tasks []*heldTask) {
-	leased, _ := r.tasks.ListTasks(r.ctx, &v1.ListTasksRequest{
-		Namespace: r.Namespace, Queue: w.Queue, PageSize: seenLeases, Filter: &v1.TaskFilter{States: []v1.TaskState{v1.TaskState_TASK_STATE_LEASED}},
-	}, r.seldom())
+	filter := &v1.TaskFilter{States: []v1.TaskState{v1.TaskState_TASK_STATE_LEASED}}
+	if w.GetIdentity() != "" {
+		filter.Workers = []string{w.GetIdentity()}
+	}
+	leased, _ := r.tasks.ListTasks(r.ctx, &v1.ListTasksRequest{Namespace: r.Namespace, Queue: w.Queue, PageSize: seenLeases, Filter: filter}, r.seldom())
 	for _, t := range leased.GetTasks() {
 		if t.GetWorkerIdentity() == w.GetIdentity() && len(tasks) < shownLeases {
 			tasks = append(tasks, &heldTask{Task: t})

@@ -49,6 +49,8 @@ var taskActions = []taskAction{
 		effect: "Waiting and dead tasks go to another queue, where they have all their attempts. Tasks that depend on them are treated as if they had failed.", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_SET_PRIORITY, Key: "priority", Label: "Change priority", verb: "Reprioritise", doing: "Reprioritising", did: "Reprioritised",
 		effect: "Waiting and dead tasks get another priority. Ready ones go to its end.", applies: taskState.resting},
+	{action: v1.TaskAction_TASK_ACTION_RELEASE, Key: "release", Label: "Take back", Grave: true, verb: "Take back", doing: "Taking back", did: "Took back",
+		effect: "Leased tasks become ready again, and their attempts do not count. A worker that is alive may still be running them.", applies: taskState.Leased},
 	{action: v1.TaskAction_TASK_ACTION_CANCEL, Key: "cancel", Label: "Cancel tasks", Grave: true, verb: "Cancel", doing: "Cancelling", did: "Cancelled",
 		effect: "The tasks are removed, also those that workers hold. This cannot be undone.", applies: func(s taskState) bool { return !s.Ended() }},
 	// Only other clients start this one.

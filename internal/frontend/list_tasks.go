@@ -3,6 +3,7 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -53,6 +54,18 @@ func (l *limits) checkFilter(f *v1.TaskFilter) error {
 		}
 		kindBytes = max(kindBytes, len(kind))
 	}
+	workerBytes := 0
+	for _, worker := range f.Workers {
+		if worker == "" {
+			return invalid(reason.InvalidFilter, "filter.workers", "filter.workers has an empty identity; leave it out to select all workers")
+		}
+		workerBytes = max(workerBytes, len(worker))
+	}
+	if f.SilentFor != nil {
+		if err := checkDuration(reason.InvalidFilter, "filter.silent_for", f.SilentFor, time.Second, 365*24*time.Hour); err != nil {
+			return err
+		}
+	}
 	for name, value := range f.Headers {
 		if name == "" {
 			return invalid(reason.InvalidFilter, "filter.headers", "a header in filter.headers has no name")
@@ -66,6 +79,8 @@ func (l *limits) checkFilter(f *v1.TaskFilter) error {
 		{"states", "entries", len(f.States), api.MaxFilterEntries},
 		{"kinds", "entries", len(f.Kinds), api.MaxFilterEntries},
 		{"kinds", "bytes in one kind", kindBytes, l.KindBytes},
+		{"workers", "entries", len(f.Workers), api.MaxFilterEntries},
+		{"workers", "bytes in one identity", workerBytes, l.IdentityBytes},
 		{"headers", "entries", len(f.Headers), l.HeaderCount},
 		{"headers", "bytes", headerBytes, l.HeaderBytes},
 		{"key", "bytes", len(f.Key), api.MaxKeyBytes},

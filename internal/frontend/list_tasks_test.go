@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api"
@@ -42,6 +43,9 @@ func TestListTasks_refusesFiltersThatAreTooLargeOrMakeNoSense(t *testing.T) {
 		"long header":                    {Headers: map[string]string{"a": long}},
 		"long key":                       {Key: long},
 		"long fairness key":              {FairnessKey: long},
+		"empty worker":                   {Workers: []string{""}},
+		"long worker":                    {Workers: []string{long}},
+		"no silence":                     {SilentFor: &durationpb.Duration{}},
 		"long error":                     {ErrorContains: long},
 		"negative attempts":              {MinAttempts: -1},
 		"no such number of attempts":     {MinAttempts: 2, MaxAttempts: proto.Int32(1)},

@@ -160,6 +160,9 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 	if err := l.checkLease("lease_time", req.LeaseTime); err != nil {
 		return err
 	}
+	if n := req.HeartbeatSeconds; n < 0 || n > api.MaxHeartbeatSeconds {
+		return invalid(reason.InvalidDuration, "heartbeat_seconds", "heartbeat_seconds is %d; it must be between 0 and %d", n, api.MaxHeartbeatSeconds)
+	}
 	// The kinds only inform, so they are no reason to keep a worker from its tasks.
 	if !api.PollKindsFit(req.Kinds) {
 		req.Kinds = nil

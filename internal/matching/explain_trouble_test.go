@@ -218,7 +218,7 @@ func TestExplainQueue_countsTheTasksThatAFullQueueDoesNotLetIn(t *testing.T) {
 	})
 }
 
-func TestExplain_saysThatSilentWorkersMayHaveDied(t *testing.T) {
+func TestExplain_saysThatWorkersWhichPromisedNothingMayHaveDied(t *testing.T) {
 	toExplain(t, nil, func(f *fixture) {
 		f.addSome("q", 100)
 		for range 30 {

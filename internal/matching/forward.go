@@ -104,7 +104,7 @@ func (o *runner) pollAt(ctx context.Context, to routing.Partition, direction v1.
 		PollId: id, Waited: int64(p.Waited),
 		Request: &v1.PollTasksRequest{
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max), MaxTasksPerKey: p.MaxPerKey,
-			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime),
+			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime), HeartbeatSeconds: p.Heartbeat,
 		},
 	})
 	return resp, local, err

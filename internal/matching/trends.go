@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"maps"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +36,8 @@ type unreported struct {
 	// leaseTime is the sum of the time that each task has been leased, in nanoseconds, up to at on the monotonic clock.
 	leaseTime float64
 	at        int64
+	// reportedAt is what at was at the last report.
+	reportedAt int64
 	// These are the totals of the partition at its last report.
 	added, completed, failed, released int64
 }
@@ -81,9 +85,15 @@ func (o *runner) report(c *partition.Partition, leaving bool) {
 	r.Namespace, r.Queue = o.id.Namespace, o.id.Queue
 	r.Added, r.Completed, r.Failed, r.LeaseSeconds = added-a.added, completed-a.completed, failed-a.failed, a.leaseTime/1e9
 	a.added, a.completed, a.failed, a.leaseTime = added, completed, failed, 0
+	// Nobody was busy with the tasks of silent workers.
+	if s := r.GetSilent(); s != nil {
+		idle := min(time.Duration(a.at-a.reportedAt).Seconds(), s.GetSilentSeconds())
+		r.LeaseSeconds, s.Names = max(r.LeaseSeconds-float64(s.GetTasks())*idle, 0), nil
+	}
+	a.reportedAt = a.at
 	released := events[partition.StatSnoozed] + events[partition.StatReleased]
 	r.Released, a.released = released-a.released, released
-	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 {
+	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil {
 		o.engine.trends.Add(r)
 	}
 }
@@ -96,6 +106,13 @@ func workersProto(w partition.Workers) *v1.QueueActivity {
 	}
 	for identity := range w.Identities {
 		a.Workers = append(a.Workers, trend.WorkerID(identity))
+	}
+	if s := w.Silent; s.Tasks > 0 {
+		names := slices.Sorted(maps.Keys(s.Identities))
+		a.Silent = &v1.SilentActivity{Tasks: s.Tasks, Names: names[:min(len(names), trend.SilentNames)], SilentSeconds: s.For.Seconds(), LeftSeconds: s.Left.Seconds()}
+		for _, identity := range names {
+			a.Silent.Workers = append(a.Silent.Workers, trend.WorkerID(identity))
+		}
 	}
 	return a
 }

@@ -26,7 +26,7 @@ func newOperationMetrics() operationMetrics {
 			Help: "Times that an operation was held up, for example by a full destination, and had to try again."}, []string{"action"}),
 	}
 	// An alert on an increase would miss the first failure if its series began with it.
-	for action := v1.TaskAction_TASK_ACTION_CANCEL; action <= v1.TaskAction_TASK_ACTION_DROP; action++ {
+	for action := v1.TaskAction_TASK_ACTION_CANCEL; action <= v1.TaskAction_TASK_ACTION_RELEASE; action++ {
 		label := actionLabel(action)
 		m.running.WithLabelValues(label)
 		m.changed.WithLabelValues(label)

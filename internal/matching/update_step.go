@@ -178,7 +178,7 @@ func planOf(op *v1.Operation) (*bulk.Plan, error) {
 	// A newer frontend may have accepted more. Ignoring a condition would change too many tasks.
 	unknown := len(req.ProtoReflect().GetUnknown())+len(req.GetFilter().ProtoReflect().GetUnknown()) > 0
 	badPriority := p.Action == bulk.SetPriority && (p.Priority < 1 || p.Priority > rows.MaxPriority)
-	if unknown || badPriority || p.Action < bulk.Cancel || p.Action > bulk.Drop {
+	if unknown || badPriority || p.Action < bulk.Cancel || p.Action > bulk.Release {
 		return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
 			"a node that owns the queue does not understand this operation; check that all nodes have the same version")
 	}

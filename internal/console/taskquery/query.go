@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -24,13 +25,15 @@ type Query []Condition
 // names has the conditions in the order in which they are shown.
 var names = []string{
 	"queue", "id", "state", "kind", "header", "key", "fairness-key", "added-after", "added-before",
-	"min-attempts", "max-attempts", "error", "error-group",
+	"min-attempts", "max-attempts", "error", "error-group", "worker", "silent-for",
 }
 
 // maxValues limits how often a condition can be repeated.
 const maxValues = 100
 
-func repeatable(name string) bool { return name == "state" || name == "kind" || name == "header" }
+func repeatable(name string) bool {
+	return name == "state" || name == "kind" || name == "header" || name == "worker"
+}
 
 // Label returns the name of the condition for people.
 func (c Condition) Label() string {
@@ -85,7 +88,7 @@ func (q Query) Without(c Condition) Query {
 var (
 	uuid   = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 	header = regexp.MustCompile(`^[\w.-]+=\S*$`)
-	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|error[ -]group|error has|error)(?::\s*|\s+)(.+)$`)
+	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|worker|silent[ -]for|error[ -]group|error has|error)(?::\s*|\s+)(.+)$`)
 )
 
 // Read returns the condition that a person means by a text such as "kind email.send", "older than 2h", "dead" or
@@ -180,6 +183,14 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 			f.ErrorContains = c.Value
 		case "error-group":
 			f.ErrorGroup = c.Value
+		case "worker":
+			f.Workers = append(f.Workers, c.Value)
+		case "silent-for":
+			d, err := time.ParseDuration(c.Value)
+			if err != nil {
+				return nil, fmt.Errorf(`%q is not a duration; try "silent for 1m"`, c.Value)
+			}
+			f.SilentFor = durationpb.New(d)
 		}
 	}
 	return f, nil
@@ -193,6 +204,12 @@ func Of(f *v1.TaskFilter) Query {
 	}
 	for _, kind := range f.GetKinds() {
 		q = q.With("kind", kind)
+	}
+	for _, worker := range f.GetWorkers() {
+		q = q.With("worker", worker)
+	}
+	if d := f.GetSilentFor(); d != nil {
+		q = q.With("silent-for", d.AsDuration().String())
 	}
 	var headers []string
 	for name, value := range f.GetHeaders() {

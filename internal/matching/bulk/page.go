@@ -95,7 +95,7 @@ func (r *reader) nextPhase() (err error) {
 		var last routing.TaskID
 		last, err = rows.HighestID(r.v, r.uid)
 		part.End = string(last[:]) + "\x00"
-	case rows.IndexDead, rows.IndexDeferred, rows.IndexHeld:
+	case rows.IndexDead, rows.IndexDeferred, rows.IndexHeld, rows.IndexLeased:
 		part.End = string(binary.BigEndian.AppendUint64(nil, r.Before))
 	}
 	return err

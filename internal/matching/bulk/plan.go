@@ -18,6 +18,7 @@ const (
 	SetPriority
 	Move
 	Drop
+	Release
 )
 
 // Plan is an operation as one partition sees it at one moment. Times are in unix nanoseconds.
@@ -73,7 +74,14 @@ func (p *Plan) selects(f *rows.Found) (bool, error) {
 			return false, nil
 		}
 	}
+	// A lease that is younger than a release may be of a task that the operation has freed a key for. And its worker is alive.
+	if p.Action == Release && f.State == rows.StoredLeased && f.StartedAt+p.Drift > p.StartedAt {
+		return false, nil
+	}
 	ok, err := p.Filter.Matches(f, p.Clock)
+	if p.Action == Release {
+		return ok, err
+	}
 	// A move that takes the held tasks of a group must also take the one that it has released, or the others overtake it.
 	keepsOrder := p.Action == Move && p.Ordered && f.Ties.GetKey() != ""
 	if err != nil || !ok && !keepsOrder || !p.released(f) {
@@ -109,9 +117,11 @@ func (p *Plan) released(f *rows.Found) bool {
 // applies reports whether the action can be carried out on a task, and would change it.
 func (p *Plan) applies(f *rows.Found) bool {
 	if f.State == rows.StoredLeased {
-		return p.Action == Cancel
+		return p.Action == Cancel || p.Action == Release
 	}
 	switch p.Action {
+	case Release:
+		return false
 	case Redrive:
 		return f.State == rows.StoredDead
 	case RunNow:
@@ -148,6 +158,9 @@ const (
 // index returns the rows that a phase goes through. ok is false if it has none.
 func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
 	x = rows.IndexIDs
+	if p.Action == Release || p.Filter.NeedsLease() {
+		return rows.IndexLeased, phase == phaseMain && len(p.IDs) == 0
+	}
 	if p.Filter.OnlyDead() || p.Action == Redrive && !p.Filter.DeadLetters {
 		x = rows.IndexDead
 	} else if p.Filter.OnlyDeferred() && (p.Action != Move || !p.Ordered) {
@@ -175,6 +188,8 @@ func (p *Plan) Estimate(c rows.Counts) int64 {
 	switch x, _ := p.index(phaseMain); x {
 	case rows.IndexDead:
 		return c.Dead
+	case rows.IndexLeased:
+		return c.Leased
 	case rows.IndexDeferred:
 		return c.Scheduled + c.Held + c.Dead
 	}

@@ -99,7 +99,7 @@ func TestExplain_aTaskThatExpiresFirstNeverStarts(t *testing.T) {
 
 func TestStart_isALowerBoundUntilATaskHasEnded(t *testing.T) {
 	s := stream(3, "", behind(10)...)
-	s.Running = []Running{{Run{Count: 2}, 30}}
+	s.Running = []Running{{Run: Run{Count: 2}, Age: 30}}
 	sc := busy(2, Limits{}, &Task{Ready: true}, s)
 	require.True(t, sc.Start(WhatIf{}).AtLeast, "the tasks that run have taken 30 times as long as earlier ones")
 	sc.runs = 0
@@ -185,7 +185,7 @@ func TestCause_hasTheNumbersOfTheAPI(t *testing.T) {
 		NoCause: "unspecified", Time: "time", Paused: "paused", RateLimit: "rate_limit", FairnessRateLimit: "fairness_rate_limit", Concurrency: "concurrency",
 		KeyConcurrency: "key_concurrency", Group: "group", Dependency: "dependency", RunAgain: "run_again", Backlog: "backlog",
 		WorkersBusy: "workers_busy", NoWorker: "no_worker", NoWorkerOfKind: "no_worker_of_kind", Dead: "dead", Expires: "expires",
-		Failures: "failures",
+		Failures: "failures", SilentWorkers: "silent_workers",
 	}
 	require.Len(t, names, len(v1.WaitCause_name))
 	for cause, name := range names {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"hash/fnv"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -15,6 +16,8 @@ type Activity struct {
 	Workers []Worker
 	// Asked is the number of tasks that waiting polls ask for.
 	Asked int64
+	// Silent is the number of leases whose workers are silent.
+	Silent int64 `json:",omitempty"`
 	// RunTime and RunSquare are the mean and the mean square of the durations of about the last Runs attempts.
 	Runs, RunTime, RunSquare float64
 	// Finished attempts have ended within the last FinishedIn seconds. Behind says that tasks were ready all that time.
@@ -30,12 +33,12 @@ type Activity struct {
 	Leases []Lease `json:"-"`
 }
 
-// Lease is a task that a worker has had for Age seconds.
+// Lease is a task that a worker has had for Age seconds. Stuck is as in Running.
 type Lease struct {
-	Seq      uint64
-	Age      float64
-	Key      string
-	Priority uint8
+	Seq        uint64
+	Age, Stuck float64
+	Key        string
+	Priority   uint8
 }
 
 // Arrival is a steady flow of new tasks, in tasks per second. With Mixed, it stands for many fairness keys.
@@ -123,6 +126,12 @@ func (m *Meter) Ran(d int64) {
 	s, share := float64(d)*1e-9, 1/m.runs
 	m.mean += (s - m.mean) * share
 	m.square += (s*s - m.square) * share
+}
+
+// Longest returns a number of nanoseconds that hardly any attempt takes. ok is false if too few have ended to tell.
+func (m *Meter) Longest() (d int64, ok bool) {
+	deviation := math.Sqrt(max(m.square-m.mean*m.mean, 0))
+	return int64(Duration(overdue * (m.mean + deviation))), m.runs >= 5
 }
 
 // Added records a new task. now is a monotonic clock in nanoseconds. key is the fairness key, and may alias a body.

@@ -13,9 +13,20 @@ import (
 type Trouble struct {
 	Text, Command string
 	Standstill    bool
-	// Futile says that more workers would not help. Silent says that the workers hang or have died, and Suspects names them.
-	Futile, Silent bool
-	Suspects       string
+	// Futile says that more workers would not help. Mute says that the workers hang or have died, and Suspects names them.
+	Futile, Mute bool
+	Suspects     string
+}
+
+// Silence says that silent workers hold tasks. Command takes them back.
+type Silence struct{ Text, Command string }
+
+// StuckTask returns the reason of a task that a silent worker holds.
+func (sc *Scene) StuckTask() Reason {
+	t := sc.task
+	return Reason{Cause: SilentWorkers, Text: "its worker is silent, and holds it for another " + span(t.Stuck), Remedies: []Remedy{{
+		"take it back from a worker that has died", sc.Command("task update", []string{sc.Queue, t.ID}, "--release"), Estimate{AtLeast: true},
+	}}}
 }
 
 // Letter says that the task has died in another queue. Origin is empty if the caller may not know which. Consumed says
@@ -32,7 +43,7 @@ func (sc *Scene) troubleReason() Reason {
 	switch {
 	case t.Futile:
 		r.Text += ", and more workers would not help"
-	case t.Silent:
+	case t.Mute:
 		if t.Suspects != "" {
 			r.Text += "; check " + t.Suspects
 		}
@@ -97,7 +108,7 @@ func (w *world) turn(l *Line) Estimate {
 // remedies are those of the other one, which is in some queue.
 func (sc *Scene) obstacle(queue string) (r Reason, ok bool) {
 	if sc.task.Leased {
-		return r, false
+		return sc.StuckTask(), sc.task.Stuck > 0
 	}
 	causes := append(sc.under(change{}).blocks(), sc.gates()...)
 	causes = slices.DeleteFunc(causes, func(c Cause) bool { return c == Backlog || c == KeyConcurrency && sc.task.Line.Slots > 0 })

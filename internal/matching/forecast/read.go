@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -200,10 +201,10 @@ func (r *reader) readLeases() error {
 	for _, l := range r.Activity.Leases {
 		r.leased[l.Seq] = true
 		if r.listing {
-			r.list(Single{Seq: l.Seq, Leased: true, Age: l.Age}, r.stream(l.Priority, nil, 1), l.Key)
+			r.list(Single{Seq: l.Seq, Leased: true, Age: l.Age, Stuck: l.Stuck}, r.stream(l.Priority, nil, 1), l.Key)
 		}
 		if t := r.survey.Task; t != nil && l.Seq == r.Task.Seq {
-			t.Age = l.Age
+			t.Age, t.Stuck = l.Age, l.Stuck
 		}
 		if r.isOwn([]byte(l.Key)) {
 			own = append(own, l)
@@ -220,11 +221,20 @@ func (r *reader) readLeases() error {
 		r.own += int64(len(own))
 		line.Admitted = max(line.Admitted, r.own)
 	}
-	for i, leases := range [][]Lease{own, others} {
-		slices.SortFunc(leases, func(a, b Lease) int { return cmp.Or(cmp.Compare(a.Age, b.Age), cmp.Compare(a.Seq, b.Seq)) })
+	// No group has leases of both working and silent workers.
+	split := func(leases []Lease) (working, stuck []Lease) {
+		slices.SortFunc(leases, func(a, b Lease) int {
+			return cmp.Or(cmp.Compare(a.Stuck, b.Stuck), cmp.Compare(a.Age, b.Age), cmp.Compare(a.Seq, b.Seq))
+		})
+		n := sort.Search(len(leases), func(i int) bool { return leases[i].Stuck > 0 })
+		return leases[:n], leases[n:]
+	}
+	own, ownStuck := split(own)
+	others, othersStuck := split(others)
+	for i, leases := range [][]Lease{own, ownStuck, others, othersStuck} {
 		for group := range slices.Chunk(leases, len(leases)/keptGroups+1) {
 			l, b := group[len(group)/2], r.mine
-			run := Run{Count: float64(len(group)), Own: i == 0}
+			run := Run{Count: float64(len(group)), Own: i < 2}
 			for _, each := range group {
 				run.Followers += r.followersOf([]byte(each.Key)) / run.Count
 			}
@@ -232,7 +242,7 @@ func (r *reader) readLeases() error {
 			if !run.Own {
 				b = r.stream(l.Priority, nil, 1)
 			}
-			b.Running = append(b.Running, Running{run, l.Age})
+			b.Running = append(b.Running, Running{run, l.Age, l.Stuck})
 		}
 	}
 	return nil

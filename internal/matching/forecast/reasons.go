@@ -81,6 +81,11 @@ func (sc *Scene) Explain() Explanation {
 			causes = append(causes, full)
 		}
 	}
+	// Silent workers hold up no task directly that waits for a worker, but are why there are fewer of them.
+	lacking := slices.Contains(causes, NoWorker) || slices.Contains(causes, WorkersBusy)
+	if sc.Silence != nil && lacking && !slices.Contains(causes, SilentWorkers) {
+		causes = append(causes, SilentWorkers)
+	}
 	causes = sc.blameTrouble(causes)
 	if e.Start.Never == Expires {
 		causes = append(causes, Expires)
@@ -131,6 +136,9 @@ func (sc *Scene) candidates() (all []Cause) {
 	if limited {
 		all = append(all, FairnessRateLimit)
 	}
+	if sc.silent > 0 && (sc.task == nil || sc.Silence != nil) {
+		all = append(all, SilentWorkers)
+	}
 	return append(all, RateLimit, Concurrency, WorkersBusy)
 }
 
@@ -159,6 +167,8 @@ func (sc *Scene) rank(c change, with Estimate, causes []Cause) []Cause {
 			return gain
 		case cause == Backlog:
 			return 1 + gain
+		case cause == SilentWorkers:
+			return 3 + gain // They are what uses up a limit or holds a key.
 		}
 		return 2 + gain
 	}

@@ -28,6 +28,7 @@ const (
 	Dead
 	Expires
 	Failures
+	SilentWorkers
 )
 
 // causeSet has a bit for each cause.
@@ -84,6 +85,8 @@ type Scene struct {
 	// Trouble is set if attempts come to nothing. Growing says that more is added than completed.
 	Trouble *Trouble
 	Growing bool
+	// Silence is set if the task waits and silent workers hold others.
+	Silence *Silence
 	// Letter is set if the task is a dead letter.
 	Letter *Letter
 
@@ -92,6 +95,7 @@ type Scene struct {
 
 	workers                  map[uint64]Worker
 	waiting, leased, asked   float64
+	silent                   float64 // leases of silent workers, which are not in leased
 	runs, runSum, runSquares float64
 	finished, finishRate     float64
 	behind                   bool
@@ -113,7 +117,8 @@ func (sc *Scene) Count(s *Survey) {
 			sc.workers[w.ID] = Worker{w.ID, w.Present || known.Present, w.Named || known.Named, w.Handles || known.Handles}
 		}
 	}
-	sc.waiting, sc.leased, sc.asked = sc.waiting+float64(s.Waiting), sc.leased+float64(s.Leased), sc.asked+float64(a.Asked)
+	sc.waiting, sc.leased, sc.asked = sc.waiting+float64(s.Waiting), sc.leased+float64(max(s.Leased-a.Silent, 0)), sc.asked+float64(a.Asked)
+	sc.silent += float64(a.Silent)
 	sc.runs, sc.runSum, sc.runSquares = sc.runs+a.Runs, sc.runSum+a.Runs*a.RunTime, sc.runSquares+a.Runs*a.RunSquare
 	if a.FinishedIn > 0 {
 		sc.finished, sc.finishRate = sc.finished+float64(a.Finished), sc.finishRate+float64(a.Finished)/a.FinishedIn
@@ -187,6 +192,8 @@ type world struct {
 	workerCount int
 	// places is how many tasks can run at a time, and rate how many can start per second.
 	places, rate float64
+	// blocked is how many of the places cannot be used, because silent workers take up the concurrency limit.
+	blocked float64
 	// spread is the standard deviation of runTime relative to it, up to 1.
 	runTime, spread float64
 	// guessed says that tasks take at least runTime, and perhaps much longer.
@@ -228,6 +235,7 @@ func (sc *Scene) under(c change) *world {
 	}
 	if limit := sc.Limits.Concurrency; limit != nil && !c.without.has(Concurrency) {
 		w.places = min(w.places, float64(*limit))
+		w.blocked = min(max(w.places+sc.silent-float64(*limit), 0), w.places)
 	}
 	if rate := cmp.Or(c.Rate, sc.Limits.Rate); rate != nil && !c.without.has(RateLimit) {
 		w.rate = *rate
@@ -235,13 +243,14 @@ func (sc *Scene) under(c change) *world {
 	return w
 }
 
-// running returns all leases that were surveyed, the oldest first.
+// running returns all leases of working workers that were surveyed, the oldest first.
 func (sc *Scene) running() (all []Running) {
 	for _, s := range sc.surveys {
 		for i := range s.Streams {
 			all = append(all, s.Streams[i].Running...)
 		}
 	}
+	all = slices.DeleteFunc(all, func(r Running) bool { return r.Stuck > 0 })
 	slices.SortStableFunc(all, func(a, b Running) int { return cmp.Compare(b.Age, a.Age) })
 	return all
 }
@@ -373,7 +382,7 @@ func (sc *Scene) estimate(c change) Estimate {
 		return due
 	}
 	// The age of a lease whose worker may have died says nothing about how long tasks take, not even at least.
-	if sc.task != nil && sc.Trouble != nil && sc.Trouble.Silent && w.guessed {
+	if sc.task != nil && sc.Trouble != nil && sc.Trouble.Mute && w.guessed {
 		e := Estimate{AtLeast: true}
 		if !w.without.has(Time) {
 			e.Wait = sc.task.Due
@@ -426,7 +435,9 @@ func (w *world) due() (due Estimate) {
 // end returns when the task will be completed, if its attempt succeeds.
 func (sc *Scene) end(c change) Estimate {
 	w := sc.under(c)
-	if t := sc.task; t.Leased {
+	if t := sc.task; t.Stuck > 0 {
+		return Estimate{Wait: t.Stuck + w.runTime, AtLeast: true}
+	} else if t.Leased {
 		return Estimate{Wait: w.remaining(t.Age, 1), AtLeast: w.guessed || t.Age > overdue*w.runTime}
 	}
 	e := sc.estimate(c)

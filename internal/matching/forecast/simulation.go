@@ -133,10 +133,12 @@ type event struct {
 	at     float64
 	serial int // orders the events of one moment
 	places float64
-	slots  float64 // of the task's key
-	flow   *flow
-	then   Run
-	one    *single // a listed task that ends
+	// lost are those of places that have gone with silent workers, and so are not freed.
+	lost  float64
+	slots float64 // of the task's key
+	flow  *flow
+	then  Run
+	one   *single // a listed task that ends
 	// guessed says that it may happen much later.
 	guessed bool
 }
@@ -367,7 +369,7 @@ func (s *simulation) advance() {
 		e := heap.Pop(&s.events).(*event)
 		// An end matters only if something waits for it.
 		s.guessed = s.guessed || e.guessed && (s.free <= tiny && s.pending > 0 || e.slots > 0 || s.mine == nil && e.then.Count > 0)
-		s.free, s.used = s.free+e.places, s.used-e.slots
+		s.free, s.used = s.free+e.places-e.lost, s.used-e.slots
 		if one := e.one; one != nil && one.gate != nil {
 			s.guessed = s.guessed || e.guessed && one.gate.own
 			one.count(-1, -1)

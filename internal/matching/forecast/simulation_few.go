@@ -68,7 +68,7 @@ func (s *simulation) fillFew(p *part, few *Few, home bool) (running []lease) {
 		switch {
 		case t.Leased:
 			one.count(1, 1)
-			running = append(running, lease{Running{Run{Count: 1}, t.Age}, one.flow, one})
+			running = append(running, lease{Running{Run{Count: 1}, t.Age, t.Stuck}, one.flow, one})
 		case !t.Held:
 			if s.ready(one); one.task {
 				s.due = math.Inf(1)

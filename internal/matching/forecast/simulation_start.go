@@ -160,20 +160,31 @@ func (s *simulation) occupy(running []lease) {
 	w := s.w
 	var surveyed float64
 	for _, l := range running {
-		surveyed += l.Count
+		if l.Stuck == 0 {
+			surveyed += l.Count
+		}
 	}
 	// Of the other leases only the number is known.
 	if rest := w.leased - surveyed; rest >= 1 {
 		n := min(math.Floor(rest), detail)
 		for i := 0.5; i < n; i++ {
-			running = append(running, lease{Running: Running{Run{Count: rest / n}, w.runTime * i / n}})
+			running = append(running, lease{Running: Running{Run: Run{Count: rest / n}, Age: w.runTime * i / n}})
 		}
 	}
 	slices.SortStableFunc(running, func(a, b lease) int { return cmp.Compare(b.Age, a.Age) })
 	var older float64
 	for _, l := range running {
-		older += l.Count
-		e := &event{at: w.remaining(l.Age, older/max(w.leased, surveyed)), places: l.Count, flow: l.flow, guessed: w.guessed}
+		e := &event{places: l.Count, flow: l.flow, guessed: w.guessed}
+		if l.Stuck == 0 {
+			older += l.Count
+			e.at = w.remaining(l.Age, older/max(w.leased, surveyed))
+		} else {
+			// The task is run again when its lease has expired. Until then it keeps its key, but no place of a worker.
+			e.at, e.lost, l.Age = w.runTime, l.Count*(1-w.blocked/max(w.silent, l.Count)), 0
+			if !w.without.has(SilentWorkers) {
+				e.at += l.Stuck
+			}
+		}
 		if e.one = l.one; l.one != nil {
 			e.guessed = w.guessed || l.Age > overdue*w.runTime && l.one.gate != nil && l.one.gate.own
 		} else if l.Own && !w.without.has(Group) {
@@ -182,7 +193,7 @@ func (s *simulation) occupy(running []lease) {
 		} else if l.flow != nil {
 			e.then = following(l.Count*l.flow.part.turns, l.Followers)
 		}
-		s.free -= l.Count
+		s.free -= e.places - e.lost
 		s.schedule(e)
 	}
 }

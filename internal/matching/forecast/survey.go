@@ -86,12 +86,12 @@ type Few struct {
 	Own   int
 }
 
-// Single is a listed task. It is ready unless it is Held by its key, or has been Leased for Age seconds.
+// Single is a listed task. It is ready unless it is Held by its key, or has been Leased for Age seconds. Stuck is as in Running.
 type Single struct {
 	Seq                uint64
 	Stream, Key        int
 	Held, Leased, Task bool    `json:",omitempty"`
-	Age                float64 `json:",omitempty"`
+	Age, Stuck         float64 `json:",omitempty"`
 }
 
 // Stream has the tasks of one priority and fairness key, which start in the order in which they became ready.
@@ -132,6 +132,8 @@ type Run struct {
 type Running struct {
 	Run
 	Age float64
+	// Stuck is in how many seconds their leases expire if the workers are silent, and otherwise 0.
+	Stuck float64 `json:",omitempty"`
 }
 
 // Timed are tasks that become ready in so many seconds.
@@ -146,9 +148,9 @@ type Task struct {
 	// Stream is the index of its stream. If Ready is set, it has its place there already.
 	Stream int
 	Ready  bool
-	// Leased says that a worker has had it for Age seconds.
-	Leased bool
-	Age    float64
+	// Leased says that a worker has had it for Age seconds. Stuck is as in Running.
+	Leased     bool
+	Age, Stuck float64
 	// Due is in how many seconds its time comes, and Attempts how many it has had.
 	Due      float64
 	Attempts int32

@@ -78,6 +78,9 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		return sc.dependencyReason()
 	case Failures:
 		return sc.troubleReason()
+	case SilentWorkers:
+		r.Text = sc.Silence.Text
+		offer("take those tasks back from workers that have died", sc.Silence.Command, removed)
 	case RunAgain:
 		r.Text = "the task with the same unique value has not ended"
 	case Backlog:

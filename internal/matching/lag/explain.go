@@ -60,9 +60,9 @@ type Explanation struct {
 	// Standstill says that none succeeds, and PutBack that workers release or snooze their tasks.
 	Trouble             string
 	Standstill, PutBack bool
-	// Futile says that nearly all attempts fail or are put back, so that more workers would not help. Silent says that
+	// Futile says that nearly all attempts fail or are put back, so that more workers would not help. Mute says that
 	// workers hold tasks and report nothing. They may hang or have died, which look alike until their leases expire.
-	Futile, Silent bool
+	Futile, Mute bool
 	// DoneIn is when no task will be ready any more at these rates; 0 if there is none, or if that will never be.
 	DoneIn time.Duration
 	Demand
@@ -116,7 +116,15 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	q.Cause, q.Summary = q.findCause()
 	q.findTrouble()
 	q.judgeKeys()
+	if s.Silent.Tasks > 0 && !q.stranded() {
+		q.Summary += "; " + s.Silent.String()
+	}
 	return q.Explanation
+}
+
+// stranded reports whether nothing goes on in a queue because its tasks are with silent workers.
+func (q *queue) stranded() bool {
+	return q.Silent.Tasks > 0 && q.Ready+q.Leased == 0 && attempts(q.Recent)+q.Released == 0 && !q.Paused
 }
 
 // nearlyAll is the share of attempts that have to come to nothing before more workers are said not to help.
@@ -133,7 +141,7 @@ func (q *queue) findTrouble() {
 		q.Futile = q.failShare >= nearlyAll
 	case q.stalled && (q.runTime > 0 || q.PutBack || q.vain): // The first tasks of a queue may just be long ones.
 		q.Trouble, q.Standstill = q.stallText(), true
-		q.Futile, q.Silent = q.PutBack, !q.PutBack
+		q.Futile, q.Mute = q.PutBack, !q.PutBack
 	}
 }
 
@@ -223,7 +231,7 @@ func (q *queue) limit() Cause {
 		return None
 	case q.RateLimited && q.Free > 0, q.RateLimit > 0 && q.CompleteRate+q.FailRate >= 0.9*q.RateLimit:
 		return RateLimit
-	case q.OutOfSlots && q.Free > 0, q.Concurrency > 0 && q.Leased >= q.Concurrency:
+	case q.OutOfSlots && q.Free > 0, q.Concurrency > 0 && q.Leased+q.Silent.Tasks >= q.Concurrency:
 		return ConcurrencyLimit
 	}
 	return None
@@ -241,6 +249,8 @@ func (q *queue) findCause() (Cause, string) {
 		return limit, fmt.Sprintf("held back by its concurrency limit of %d", q.Concurrency)
 	}
 	switch {
+	case q.stranded():
+		return Stalled, q.Silent.String()
 	case q.stalled && !q.failing:
 		return Stalled, q.stallText()
 	case q.Outgoing > 0 && q.Ready+q.Leased+q.Held+q.Delayed == 0 && attempts(q.Recent) == 0:

@@ -49,7 +49,7 @@ func (q *queue) quiet() time.Duration {
 	return max(most-time.Minute, time.Duration(q.Recent.Seconds)*time.Second)
 }
 
-// inVain reports whether attempts have failed or lost their leases since the last task was completed.
+// inVain reports whether attempts have failed, or lost their leases or workers, since the last task was completed.
 func (q *queue) inVain() bool {
 	if q.Recent.Completed > 0 {
 		return false
@@ -57,6 +57,10 @@ func (q *queue) inVain() bool {
 	last := q.lastCompletion()
 	failed := func(m Minute) bool { return m.Failed > 0 }
 	if q.Recent.Failed > 0 || slices.ContainsFunc(q.minutes[last+1:], failed) {
+		return true
+	}
+	// Tasks that kill their workers must not call for ever more of them, however long their leases are.
+	if q.Silent.Tasks > 0 && q.Silent.For <= q.quiet()+leastPatience {
 		return true
 	}
 	// Within a minute the order is not known. If the queue has been empty since, the failures were not the end of it.

@@ -1,6 +1,7 @@
 package lag
 
 import (
+	"fmt"
 	"math"
 	"time"
 )
@@ -22,6 +23,8 @@ type State struct {
 
 	// Held tasks wait for their keys or for other tasks, and Delayed ones for their time or a retry.
 	Ready, Leased, Held, Delayed, Dead int64
+	// Silent has further leases, whose workers have probably died. No other field counts them or these workers.
+	Silent Silence
 	// Retrying are those of Delayed that wait for a retry.
 	Retrying int64
 	// Outgoing tasks have left for other queues, and have not arrived.
@@ -42,6 +45,25 @@ type State struct {
 	Recent Work
 	// In the same seconds, workers have put back Released tasks, and Burst of the adds were no part of a steady flow.
 	Released, Burst float64
+}
+
+// Silence sums up the leases of silent workers.
+type Silence struct {
+	Tasks   int64
+	Workers int
+	// Names are the identities of the first few.
+	Names []string
+	// For is the shortest of the silences, and Left the time until the last of the leases expires.
+	For, Left time.Duration
+}
+
+// String says it for people.
+func (s Silence) String() string {
+	who := "1 silent worker"
+	if s.Workers != 1 {
+		who = fmt.Sprintf("%d silent workers", s.Workers)
+	}
+	return fmt.Sprintf("%s held by %s for up to %s more", tasks(s.Tasks), who, spanText(max(s.Left, time.Second)))
 }
 
 // Work is what happened in a queue over some time.

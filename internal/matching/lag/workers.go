@@ -97,7 +97,8 @@ func (q *queue) findDemand() {
 		lately := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 })
 		q.Wanted = min(q.Wanted, whole(max(float64(q.Ready+q.Leased+q.Delayed), lately.Added, q.Recent.Added)))
 	}
-	if q.Leased > 0 || q.Ready > 0 && !q.stopped() {
+	// A silent worker may be alive, and if it is not, somebody has to do its tasks.
+	if q.Leased+q.Silent.Tasks > 0 || q.Ready > 0 && !q.stopped() {
 		q.Wanted = max(q.Wanted, 1)
 	}
 }

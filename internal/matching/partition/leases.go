@@ -11,7 +11,9 @@ import (
 // heldLease is a lease in memory.
 type heldLease struct {
 	seq uint64
-	pos int // in the heap
+	pos int32 // in the heap
+	// heartbeat is that of the poll. It is not stored, so it is 0 for a lease of a previous owner.
+	heartbeat int32
 	// ends is when the task is taken back, on the partition's clock: at the deadline, or up to leaseGrace later if the
 	// partition was loaded during the lease.
 	ends int64
@@ -61,11 +63,11 @@ func (t *leaseTable) add(l *heldLease) {
 
 func (t *leaseTable) remove(l *heldLease) {
 	delete(t.bySeq, l.seq)
-	heap.Remove(&t.heap, l.pos)
+	heap.Remove(&t.heap, int(l.pos))
 }
 
 // moved restores the order after l.ends has changed.
-func (t *leaseTable) moved(l *heldLease) { heap.Fix(&t.heap, l.pos) }
+func (t *leaseTable) moved(l *heldLease) { heap.Fix(&t.heap, int(l.pos)) }
 
 // first returns when the next lease ends.
 func (t *leaseTable) first() (int64, bool) {
@@ -81,4 +83,4 @@ type leaseHeap = heapOf[*heldLease, byEnd]
 type byEnd struct{}
 
 func (byEnd) before(a, b *heldLease) bool { return a.ends < b.ends }
-func (byEnd) moved(l *heldLease, pos int) { l.pos = pos }
+func (byEnd) moved(l *heldLease, pos int) { l.pos = int32(pos) }

@@ -9,6 +9,8 @@ type Poll struct {
 	LeaseTime time.Duration // 0: each task's own, or else the queue's
 	Identity  string        // of the worker
 	Kinds     []string      // that the worker handles, if it says so; they do not affect what the poll gets
+	// Heartbeat is every how many seconds the worker promises to extend each lease, or 0. See silence.go.
+	Heartbeat int32
 	// Waited is how long the poll has waited before it came here. The partition updates it when it sends the poll on.
 	Waited time.Duration
 	// Granted is the result. The partition keeps no reference to it once the poll is answered.

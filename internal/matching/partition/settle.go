@@ -197,6 +197,19 @@ func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 		return c.reschedule(b, l, l.Attempt-1, c.time()+int64(snooze), l.LastError)
 	}
 	c.stats.count(c.now, StatReleased, 1)
+	return c.putBack(b, l)
+}
+
+// takeBack releases a task for an operator. It does not count as a release, which would say that workers put tasks back.
+func (c *Partition) takeBack(b *Batch, l *heldLease) {
+	// The worker may be frozen, and its waiting polls would get the task again.
+	c.endStalePolls(l.Identity, c.now)
+	c.endLease(b, l)
+	c.putBack(b, l)
+}
+
+// putBack returns a task whose lease has just ended to its old place.
+func (c *Partition) putBack(b *Batch, l *heldLease) *upcomingTask {
 	// The old place is a time on the wall clock. If that has jumped since, converting it can lead far away: below 1 it
 	// would be outside the range of the partition's times, and beyond the present it would delay the task.
 	at := max(l.ReadyAt-c.drift, 1)

@@ -175,6 +175,8 @@ type pollerRecord struct {
 	lost     int32 // leases that have expired since it last polled
 	leaving  bool  // its polls were ended, and one is still on its way back
 	finishes finishes
+	// finishedAt is when it last completed or failed an attempt.
+	finishedAt int64
 }
 
 func (h *pollerHistory) init(limit int) {

@@ -25,7 +25,7 @@ const (
 	arrivesWithin = int64(time.Minute)
 	// presentFor is for how long a worker without a poll or a lease is taken to be between two polls.
 	presentFor = int64(5 * time.Second)
-	// surveyedItems bounds the leases that are searched for workers, and surveyedKeys the fairness keys whose tokens are
+	// surveyedItems bounds the workers that are found by their leases, and surveyedKeys the fairness keys whose tokens are
 	// reported.
 	surveyedItems = 10_000
 	surveyedKeys  = 64
@@ -45,7 +45,11 @@ func (c *Partition) survey(s *Survey) {
 		if priority == 0 {
 			priority = rows.DefaultPriority
 		}
-		a.Leases = append(a.Leases, forecast.Lease{Seq: l.seq, Age: time.Duration(c.ranFor(l)).Seconds(), Key: l.Ties.GetKey(), Priority: priority})
+		lease := forecast.Lease{Seq: l.seq, Age: time.Duration(c.ranFor(l)).Seconds(), Key: l.Ties.GetKey(), Priority: priority}
+		if c.silenceOf(l) > 0 {
+			lease.Stuck = c.leftOf(l).Seconds()
+		}
+		a.Leases = append(a.Leases, lease)
 	}
 	// The rate of the last seconds is what the workers can do only if they had tasks for all of that time.
 	if oldest := c.ready.oldest(); oldest != 0 && c.wall-oldest > 2*statBucket {
@@ -68,8 +72,12 @@ func (c *Partition) surveyWorkers(s *Survey) {
 		}
 	}
 	present := map[string]bool{}
-	for _, l := range c.leases.heap[:min(c.leases.len(), surveyedItems)] {
-		present[l.Identity] = true
+	for _, l := range c.leases.heap {
+		if c.silenceOf(l) > 0 {
+			a.Silent++
+		} else if len(present) < surveyedItems {
+			present[l.Identity] = true
+		}
 	}
 	for identity, r := range c.history.by {
 		here := present[identity] || r.waiting > 0 || c.now-r.last <= presentFor

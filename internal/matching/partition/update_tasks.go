@@ -109,6 +109,8 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		switch u.Plan.Action {
 		case bulk.Cancel, bulk.Drop:
 			c.endStoredIn(b, &t.StoredTask, rows.EndingSelected)
+		case bulk.Release:
+			c.takeBack(b, c.leases.bySeq[t.Seq])
 		case bulk.Redrive:
 			c.revive(b, &t.StoredTask)
 		case bulk.RunNow, bulk.Delay:

@@ -28,6 +28,8 @@ type WorkerLoad struct {
 	Lost int
 	// Ended says that its polls were ended, and that it has not polled since.
 	Ended bool
+	// Silent is for how many of the tasks that it holds it is silent.
+	Silent int
 }
 
 // finishes counts the attempts that a worker has ended.
@@ -58,6 +60,7 @@ func (h *pollerHistory) finished(identity string, now int64) {
 	if r := h.by[identity]; r != nil {
 		r.finishes.turn(now)
 		r.finishes.current++
+		r.finishedAt = now
 	}
 }
 
@@ -84,6 +87,9 @@ func (c *Partition) describeLoads() []PollerInfo {
 			loads[l.Identity], list = w, append(list, PollerInfo{Identity: l.Identity, Load: w})
 		}
 		w.hold(time.Duration(c.ranFor(l)))
+		if c.silenceOf(l) > 0 {
+			w.Silent++
+		}
 	}
 	for _, polls := range [...]*pollList{&c.pollers, &c.fwd.away} {
 		for p := polls.first; p != nil; p = p.next {

@@ -19,11 +19,13 @@ type Workers struct {
 	// Quiet is for how long no task has been completed. It is valid if Completed says that one was since loading.
 	Quiet     time.Duration
 	Completed bool
+	// Silent has the leases of silent workers. The other fields leave them out.
+	Silent Silence
 }
 
 // Workers returns who works on the partition now. It visits every lease and every poll.
 func (c *Partition) Workers() Workers {
-	w := Workers{Identities: map[string]struct{}{}, Leased: c.Leases(), OutOfSlots: c.outOfSlots() && c.ready.len() > 0}
+	w := Workers{Identities: map[string]struct{}{}, OutOfSlots: c.outOfSlots() && c.ready.len() > 0}
 	_, w.RateLimited = c.ready.limitedUntil()
 	w.Quiet, w.Completed = time.Duration(c.now-c.stats.completedAt), c.stats.total[StatCompleted] > 0
 	killed := c.killsWorkers()
@@ -34,6 +36,10 @@ func (c *Partition) Workers() Workers {
 	}
 	// A worker whose places are all taken by long tasks does not poll.
 	for _, l := range c.leases.heap {
+		if c.addSilent(&w.Silent, l) {
+			continue
+		}
+		w.Leased++
 		w.LongestRun = max(w.LongestRun, time.Duration(c.ranFor(l)))
 		if len(w.Identities) < c.limits.Pollers {
 			w.Identities[l.Identity] = struct{}{}

@@ -231,6 +231,7 @@ func addLoad(sum, l *v1.WorkerLoad) *v1.WorkerLoad {
 	sum.Free += l.GetFree()
 	sum.FinishRate += l.GetFinishRate()
 	sum.LostLeases += l.GetLostLeases()
+	sum.Silent += l.GetSilent()
 	ages := append(sum.HeldMillis, l.GetHeldMillis()...)
 	slices.Sort(ages)
 	slices.Reverse(ages)

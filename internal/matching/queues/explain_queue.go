@@ -238,6 +238,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 		})
 	})
 	trend.SetWorkers(&s, workers)
+	s.Leased -= s.Silent.Tasks
 	s.Burst = max(s.Recent.Added-float64(workers.GetAdded()), 0)
 	s.DeadLetters = use.OnlyLetters()
 	s.Now = time.Unix(0, q.now())
@@ -247,13 +248,23 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1.QueueExplanation {
 	out := &v1.QueueExplanation{
 		Behind: e.Behind, Cause: v1.QueueExplanation_Cause(e.Cause), Summary: e.Summary, SinceOrEarlier: e.OrEarlier,
-		BacklogAge: durationpb.New(s.Age), Ready: s.Ready, Leased: s.Leased, AddRate: e.AddRate, CompleteRate: e.CompleteRate, FailRate: e.FailRate,
+		BacklogAge: durationpb.New(s.Age), Ready: s.Ready, Leased: s.Leased + s.Silent.Tasks, AddRate: e.AddRate, CompleteRate: e.CompleteRate, FailRate: e.FailRate,
 		Held: s.Held, Delayed: s.Delayed - s.Retrying, Retrying: s.Retrying, Dead: s.Dead, NextStep: nextStep(row, s, e),
 		ReleaseRate: e.ReleaseRate, Outgoing: s.Outgoing,
 		Workers: &v1.WorkerDemand{Present: int32(s.Workers), Wanted: int32(e.Wanted), RatePerWorker: e.PerWorker, CappedBy: v1.QueueExplanation_Cause(e.CappedBy)},
 	}
 	if e.Behind {
 		out.Since = timestamppb.New(e.Since)
+	}
+	if silent := s.Silent; silent.Tasks > 0 {
+		out.Silent = &v1.SilentLeases{
+			Tasks: silent.Tasks, WorkerCount: int32(silent.Workers), Workers: silent.Names, SilentFor: durationpb.New(silent.For),
+			Until: timestamppb.New(s.Now.Add(silent.Left)), ReleaseCommand: releaseCommand(newScene(row), silent),
+		}
+		// Silent workers use up a concurrency limit and the slots of their keys, and raising those is no cure.
+		if out.NextStep == "" || slices.Contains([]lag.Cause{lag.None, lag.ConcurrencyLimit, lag.Held}, e.Cause) || e.Cause == lag.Stalled && s.Leased == 0 {
+			out.NextStep = out.Silent.ReleaseCommand
+		}
 	}
 	if e.DoneIn > 0 {
 		out.DoneIn = durationpb.New(e.DoneIn)
@@ -262,6 +273,19 @@ func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1
 		out.Workers.ToKeepUp, out.Workers.ToFinishInHour = proto.Int32(int32(e.KeepUp)), proto.Int32(int32(e.InHour))
 	}
 	return out
+}
+
+// releaseCommand returns a command that takes back the tasks of silent workers.
+func releaseCommand(sc *forecast.Scene, s lag.Silence) string {
+	// The time spares a worker that comes back or has been restarted under its name. The names spare those that never
+	// extend their leases.
+	flags := []string{"--release", "--silent-for", s.For.Truncate(time.Second).String()}
+	if len(s.Names) == s.Workers && !slices.Contains(s.Names, "") {
+		for _, name := range s.Names {
+			flags = append(flags, "--worker", name)
+		}
+	}
+	return sc.Command("task update", []string{sc.Queue}, flags...)
 }
 
 // nextStep returns a command that removes a cause, or shows more about it.

@@ -57,6 +57,9 @@ func (q *Queues) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*
 	if state == v1.TaskState_TASK_STATE_DEAD {
 		resp.Start, resp.Reasons = estimateProto(forecast.Estimate{Never: forecast.Dead}), reasonsProto(sc.DeadTask(req.GetId()))
 	}
+	if t != nil && t.Stuck > 0 {
+		resp.Reasons = reasonsProto(sc.StuckTask())
+	}
 	if t == nil || t.Leased {
 		return resp, nil
 	}
@@ -102,7 +105,7 @@ func (q *Queues) forecastQueue(ctx context.Context, row *v1.StoredQueue, change 
 func addVerdict(sc *forecast.Scene, e *lag.Explanation) {
 	sc.Growing = e.AddRate > e.CompleteRate
 	if e.Trouble != "" {
-		sc.Trouble = &forecast.Trouble{Text: e.Trouble, Command: troubleCommand(sc, e), Standstill: e.Standstill, Futile: e.Futile, Silent: e.Silent}
+		sc.Trouble = &forecast.Trouble{Text: e.Trouble, Command: troubleCommand(sc, e), Standstill: e.Standstill, Futile: e.Futile, Mute: e.Mute}
 	}
 }
 
@@ -169,7 +172,10 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	verdict := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{})
 	addVerdict(sc, &verdict)
 	sc.Letter = letterOf(ctx, row, task, !state.DeadLetters)
-	if verdict.Silent {
+	if s := state.Silent; s.Tasks > 0 {
+		sc.Silence = &forecast.Silence{Text: s.String(), Command: releaseCommand(sc, s)}
+	}
+	if verdict.Mute {
 		sc.Trouble.Suspects = q.suspects(ctx, row)
 	}
 	if err := q.surveyParents(ctx, row, sc, parents); err != nil {

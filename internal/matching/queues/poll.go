@@ -55,7 +55,7 @@ func (q *Queues) poll(ctx context.Context, req *v1.PollTasksRequest, until time.
 	// It takes partitions some time to find out that another one has a poll or a task. A wait that may be shorter than
 	// that ends with a look at all of them.
 	last := &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Identity: req.GetIdentity(),
-		MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), Kinds: req.GetKinds(), Wait: durationpb.New(0), LeaseTime: req.GetLeaseTime()}
+		MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), Kinds: req.GetKinds(), Wait: durationpb.New(0), LeaseTime: req.GetLeaseTime(), HeartbeatSeconds: req.GetHeartbeatSeconds()}
 	if found, _, err := q.pollTurn(ctx, last, &pollTurns{waited: wait}, 0, false); err == nil {
 		return found, nil
 	}
@@ -102,7 +102,7 @@ func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *
 		part := req
 		if turn < wait {
 			part = &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Identity: req.GetIdentity(),
-				MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), Kinds: req.GetKinds(), Wait: durationpb.New(turn), LeaseTime: req.GetLeaseTime()}
+				MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), Kinds: req.GetKinds(), Wait: durationpb.New(turn), LeaseTime: req.GetLeaseTime(), HeartbeatSeconds: req.GetHeartbeatSeconds()}
 		}
 		began := time.Now()
 		resp, err = q.pollFrom(ctx, e, k, id.Sibling(at), part, turns)
@@ -134,7 +134,7 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 			preq.Waited = int64(turns.waited + req.GetWait().AsDuration() - left)
 			preq.Request = &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(),
 				Identity: req.GetIdentity(), MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), Kinds: req.GetKinds(), Wait: durationpb.New(left), LeaseTime: req.GetLeaseTime(),
-				QueueMustExist: req.GetQueueMustExist()}
+				QueueMustExist: req.GetQueueMustExist(), HeartbeatSeconds: req.GetHeartbeatSeconds()}
 		}
 		r, err := peer.PartitionPollTasks(ctx, preq)
 		if err != nil {

@@ -161,6 +161,7 @@ func FilterOf(p *v1.TaskFilter) search.Filter {
 	f := search.Filter{Kinds: p.GetKinds(), Key: p.GetKey(), FairKey: p.GetFairnessKey(), Error: strings.ToLower(p.GetErrorContains()),
 		AddedFrom: boundOf(p.GetAddedAfter()), AddedBefore: boundOf(p.GetAddedBefore()), AttemptsFrom: int64(p.GetMinAttempts())}
 	f.ErrorGroup = p.GetErrorGroup()
+	f.Workers, f.SilentFor = p.GetWorkers(), int64(p.GetSilentFor().AsDuration())
 	for _, s := range p.GetStates() {
 		f.States |= 1 << search.State(s)
 	}

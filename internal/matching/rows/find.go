@@ -61,6 +61,7 @@ type Found struct {
 	LastError string
 	Deadline  int64 // of the lease, on the partition's clock, in nanoseconds
 	StartedAt int64 // of the lease, on the same clock
+	RenewedAt int64 // when the lease was granted or last extended, on the same clock
 	Identity  string
 	DeadAt    int64 // unix nanoseconds
 	// AdmittedAt is as in IDRow. It is set only if the task was found through its id.
@@ -181,7 +182,7 @@ func (f *Found) setState(state storedState, value []byte) (err error) {
 		err = l.decode(value)
 		// Only a leased task can have its body in either space, so a walk needs the lease to find it.
 		f.Attempt, f.Deadline, f.Identity, f.LastError, f.Loc = l.Attempt, l.Deadline, l.Identity, l.LastError, l.Loc
-		f.StartedAt = l.StartedAt
+		f.StartedAt, f.RenewedAt = l.StartedAt, l.Deadline-l.Duration
 	case StoredScheduled:
 		var s Scheduled
 		err = s.Decode(value)

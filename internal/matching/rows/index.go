@@ -19,6 +19,7 @@ const (
 	IndexDeferred = Index(SpaceDeferred) // those that are delayed, retrying, held or dead, and some others, as they were added
 	IndexHeld     = Index(SpaceHeld)     // held tasks, as they were added
 	IndexDead     = Index(SpaceDead)     // dead tasks, as they were added
+	IndexLeased   = Index(SpaceLeases)   // leased tasks, as they were added
 	IndexGroups   = Index(SpaceLines)    // in an ordered queue, the tasks of each group in their order
 )
 
@@ -47,6 +48,10 @@ func (x Index) Rows(v View, uid uint64, from, to string, limit int) (found []Ind
 		switch x {
 		case IndexGroups:
 			copy(s.id[:], value)
+		case IndexLeased:
+			var l Lease
+			bad = l.decode(value)
+			s.id = l.ID
 		case IndexIDs:
 			copy(s.id[:], key[8:])
 			// The id of a merged add leads to a task that has a row of its own.
@@ -67,7 +72,7 @@ func (x Index) Task(v View, uid uint64, s *IndexRow) (f Found, ok bool, err erro
 		return findDead(v, uid, s.Seq)
 	case IndexIDs:
 		f, ok, err = findByRow(v, uid, s.id, s.row)
-	case IndexGroups:
+	case IndexGroups, IndexLeased:
 		f, ok, err = FindTask(v, uid, s.id)
 	default:
 		f.Seq, f.Loc = s.Seq, deferred

@@ -26,6 +26,9 @@ type Filter struct {
 	Error string
 	// ErrorGroup is the ID of the group of the last error.
 	ErrorGroup string
+	// Workers and SilentFor select leased tasks: by their workers, and by the nanoseconds since their last extension.
+	Workers   []string
+	SilentFor int64
 	// BeforeSeq leaves out tasks from this sequence number on, that is, those added after a search began. 0 is no bound.
 	BeforeSeq uint64
 	// DeadLetters is no condition. It says that the partition may have dead letters, whose errors are in their headers.
@@ -33,7 +36,15 @@ type Filter struct {
 	DeadLetters bool
 }
 
-func (f *Filter) states() States { return cmp.Or(f.States, Present) }
+func (f *Filter) states() States {
+	if f.NeedsLease() {
+		return cmp.Or(f.States, Present) & (1 << Leased)
+	}
+	return cmp.Or(f.States, Present)
+}
+
+// NeedsLease reports whether the filter has a condition that only a lease can meet.
+func (f *Filter) NeedsLease() bool { return len(f.Workers) > 0 || f.SilentFor > 0 }
 
 func (f *Filter) needsError() bool { return f.Error != "" || f.ErrorGroup != "" }
 
@@ -109,6 +120,9 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 	inState := f.states().Has(StateOf(&e.Found, c))
 	asDead := !inState && f.lettersAsDead() && !failed && e.State != rows.StoredLeased
 	if !inState && !asDead || attempts < f.AttemptsFrom || f.AttemptsBelow != 0 && attempts >= f.AttemptsBelow {
+		return false, nil
+	}
+	if len(f.Workers) > 0 && !slices.Contains(f.Workers, e.Identity) || f.SilentFor > 0 && c.Now-c.Drift-e.RenewedAt < f.SilentFor {
 		return false, nil
 	}
 	if asDead || !failed && f.DeadLetters && f.needsError() {

@@ -263,7 +263,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		if a != nil {
 			SetWorkers(&state, a)
 			// A report is newer than the count, but lacks the partitions that have no owner at the moment.
-			state.Leased = max(a.GetLeased(), int64(min(c.Leased, 1)))
+			state.Leased = max(a.GetLeased(), int64(min(c.Leased, 1))-state.Silent.Tasks)
 			s.added.add(a.GetAdded())
 			s.completed.add(a.GetCompleted())
 			s.failed.add(a.GetFailed())

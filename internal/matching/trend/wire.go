@@ -1,6 +1,7 @@
 package trend
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -30,10 +31,28 @@ func Merge(sum, a *v1.QueueActivity) {
 	sum.ConcurrencyLimited = sum.ConcurrencyLimited || a.GetConcurrencyLimited()
 	if len(a.GetWorkers()) > 0 {
 		// Most workers are known to several partitions.
-		sum.Workers = append(sum.Workers, a.GetWorkers()...)
-		slices.Sort(sum.Workers)
-		sum.Workers = slices.Compact(sum.Workers)
+		sum.Workers = union(sum.Workers, a.GetWorkers())
 	}
+	if s := a.GetSilent(); s != nil {
+		if sum.Silent == nil {
+			sum.Silent = &v1.SilentActivity{SilentSeconds: s.GetSilentSeconds()}
+		}
+		all := sum.Silent
+		all.Tasks += s.GetTasks()
+		all.SilentSeconds, all.LeftSeconds = min(all.SilentSeconds, s.GetSilentSeconds()), max(all.LeftSeconds, s.GetLeftSeconds())
+		all.Workers, all.Names = union(all.Workers, s.GetWorkers()), union(all.Names, s.GetNames())
+		all.Names = all.Names[:min(len(all.Names), SilentNames)]
+	}
+}
+
+// SilentNames is how many silent workers are named.
+const SilentNames = 5
+
+// union returns the elements of both lists in order, each once. It may reuse the first.
+func union[T cmp.Ordered](a, b []T) []T {
+	a = append(a, b...)
+	slices.Sort(a)
+	return slices.Compact(a)
 }
 
 // SetWorkers copies into a state what the merged activity of a queue says about its workers and limits.
@@ -42,6 +61,11 @@ func SetWorkers(s *lag.State, a *v1.QueueActivity) {
 	s.LongestRun = time.Duration(a.GetLongestRunSeconds() * float64(time.Second))
 	s.Quiet = time.Duration(a.GetQuietSeconds() * float64(time.Second))
 	s.RateLimited, s.OutOfSlots = a.GetRateLimited(), a.GetConcurrencyLimited()
+	silent := a.GetSilent()
+	s.Silent = lag.Silence{
+		Tasks: silent.GetTasks(), Workers: len(silent.GetWorkers()), Names: silent.GetNames(),
+		For: time.Duration(silent.GetSilentSeconds() * float64(time.Second)), Left: time.Duration(silent.GetLeftSeconds() * float64(time.Second)),
+	}
 }
 
 // activities has the merged activity of each queue.

@@ -1,0 +1,66 @@
+package partition
+
+import "time"
+
+// A lease says when a task may be given to another worker, and can be an hour long. Whether its worker is still at work
+// is a different question, on which nothing depends but explanations and the workers wanted. So it is answered sooner,
+// and only when somebody asks.
+
+const (
+	// missedHeartbeats is after how many of its promised intervals without an extension a worker is silent.
+	missedHeartbeats = 2
+	// leastSilence is the shortest time after which a worker that has promised nothing is.
+	leastSilence = int64(30 * time.Second)
+)
+
+// Silence sums up the leases of silent workers.
+type Silence struct {
+	Tasks int64
+	// Identities has at most Limits.Pollers workers.
+	Identities map[string]struct{}
+	// For is the shortest of the silences, and Left the longest time until one of the leases expires.
+	For, Left time.Duration
+}
+
+// silenceOf returns for how long the worker of a lease has been silent, or 0 if it counts as working.
+func (c *Partition) silenceOf(l *heldLease) time.Duration {
+	// A deadline counts from the grant or the last extension. Before the partition was loaded, the worker may have had
+	// nobody to reach.
+	silence := min(c.time()-(l.Deadline-l.Duration), c.now-c.stats.started)
+	if l.heartbeat > 0 {
+		if silence <= missedHeartbeats*int64(l.heartbeat)*int64(time.Second) {
+			return 0
+		}
+		return time.Duration(silence)
+	}
+	// Without a promise, it takes other workers to show that tasks are still done much sooner. If none completes any, all
+	// may be waiting for the same service.
+	longest, known := c.meter.Longest()
+	patience := max(longest, leastSilence)
+	if !known || c.stats.total[StatCompleted] == 0 || silence-(c.now-c.stats.completedAt) <= patience {
+		return 0
+	}
+	if r := c.history.by[l.Identity]; r != nil && (r.waiting > 0 || c.stats.completedAt-max(r.last, r.finishedAt) <= patience) {
+		return 0
+	}
+	return time.Duration(silence)
+}
+
+// leftOf returns the time until a lease expires, which is more than 0.
+func (c *Partition) leftOf(l *heldLease) time.Duration { return time.Duration(max(l.ends-c.time(), 1)) }
+
+// addSilent adds a lease to s if its worker is silent, and reports whether it is.
+func (c *Partition) addSilent(s *Silence, l *heldLease) bool {
+	silence := c.silenceOf(l)
+	if silence == 0 {
+		return false
+	}
+	if s.Tasks++; s.Tasks == 1 {
+		s.Identities, s.For = map[string]struct{}{}, silence
+	}
+	s.For, s.Left = min(s.For, silence), max(s.Left, c.leftOf(l))
+	if len(s.Identities) < c.limits.Pollers {
+		s.Identities[l.Identity] = struct{}{}
+	}
+	return true
+}
