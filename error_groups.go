@@ -15,7 +15,8 @@ const (
 	// ErrorFailing means that failures keep coming.
 	ErrorFailing ErrorStatus = "failing"
 	// ErrorQuiet means that no failure has come for ten times the usual gap
-	// between them, and for at least an hour.
+	// between them: for a minute to a day, and for at least an hour while some
+	// tasks of the group have attempts left.
 	ErrorQuiet ErrorStatus = "quiet"
 	// ErrorResolved means that no task has failed like this since
 	// ResolveErrorGroup was called.

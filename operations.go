@@ -20,6 +20,7 @@ var (
 	ErrOperationNotFound = sentinel(reason.OperationNotFound, "the operation does not exist")
 	ErrOperationExists   = sentinel(reason.OperationExists, "a different request has started an operation with this ID")
 	ErrTooManyOperations = sentinel(reason.TooManyOperations, "the queue has too many operations")
+	ErrQueueNotPaused    = sentinel(reason.QueueNotPaused, "an ordered queue must be paused for a move")
 )
 
 // Action is what an operation does to each selected task. A task to which it
@@ -39,7 +40,9 @@ const (
 	// ActionSetPriority gives waiting and dead tasks another priority.
 	ActionSetPriority = Action(v1.TaskAction_TASK_ACTION_SET_PRIORITY)
 	// ActionMove moves waiting and dead tasks to another queue, where they have
-	// all their attempts. Tasks that wait for their dependencies stay.
+	// all their attempts. Tasks that wait for their dependencies stay. A
+	// queue has one move at a time (ErrTooManyOperations). An ordered queue must
+	// be paused (ErrQueueNotPaused), unless the tasks are dead or dead letters.
 	ActionMove = Action(v1.TaskAction_TASK_ACTION_MOVE)
 	// ActionDrop removes waiting and dead tasks. Their dependents stay unless
 	// they are selected too, and are treated as after a cancellation.

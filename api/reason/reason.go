@@ -122,8 +122,10 @@ const (
 	OperationNotFound = "OPERATION_NOT_FOUND"
 	// OperationExists: a different request has started an operation with this ID.
 	OperationExists = "OPERATION_EXISTS"
-	// TooManyOperations: the queue has too many running or recent operations.
+	// TooManyOperations: the queue has too many running or recent operations, or a second move was asked for.
 	TooManyOperations = "TOO_MANY_OPERATIONS"
+	// QueueNotPaused: tasks of a group cannot be moved out of an ordered queue while it hands out tasks.
+	QueueNotPaused = "QUEUE_NOT_PAUSED"
 	// InvalidErrorGroup: the ID of an error group, or the action on one, is not valid.
 	InvalidErrorGroup = "INVALID_ERROR_GROUP"
 	// InvalidSchedule: the name or the spec of a schedule is not valid.
@@ -313,6 +315,7 @@ var table = []struct {
 	{OperationNotFound, codes.NotFound},
 	{OperationExists, codes.AlreadyExists},
 	{TooManyOperations, codes.FailedPrecondition},
+	{QueueNotPaused, codes.FailedPrecondition},
 	{InvalidSchedule, codes.InvalidArgument},
 	{ScheduleNotFound, codes.NotFound},
 	{ScheduleOverlap, codes.FailedPrecondition},

@@ -147,6 +147,8 @@ func (a *app) hint(e *reason.Error) string {
 		return "change it with: " + a.command("queue update", queue)
 	case reason.QueueNotEmpty:
 		return "delete its tasks too with: " + a.command("queue delete --force", queue)
+	case reason.QueueNotPaused:
+		return "pause it with: " + a.command("queue pause", queue)
 	case reason.QuotaExceeded:
 		return "see: " + a.serverCommand("namespace describe", a.namespace)
 	case reason.NoMajority:

@@ -221,7 +221,7 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		t.field("Workers", count(w.GetPresent()))
 		t.field("Needed", fmt.Sprintf("%s to keep up, %s to be done in an hour, at the pace from before the outage", count(w.GetToKeepUp()), count(w.GetToFinishInHour())))
 	} else if e.GetCause() == v1.QueueExplanation_CAUSE_DEAD_LETTERS {
-		t.field("Workers", "none has ever taken a task from it")
+		t.field("Workers", "none has taken a task from it in the last hour")
 	} else {
 		t.field("Workers", count(w.GetPresent()))
 		t.field("Needed", "not known until workers complete tasks")

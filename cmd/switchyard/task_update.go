@@ -147,9 +147,6 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 			return err
 		}
 	}
-	if req.Action == v1.TaskAction_TASK_ACTION_MOVE {
-		a.warnOfOvertaking(c.Context(), req.Queue)
-	}
 	if f.noWait {
 		return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 			op, err := a.startOperation(ctx, conn, req)
@@ -171,26 +168,15 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 		return err
 	}
 	if err == nil {
+		if problem := op.GetProblem(); problem != "" {
+			fmt.Fprintln(a.stderr, "warning:", printable(problem, unlimited))
+		}
 		a.hintUnchanged(c.Context(), f, req, op)
 	}
 	if missing := int64(op.GetIdCount()) - op.GetExamined(); err == nil && missing > 0 {
 		return &exitError{code: exitPartly, err: fmt.Errorf("found no task for %s; it may have ended", plural(missing, "ID"))}
 	}
 	return err
-}
-
-// warnOfOvertaking warns before a move out of an ordered queue that still delivers tasks. A task that leaves
-// releases the next one of its group, which a worker can take before the move does.
-func (a *app) warnOfOvertaking(ctx context.Context, queue string) {
-	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
-		ctx, cancel := context.WithTimeout(ctx, a.timeout)
-		defer cancel()
-		d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
-		if q := d.GetQueue(); q.GetConfig().GetOrdered() && !q.GetPaused() {
-			fmt.Fprintf(a.stderr, "warning: queue %s is ordered and not paused, so its workers can run later tasks of a group before the earlier ones that are moved.\n", queue)
-			fmt.Fprintln(a.stderr, "To keep the order, pause it first and let its leases end:", a.command("queue pause", queue))
-		}
-	})
 }
 
 // hintUnchanged names the usual mistakes after which an operation leaves tasks as they were.

@@ -26,9 +26,6 @@ const (
 	// groupedQueues limits the queues whose failures one page reads, and listedGroups the errors that it shows.
 	groupedQueues = 12
 	listedGroups  = 50
-	// An error still happens until none has come for recentGaps times its usual gap, and for at least recentTime.
-	recentGaps = 5
-	recentTime = time.Minute
 	// shownValues limits the values of a placeholder in its table.
 	shownValues = 4
 	// A call that is refused for lack of memory is repeated refusedTries times, after pauses that grow by refusedPause.
@@ -62,8 +59,8 @@ type errorRow struct {
 	Queue string
 	// Tasks is its number of tasks, and Share their percentage.
 	Tasks, Share int64
-	// Recent says that it still happens, and Open that its details are shown.
-	Recent, Open bool
+	// Open says that its details are shown.
+	Open bool
 	// Toggle, See, Change and Trial are addresses.
 	Toggle, See, Change, Trial string
 	// Values has the tables of an open row.
@@ -206,7 +203,7 @@ func (r *request) arrangeErrors(l *errorList) {
 
 	l.View = deadFilter(r.Query).Encode()
 	for i, g := range l.Groups {
-		if g.Recent = g.happensAt(r.Now); g.Recent {
+		if g.Failing() {
 			l.Failing++
 		}
 		if at := g.GetNewestAt().AsTime(); at.After(l.Newest) {
@@ -234,16 +231,6 @@ func (r *request) arrangeErrors(l *errorList) {
 			g.Values = g.values(func(name, value string) string { return r.searchURL("tasks", q.With(name, value)) })
 		}
 	}
-}
-
-// happensAt reports whether the error is still to be expected. The server calls an error failing for an hour or more, which
-// would warn of a redrive long after the cause has been repaired.
-func (g *errorRow) happensAt(now time.Time) bool {
-	newest, gap := g.GetNewestAt().AsTime(), time.Duration(0)
-	if g.Tasks > 1 {
-		gap = newest.Sub(g.GetFirstAt().AsTime()) / time.Duration(g.Tasks-1)
-	}
-	return g.Failing() && now.Sub(newest) <= max(recentGaps*gap, recentTime)
 }
 
 // deadFilter returns the parameters that decide which errors the page lists.

@@ -99,8 +99,16 @@ func askDelete(r *request) (*question, error) {
 	if n > 0 {
 		button += " and " + show.Plural(n, "task")
 	}
+	// The console deletes with force, so the server will not object. An error only costs the remark.
+	facts := countFacts(counts)
+	running, _ := r.queues.ListOperations(r.ctx, &v1.ListOperationsRequest{Namespace: r.Namespace, RunningOnly: true})
+	for _, op := range running.GetOperations() {
+		if op.GetRequest().GetToQueue() == name && !op.GetRequest().GetDryRun() {
+			facts = append(facts, fact{"Move from " + op.GetQueue(), "It fails. Tasks on their way go back as dead, behind the later tasks of their keys."})
+		}
+	}
 	return &question{
-		Title: "Delete " + name + "?", Type: name, Grave: true, Back: r.queueURL(), Facts: countFacts(counts),
+		Title: "Delete " + name + "?", Type: name, Grave: true, Back: r.queueURL(), Facts: facts,
 		Text:   "The queue is deleted with its settings, its schedules and all its tasks, also those that workers hold. This cannot be undone.",
 		Button: button, Destroys: []tally{{N: n}},
 	}, nil

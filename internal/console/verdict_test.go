@@ -35,19 +35,6 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 	}
 }
 
-func TestError_stillHappensOnlyWhileItsNewestFailureIsRecent(t *testing.T) {
-	newest := time.Date(2026, 12, 17, 14, 0, 0, 0, time.UTC)
-	over := func(span time.Duration, tasks int64) *errorRow {
-		return &errorRow{Tasks: tasks, ErrorGroup: &v1.ErrorGroup{
-			Status: v1.ErrorStatus_ERROR_STATUS_FAILING, FirstAt: timestamppb.New(newest.Add(-span)), NewestAt: timestamppb.New(newest),
-		}}
-	}
-	require.True(t, over(time.Minute, 200).happensAt(newest.Add(30*time.Second)))
-	require.False(t, over(time.Minute, 200).happensAt(newest.Add(7*time.Minute)))
-	require.True(t, over(time.Hour, 7).happensAt(newest.Add(7*time.Minute)), "it comes every ten minutes")
-	require.False(t, over(time.Hour, 1).happensAt(newest.Add(7*time.Minute)))
-}
-
 func TestOperation_withALimitTellsTheTimeLeftByIt(t *testing.T) {
 	start := time.Date(2026, 12, 17, 14, 0, 0, 0, time.UTC)
 	o := operation{now: start.Add(4 * time.Second), Operation: &v1.Operation{

@@ -103,7 +103,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 		if err != nil || m == nil {
 			return s, err
 		}
-		s.rangeID, s.use = m.RangeID, m.Use()
+		s.rangeID, s.use = m.RangeID, m.Use(now)
 		if s.outgoing, err = rows.CountMoving(v, m.UID, api.CountedOutgoing); err != nil {
 			return s, err
 		}

@@ -80,7 +80,20 @@ func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
 			f.unloadAll("letters", 1)
 		}
 
-		// Where workers have run, they are missed, also once the history has forgotten them.
+		// Workers that have taken a letter are missed for a while. Perhaps somebody has only looked at one.
+		f.complete("letters", f.poll("letters", 1, time.Second, time.Minute)[0])
+		f.unloadAll("letters", 1)
+		time.Sleep(10 * time.Minute)
+		require.Equal(t, v1.QueueExplanation_CAUSE_NO_WORKERS, f.explainQueue("letters").GetCause())
+		time.Sleep(55 * time.Minute)
+		require.Equal(t, "holds 2 dead letters", f.explainQueue("letters").GetSummary())
+		require.Zero(t, values(t, reg)["workers_wanted letters"])
+		require.EqualValues(t, 1, values(t, reg)["queue_dead_letters letters"])
+
+		// Those that have taken other tasks are missed for good.
+		urgent := spec("work")
+		urgent.Priority = 1
+		f.add("letters", urgent)
 		f.complete("letters", f.poll("letters", 1, time.Second, time.Minute)[0])
 		time.Sleep(70 * time.Minute)
 		e := f.explainQueue("letters")

@@ -10,12 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api"
-	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -35,10 +33,7 @@ const moveTime = 10 * time.Second
 // those that still have dependencies or dependents.
 // It returns how many it has dealt with, which can be none, and how many of those it has moved.
 func (o *runner) movePage(ctx context.Context, tasks []rows.StoredTask, queue string, deadLetters bool) (done, moved int, err error) {
-	if err := o.awaitOutbox(ctx, queue, moveTime); err == errLater {
-		return 0, 0, reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": queue},
-			"queue %q has not accepted the tasks that were moved to it earlier; check whether it is full, and retry", queue)
-	} else if err != nil {
+	if err := o.awaitArrival(ctx, queue, moveTime); err != nil {
 		return 0, 0, err
 	}
 	type page struct {

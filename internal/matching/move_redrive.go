@@ -22,8 +22,7 @@ import (
 // isDeadLetter reports whether a task has come here because it died in another queue.
 func (o *runner) isDeadLetter(b *rows.Body) bool {
 	// Earlier versions left the header on a task that was turned back on its way to a dead-letter queue.
-	return slices.Contains(b.Headers, rows.Header{Key: api.HeaderDeadLetter, Value: "true"}) &&
-		!slices.Contains(b.Headers, rows.Header{Key: api.HeaderOriginQueue, Value: o.id.Queue})
+	return b.IsLetter() && !slices.Contains(b.Headers, rows.Header{Key: api.HeaderOriginQueue, Value: o.id.Queue})
 }
 
 // movableByID is deadByID for a redrive into another queue.

@@ -3,12 +3,14 @@ package matching
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/google/uuid"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -49,6 +51,13 @@ func (c *outboxRelay) patient(ctx context.Context) (_ context.Context, done func
 }
 
 func (c *outboxRelay) round(ctx context.Context, from *uint64) (idle bool, err error) {
+	defer func() {
+		if err == nil || err == errLater {
+			c.laneErrors.Delete(c.lane)
+		} else {
+			c.laneErrors.Store(c.lane, err)
+		}
+	}()
 	if err := c.resume(ctx); err != nil {
 		return false, err
 	}
@@ -156,24 +165,14 @@ func (c *outboxRelay) deliver(ctx context.Context, req *v1.DeliverMessagesReques
 	c.sender.Done()
 	u := &partition.UpdateLane{Done: resp.GetApplied()}
 	var refused error
-	var overtaken []string
 	for _, r := range resp.GetRefusals() {
 		i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Number == r.GetNumber() })
 		if i >= 0 && !slices.Contains(resp.GetApplied(), r.GetNumber()) {
 			refused = cmp.Or(refused, c.refused(u, page[i], r))
-			if m := &page[i]; r.GetIdTaken() && m.Kind == rows.MessageMove {
-				if spec, err := specOfMessage(m); err == nil && spec.GetKey() != "" {
-					overtaken = append(overtaken, m.ID.String())
-				}
-			}
 		}
 	}
 	if err := c.update(u); err != nil {
 		return err
-	}
-	if len(overtaken) > 0 {
-		c.engine.log.Warn("moved tasks get new ids because theirs are taken, and may arrive behind later tasks of their keys",
-			"partition", c.id.String(), "queue", c.lane.Queue, "tasks", len(overtaken), "first", overtaken[0])
 	}
 	c.sender.Done()
 	c.engine.metrics.messages.WithLabelValues("delivered").Add(float64(len(resp.GetApplied())))
@@ -193,16 +192,29 @@ func (c *outboxRelay) refused(u *partition.UpdateLane, m rows.Message, r *v1.Del
 	case r.GetIdTaken():
 		// Ids are unique only within a queue. The other task may never end, and this one must not be lost.
 		m.ID = routing.TaskID(uuid.Must(uuid.NewV7()))
-		u.Divert = append(u.Divert, partition.Diverted{To: rows.TaskLane(c.lane.Queue), Message: m})
+		// It keeps its place in this lane, where the later tasks of its key have stayed too. If its home depends on its
+		// id, the destination names the new one.
+		u.Divert = append(u.Divert, partition.Diverted{To: c.lane, Message: m})
 	case m.Kind == rows.MessageAdd && r.GetError().GetReason() == reason.InvalidTime:
 		c.discard(u, m, r.GetError().GetMessage())
 	default:
 		if m.Kind == rows.MessageAdd { // Only schedules send these.
 			c.engine.metrics.postponed(c.id, 1)
 		}
-		return fmt.Errorf("queue %q refuses task %s: %s", c.lane.Queue, m.ID, r.GetError().GetMessage())
+		return &refusedTask{c.lane.Queue, m.ID, r.GetError().GetMessage()}
 	}
 	return nil
+}
+
+// refusedTask is the error of a destination that has answered, and does not take a task.
+type refusedTask struct {
+	queue string
+	id    routing.TaskID
+	why   string
+}
+
+func (r *refusedTask) Error() string {
+	return fmt.Sprintf("queue %q refuses task %s: %s", r.queue, r.id, r.why)
 }
 
 func (c *outboxRelay) laneTo(number int32) rows.OutboxLane {
@@ -350,4 +362,22 @@ func (o *runner) awaitOutbox(ctx context.Context, queue string, limit time.Durat
 			return errLater
 		}
 	}
+}
+
+// awaitArrival is awaitOutbox for a move. If tasks are left, its error says what has become of the last try to send them.
+func (o *runner) awaitArrival(ctx context.Context, queue string, limit time.Duration) error {
+	if err := o.awaitOutbox(ctx, queue, limit); err != errLater {
+		return err
+	}
+	why := "it is slow or does not answer"
+	for key, value := range o.laneErrors.Range {
+		if lane := key.(rows.OutboxLane); lane.Tasks && lane.Queue == queue {
+			if refused, ok := errors.AsType[*refusedTask](value.(error)); ok {
+				why = refused.why
+				break
+			}
+			why = "they cannot be delivered: " + reason.From(value.(error)).Message()
+		}
+	}
+	return reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": queue}, "queue %q has not accepted the moved tasks: %s", queue, why)
 }

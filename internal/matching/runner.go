@@ -43,6 +43,8 @@ type runner struct {
 	revision    atomic.Pointer[queues.Revision] // of that row; nil while loading
 	// moveOrders has a *bulk.Order for the number of each move that is under way here.
 	moveOrders sync.Map
+	// laneErrors has the error of each rows.OutboxLane whose last round has failed.
+	laneErrors sync.Map
 
 	mu      sync.Mutex
 	calls   []any // from outside

@@ -78,6 +78,7 @@ func TestUpdateTasks_aMoveLeavesNoTaskOfAGroupBehindThatItHasReleased(t *testing
 		f.addSpecs(4, func(_ int, s *v1.TaskSpec) { s.Key = "k" })
 		f.failNext(true)
 		time.Sleep(time.Second)
+		f.pause()
 		filter := inStates(v1.TaskState_TASK_STATE_DEAD, v1.TaskState_TASK_STATE_HELD)
 		op := f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "other", Filter: filter, RateLimit: 5}))
 		require.EqualValues(f, 4, op.GetChanged())

@@ -72,9 +72,9 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 			}
 		}
 	}
-	var underWay string
+	var remark string
 	if allDone(seen.GetParts()) {
-		underWay = r.underWay(ctx, seen.GetOperation())
+		remark = cmp.Or(r.underWay(ctx, seen.GetOperation()), r.engine.wouldBeRefused(ctx, seen))
 	}
 	if ctx.Err() != nil {
 		return false, ctx.Err()
@@ -89,7 +89,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 			s.Failure, s.Operation.State = failure, v1.Operation_STATE_STOPPING
 		}
 		sumUp(s, r.engine.now())
-		s.Operation.Problem = cmp.Or(s.Operation.Problem, underWay)
+		s.Operation.Problem = cmp.Or(s.Operation.Problem, remark)
 	})
 	if err == nil {
 		r.engine.metrics.operations.stored(stored.GetOperation())
@@ -119,7 +119,7 @@ func (r *operationRun) underWay(ctx context.Context, op *v1.Operation) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf("when it ended, queue %q had not accepted %d of the tasks; they arrive when it has room, and are in neither queue until then", to, n)
+	return fmt.Sprintf("when it ended, queue %q had not accepted %d of the tasks; they arrive when it can take them, and are in neither queue until then", to, n)
 }
 
 // checkDestination completes the request for the steps of a move. failure says why the operation cannot go on at all.
@@ -135,7 +135,7 @@ func (r *operationRun) checkDestination(ctx context.Context, step *v1.StepOperat
 		r.destination = created
 	}
 	if reason.Of(err) == reason.QueueNotFound || err == nil && !created.Equal(r.destination) {
-		return fmt.Sprintf("queue %q was deleted; tasks that were on their way there come back as dead", to), nil
+		return fmt.Sprintf("queue %q was deleted; tasks that were on their way there come back as dead, behind the later tasks of their keys", to), nil
 	}
 	step.TimeToLive = q.GetConfig().GetTimeToLive()
 	return "", err

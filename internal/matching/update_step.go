@@ -70,10 +70,7 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 	to, stopping := op.GetRequest().GetToQueue(), op.GetState() != v1.Operation_STATE_RUNNING
 	// Users cannot see tasks in the outbox, so there is one page at most. It also means that "done" is "arrived".
 	if plan.Action == bulk.Move && !plan.DryRun && !stopping {
-		if err := o.awaitOutbox(ctx, to, arrivalTime); err == errLater {
-			return part, reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": to},
-				"queue %q has not accepted the tasks that were moved to it; check whether it is full", to)
-		} else if err != nil {
+		if err := o.awaitArrival(ctx, to, arrivalTime); err != nil {
 			return part, err
 		}
 	}
@@ -108,7 +105,7 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 			plan.Adapt(m)
 		}
 		l.Part.Done = l.Part.Done || stopping
-		plan.Now = e.now()
+		plan.Now, plan.Paused = e.now(), o.settings.Load().Paused
 		plan.Drift = partition.Drift(plan.Now, e.monotonic()+o.ahead)
 		l.Page, err = plan.Read(v, o.uid, l.Part, int(req.GetLimit()))
 		return l, err
@@ -123,7 +120,7 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 				if counted = l.Part.Changed; l.stored == nil {
 					u.Forget, refusal = e.beginPart(ctx, o.id.Sibling(0), l.Part.Number, l.others)
 				}
-				if plan.Action == bulk.Move && refusal == nil {
+				if refusal = cmp.Or(refusal, waitError(&l.Page, o.id.Queue)); plan.Action == bulk.Move && refusal == nil {
 					u.Specs, refusal = movedSpecs(&plan, l.Tasks, o.id.Queue)
 				}
 				if refusal != nil || l.stored != nil && l.stored.Done {

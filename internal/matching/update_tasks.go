@@ -83,12 +83,12 @@ func (e *Engine) newOperation(ctx context.Context, root routing.Partition, req *
 	}
 	// Reading the store loads no partition. Every add that was acknowledged is there.
 	metas := make([]rows.Meta, len(ids))
-	g, ctx := errgroup.WithContext(ctx)
+	g, reads := errgroup.WithContext(ctx)
 	g.SetLimit(fanOut)
 	for i, id := range ids {
 		g.Go(func() (err error) {
 			defer e.Catch(&err)
-			metas[i], _, err = e.StoredMeta(ctx, id)
+			metas[i], _, err = e.StoredMeta(reads, id)
 			return err
 		})
 	}
@@ -107,7 +107,13 @@ func (e *Engine) newOperation(ctx context.Context, root routing.Partition, req *
 	if op.GetIdCount() > 0 {
 		op.Total = int64(op.GetIdCount())
 	}
-	return stored, nil
+	if !queues.Moves(op) {
+		return stored, nil
+	}
+	if err := e.checkPaused(ctx, stored); err != nil {
+		return nil, err
+	}
+	return stored, e.NoteMoveSource(ctx, root, req.GetToQueue())
 }
 
 func (e *Engine) partitionsToUpdate(ctx context.Context, root routing.Partition, req *v1.UpdateTasksRequest) ([]routing.Partition, error) {
@@ -137,6 +143,11 @@ func (o *runner) insertOperation(ctx context.Context, fresh *v1.StoredOperation)
 		for _, row := range slices.Concat(k.running, k.ended) {
 			if row.ID == id {
 				stored, err = queues.DecodeOperation(row)
+				return nil, err
+			}
+		}
+		if queues.Moves(fresh.GetOperation()) {
+			if err := queues.CheckNoMove(k.running); err != nil {
 				return nil, err
 			}
 		}

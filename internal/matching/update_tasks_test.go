@@ -247,6 +247,7 @@ func TestUpdateTasks_movesGroupsOnceAndInOrderWhileOwnersDie(t *testing.T) {
 			s.Id, s.Key = uuid.NewString(), fmt.Sprint(i%20) // These ids have no order.
 			want[s.Key] = append(want[s.Key], s.Id)
 		})
+		c.nodes[0].pause()
 		id := c.nodes[0].startUpdate(&taskUpdate{Action: doMove, ToQueue: "other", RateLimit: 30})
 		for round := range 6 {
 			c.kill(round, rng)
@@ -398,7 +399,7 @@ func TestUpdateTasks_aMoveWaitsForRoomAndFailsWithoutItsDestination(t *testing.T
 		require.Equal(f, reason.QueueNotFound, reason.Of(err))
 		id := f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small", RateLimit: 20})
 		time.Sleep(20 * time.Second)
-		require.Contains(f, f.operation(id).GetProblem(), "check whether it is full")
+		require.Contains(f, f.operation(id).GetProblem(), "has reached its max_length")
 		_, err = f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "small", Force: true})
 		require.NoError(f, err)
 		op := f.endOf(id)

@@ -28,6 +28,9 @@ type Page struct {
 	// Part is the part after this page, except that it does not count Tasks: only the partition knows which of them are
 	// still as they were found. It is Done only if there are none.
 	Part rows.OperationPart
+	// Wait, if it is set, says that the page must not be applied, because of the task WaitsAt.
+	Wait    Wait
+	WaitsAt routing.TaskID
 }
 
 // Skip counts one of Tasks as Read would have, had it found that the action does not apply to it.
@@ -73,7 +76,7 @@ type reader struct {
 }
 
 func (r *reader) full() bool {
-	return len(r.Tasks) >= r.limit || r.bytes >= pageBytes || r.rows >= pageRows || r.read >= readBytes
+	return r.Wait != NoWait || len(r.Tasks) >= r.limit || r.bytes >= pageBytes || r.rows >= pageRows || r.read >= readBytes
 }
 
 // chunk returns how many rows to fetch next. It grows while few of them match.
@@ -215,6 +218,10 @@ func (r *reader) judge(f *rows.Found) error {
 	matches, err := r.selects(f)
 	if err != nil {
 		return err
+	}
+	if wait := r.wait(f); matches && wait != NoWait {
+		r.Wait, r.WaitsAt = wait, f.ID
+		return nil
 	}
 	changes := matches && r.applies(f)
 	// A move cuts the links between tasks, so that a dependent could run before its parent. Dead tasks have them too.

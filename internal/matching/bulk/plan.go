@@ -38,6 +38,7 @@ type Plan struct {
 	// StartedAt is when it started, by the clock of the root.
 	StartedAt int64
 	Ordered   bool // the queue has groups
+	Paused    bool // it hands out no tasks
 	SkipDead  bool // its dead tasks leave their groups
 	Sticky    bool // the partition is a sticky queue
 	// Order is needed for a move. It must be the same from step to step while the partition keeps its owner.
@@ -114,6 +115,32 @@ func (p *Plan) released(f *rows.Found) bool {
 	return f.State == rows.StoredDead && f.Attempt == 0 && f.DeadAt >= p.StartedAt
 }
 
+// Wait is why a move cannot go on for now.
+type Wait uint8
+
+// The reasons to wait.
+const (
+	NoWait Wait = iota
+	// ForPause: a task that leaves releases the next one of its group, which a worker could run before it.
+	ForPause
+	// ForLease: the rest of a group could run in the destination while a worker here still has its head.
+	ForLease
+)
+
+// wait returns what has to happen before a move may deal with a selected task. Dead tasks and dead letters are out of
+// their order already.
+func (p *Plan) wait(f *rows.Found) Wait {
+	switch {
+	case p.Action != Move || p.DryRun || !p.Ordered || p.Sticky || f.Ties.GetKey() == "" || f.State == rows.StoredDead || f.Body.IsLetter():
+		return NoWait
+	case !p.Paused:
+		return ForPause
+	case f.State == rows.StoredLeased:
+		return ForLease
+	}
+	return NoWait
+}
+
 // applies reports whether the action can be carried out on a task, and would change it.
 func (p *Plan) applies(f *rows.Found) bool {
 	if f.State == rows.StoredLeased {
@@ -175,7 +202,7 @@ func (p *Plan) index(phase uint8) (x rows.Index, ok bool) {
 	case p.DryRun || x == rows.IndexDead:
 		return x, false
 	case p.Action == Move:
-		// Taking one group after another gives workers the least time to lease a task from the middle of one. But the groups
+		// Taking one group after another leaves the fewest of them split if the queue is resumed. But the groups
 		// would overtake the dead tasks that they have skipped.
 		return rows.IndexGroups, p.Ordered && !p.SkipDead && x == rows.IndexIDs
 	}

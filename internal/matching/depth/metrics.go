@@ -11,7 +11,7 @@ var (
 	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, retrying, held, leased, dead. States without tasks have no series. Exported by only one node per cluster.", append(labels, "state"), nil)
 	ageOf     = prometheus.NewDesc("switchyard_matching_backlog_age_seconds", "How long the oldest ready task of a queue has been ready; 0 if there is none.", labels, nil)
 	pausedOf  = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if a queue with tasks is paused; no series otherwise.", labels, nil)
-	lettersOf = prometheus.NewDesc("switchyard_matching_queue_dead_letters", "1 if a queue with tasks has taken in dead letters, and no worker has ever taken a task from it; no series otherwise.", labels, nil)
+	lettersOf = prometheus.NewDesc("switchyard_matching_queue_dead_letters", "1 if a queue with tasks has taken in dead letters, and workers have taken none of them for an hour and never another task; no series otherwise.", labels, nil)
 	leftOut   = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues with tasks that are summed up as "+OtherQueues+", because there are more than matching.metric_backlogs.", nil, nil)
 	countedAt = prometheus.NewDesc("switchyard_matching_tasks_counted_timestamp_seconds", "When the tasks of all queues were last counted.", nil, nil)
 )

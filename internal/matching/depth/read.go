@@ -157,8 +157,8 @@ func (p *pager) partitions(from []byte) error {
 			if m.Counts.Tasks() > 0 {
 				batch = append(batch, found{append([]byte(nil), key...), m})
 			} else if m.Young(p.wall) {
-				p.partition(key, rows.Tally{}, m.Use())
-			} else if m.Use().Worked {
+				p.partition(key, rows.Tally{}, m.Use(p.wall))
+			} else if m.Use(p.wall).Worked {
 				// The other partitions of its queue may never have seen a worker.
 				p.items = append(appendKey(p.items, key), flagWorked|flagBare)
 			}
@@ -175,7 +175,7 @@ func (p *pager) partitions(from []byte) error {
 			if err != nil {
 				return err
 			}
-			p.partition(batch[i].key, t, batch[i].meta.Use())
+			p.partition(batch[i].key, t, batch[i].meta.Use(p.wall))
 		}
 	}
 	return nil

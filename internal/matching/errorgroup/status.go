@@ -1,6 +1,9 @@
 package errorgroup
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Status says whether a group needs attention. The numbers are those of ErrorStatus in the API, and put the most
 // urgent first.
@@ -14,11 +17,45 @@ const (
 	Ignored
 )
 
-// A group is quiet when no failure has come for quietGaps times the usual gap between its failures, and for at least minQuiet.
+// A group is quiet when no failure has come for quietGaps times the usual gap between its failures, but for no less than
+// minQuiet and no more than maxQuiet. While some of its tasks have attempts left, a silence may only be their backoff, and
+// the least is retryQuiet.
 const (
-	quietGaps = 10
-	minQuiet  = int64(time.Hour)
+	quietGaps  = 10
+	minQuiet   = int64(time.Minute)
+	retryQuiet = int64(time.Hour)
+	maxQuiet   = int64(24 * time.Hour)
 )
+
+// rhythm has the times of the latest failures of a group, the newest first.
+type rhythm struct {
+	at [10]int64
+	n  int
+}
+
+func (r *rhythm) add(at int64) {
+	i := 0
+	for i < r.n && r.at[i] > at {
+		i++
+	}
+	if i < len(r.at) {
+		copy(r.at[i+1:], r.at[i:])
+		r.at[i], r.n = at, min(r.n+1, len(r.at))
+	}
+}
+
+// gap returns the median time between the failures, so that tasks from last week do not make today's burst look slow.
+func (r *rhythm) gap() int64 {
+	if r.n < 2 {
+		return 0
+	}
+	gaps := make([]int64, r.n-1)
+	for i := range gaps {
+		gaps[i] = r.at[i] - r.at[i+1]
+	}
+	slices.Sort(gaps)
+	return gaps[(len(gaps)-1)/2]
+}
 
 // Mark is what an operator has said about a group. The zero value is no mark.
 type Mark struct {
@@ -33,8 +70,11 @@ func (g *Group[T]) Status(mark Mark, now int64) (s Status, cameBack bool) {
 	if mark.Status != 0 && !cameBack {
 		return mark.Status, false
 	}
-	gap := (g.Newest.At - g.Earliest) / max(g.Tasks()-1, 1)
-	if silence := now - g.Newest.At; silence >= minQuiet && silence/quietGaps >= gap {
+	least := minQuiet
+	if g.Retrying > 0 {
+		least = retryQuiet
+	}
+	if now-g.Newest.At >= max(least, quietGaps*min(g.latest.gap(), maxQuiet/quietGaps)) {
 		return Quiet, cameBack
 	}
 	return Failing, cameBack

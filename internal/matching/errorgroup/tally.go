@@ -44,6 +44,7 @@ type Group[T any] struct {
 
 	shape       string
 	oldestAdded int64
+	latest      rhythm
 }
 
 // Variable is a place of a pattern, with the values that were found there.
@@ -134,6 +135,7 @@ func (t *Tally[T]) Add(f Failure[T]) {
 		g.Oldest, g.oldestAdded = f.Task, f.AddedAt
 	}
 	g.Earliest = min(g.Earliest, f.At)
+	g.latest.add(f.At)
 	g.Hour.add(f.At)
 	g.Day.add(f.At)
 	g.Kinds.add(f.Kind)

@@ -63,8 +63,9 @@ func TestStatus_followsSilenceAndMarks(t *testing.T) {
 		want         Status
 		cameBack     bool
 	}{
-		{"frequent, less than an hour ago", time.Second, 59 * time.Minute, Mark{}, Failing, false},
-		{"frequent, an hour ago", time.Second, time.Hour, Mark{}, Quiet, false},
+		{"frequent, less than a minute ago", time.Second, 59 * time.Second, Mark{}, Failing, false},
+		{"frequent, a minute ago", time.Second, time.Minute, Mark{}, Quiet, false},
+		{"very rare, a day ago", 100 * time.Hour, 24 * time.Hour, Mark{}, Quiet, false},
 		{"rare, nine gaps ago", time.Hour, 9 * time.Hour, Mark{}, Failing, false},
 		{"rare, ten gaps ago", time.Hour, 10 * time.Hour, Mark{}, Quiet, false},
 		{"resolved", time.Second, time.Second, Mark{Resolved, newest}, Resolved, false},
@@ -74,10 +75,27 @@ func TestStatus_followsSilenceAndMarks(t *testing.T) {
 	} {
 		var tally Tally[int]
 		for i := range int64(5) {
-			tally.Add(Failure[int]{At: newest - i*int64(c.gap)})
+			tally.Add(Failure[int]{Dead: true, At: newest - i*int64(c.gap)})
 		}
 		status, cameBack := tally.Groups()[0].Status(c.mark, newest+int64(c.silence))
 		require.Equal(t, c.want, status, c.name)
 		require.Equal(t, c.cameBack, cameBack, c.name)
 	}
+}
+
+func TestStatus_followsTheLatestFailuresAndWaitsForRetries(t *testing.T) {
+	const newest = int64(1000 * time.Hour)
+	var tally Tally[int]
+	after := func(silence time.Duration) Status {
+		s, _ := tally.Groups()[0].Status(Mark{}, newest+int64(silence))
+		return s
+	}
+	for i := range int64(20) {
+		tally.Add(Failure[int]{Dead: true, At: newest - (20-i)*int64(time.Hour)})
+		tally.Add(Failure[int]{Dead: true, At: newest - i*int64(time.Second)})
+	}
+	require.Equal(t, Quiet, after(time.Minute), "old tasks do not slow the rhythm")
+	tally.Add(Failure[int]{At: newest})
+	require.Equal(t, Failing, after(59*time.Minute))
+	require.Equal(t, Quiet, after(time.Hour))
 }

@@ -18,7 +18,8 @@ type State struct {
 	Concurrency int64
 	// Keyed says that keys have a concurrency limit or are groups, and KeysStopped that this limit is 0.
 	Keyed, KeysStopped bool
-	// DeadLetters says that tasks have come here after dying in other queues, and that no worker has ever taken one.
+	// DeadLetters says that tasks have come here after dying in other queues, and that no worker is expected: none
+	// has taken one of them lately, or another task ever.
 	DeadLetters bool
 
 	// Held tasks wait for their keys or for other tasks, and Delayed ones for their time or a retry.

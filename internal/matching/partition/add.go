@@ -90,6 +90,8 @@ const (
 	Merged
 	// DependencyRefused means that the task was refused because of one that it names; see depend.Registration.Refusal.
 	DependencyRefused
+	// TooEarly means that a moved task has to be sent again, behind one of its key that needs another id.
+	TooEarly
 )
 
 func (c *Partition) add(a *Add) {
@@ -106,10 +108,20 @@ func (c *Partition) add(a *Add) {
 		return
 	}
 	n, behind := 0, false
+	var clashed map[string]bool // the keys of moved tasks whose ids are taken
+	noteClash := func(it *AddItem) {
+		if it.Result == AlreadyAdded && it.moved() && it.Ties.GetKey() != "" {
+			if clashed == nil {
+				clashed = map[string]bool{}
+			}
+			clashed[it.Ties.GetKey()] = true
+		}
+	}
 	for i := range a.Items {
 		it := &a.Items[i]
 		// When a call is sent again after a lookup, the other items have been added already.
 		if it.Result != NeedsLookup {
+			noteClash(it)
 			continue
 		}
 		// A task must not overtake one of its key that has to wait for a lookup.
@@ -119,6 +131,10 @@ func (c *Partition) add(a *Add) {
 			continue
 		} else if known {
 			it.Result = AlreadyAdded
+			noteClash(it)
+			continue
+		} else if clashed[it.Ties.GetKey()] {
+			it.Result = TooEarly
 			continue
 		}
 		if it.Dependencies != nil && !c.admitDependent(it) {
@@ -207,8 +223,8 @@ func (c *Partition) addOne(it *AddItem) {
 	}
 	c.onAdded(b, taskRef{seq, it.ID, it.Ties}, it)
 	c.received(b, it.receipt())
-	if it.Arrival != nil && it.Arrival.DeadLetter && c.m.FirstLetter == 0 {
-		c.m.FirstLetter = seq
+	if it.Arrival != nil && it.Arrival.DeadLetter {
+		c.m.NoteLetter(seq)
 	}
 	if it.arrivesDead() {
 		c.countBytes(len(it.Arrival.Dead.LastError))

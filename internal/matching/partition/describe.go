@@ -85,7 +85,7 @@ func (c *Partition) describe(d *Describe) {
 		return
 	}
 	d.Counts = c.stateCounts(due.Tasks, c.m.Timers.Retries-due.Retries)
-	d.RangeID, d.Use = c.m.RangeID, c.m.Use()
+	d.RangeID, d.Use = c.m.RangeID, c.m.Use(c.wall)
 	d.Loaded = c.ready.len()
 	d.Waiting = c.pollers.n
 	d.Now = c.wall

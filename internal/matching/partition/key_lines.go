@@ -196,7 +196,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	if c.keys.Room(k, t.Ties.Lane) == 0 {
 		return false
 	}
-	b, h := c.open(), &t.Held
+	b, h, before := c.open(), &t.Held, c.touched[t.Seq]
 	c.takeKeySlot(t.Ties)
 	c.leaveState(b, &t.StoredTask)
 	c.keys.Reached(k, h.Place)
@@ -213,6 +213,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 	// A body in the backlog can be found only by its position, which the id row has to follow.
 	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: loc, Sequence: t.Ties.Sequence, AdmittedAt: c.wall})
 	c.m.Count(priority, 1)
+	c.noteAdmitted(t.Seq, before, loc, fairKey)
 	c.keepFresh(&task{seq: t.Seq, loc: loc, readyAt: t.AddedAt, body: t.Body, batch: b.number}, fairKey, weight)
 	return true
 }

@@ -173,6 +173,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 		c.storeUsedUp(b, t.queue)
 	}
 	c.m.Counts.Leased++
+	c.m.NoteLease(t.body, c.wall)
 	c.leases.add(l)
 	c.useSlot()
 	c.onLeased(b, l)

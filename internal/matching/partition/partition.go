@@ -81,6 +81,8 @@ type Partition struct {
 	looks   uint64
 	touched map[uint64]uint64
 	erased  map[uint64]bool // those of them that have ended; nil until there is one
+	// admitted has those whose last change was to get a slot of their key; nil until there is one.
+	admitted map[uint64]admission
 
 	// The clocks, all in unix nanoseconds. now is monotonic; wall may jump. The partition's own time is now + ahead,
 	// and drift is how far the wall clock is ahead of that. See time.go.

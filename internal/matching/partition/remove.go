@@ -44,6 +44,7 @@ func (c *Partition) touch(seq uint64) {
 func (c *Partition) touchLookups(seq uint64) {
 	if c.lookups > 0 {
 		c.touched[seq] = c.looks
+		delete(c.admitted, seq)
 	}
 }
 
@@ -69,7 +70,7 @@ func (c *Partition) changedSince(look, seq uint64) bool {
 func (c *Partition) endLookup() {
 	c.lookups--
 	if c.lookups == 0 {
-		c.touched, c.erased = nil, nil
+		c.touched, c.erased, c.admitted = nil, nil, nil
 	}
 }
 

@@ -46,6 +46,7 @@ func (s *script) startOperation(r *partitiontest.Runner, action string, a argume
 	plan := bulk.Plan{
 		Action:   bulk.Action(slices.Index([]string{"", "cancel", "redrive", "run-now", "delay", "priority", "move", "drop"}, action)),
 		Priority: uint8(a.number("to", 0)), DryRun: slices.Contains(a.words, "dry-run"), Ordered: s.Settings.Ordered,
+		Paused: true, // Workers in a script stand for a resume between a lookup and its write.
 	}
 	plan.Filter.FairKey = a.value["key"]
 	if in := a.duration(a.value["in"]); in > 0 {

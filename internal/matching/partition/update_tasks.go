@@ -92,8 +92,9 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		t := &u.Tasks[i]
 		// The lookup has found no dependent of a task to move, but one may have been added since.
 		linked := u.Plan.Action == bulk.Move && c.watches.bySeq[t.Seq] > 0
+		changed := c.changedSince(u.Look, t.Seq) && (u.Plan.Action != bulk.Move || !c.followAdmission(u.Look, &t.StoredTask))
 		// Ending the page at a task that has changed would be simpler, but behind busy workers it would never get on.
-		if key := t.Ties.GetKey(); c.changedSince(u.Look, t.Seq) || linked || behind[key] {
+		if key := t.Ties.GetKey(); changed || linked || behind[key] {
 			// The later tasks of its key must not arrive in another queue before it. But they wait only for a task that may
 			// still be moved: a fast worker takes the first task of a key during every lookup.
 			if u.Plan.Action == bulk.Move && key != "" && !behind[key] {
@@ -125,4 +126,34 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 	}
 	// They were found before the tasks that are still pending.
 	u.Part.Pending = string(again) + u.Part.Pending
+}
+
+// admission says where a held task has gone when it got a slot of its key.
+type admission struct {
+	before  uint64 // the task's entry in touched until then, or 0
+	loc     rows.Location
+	fairKey string
+}
+
+// noteAdmitted records that a held task has joined the backlog, if a lookup may have missed that.
+func (c *Partition) noteAdmitted(seq, before uint64, loc rows.Location, fairKey []byte) {
+	if c.lookups == 0 {
+		return
+	}
+	if c.admitted == nil {
+		c.admitted = map[uint64]admission{}
+	}
+	c.admitted[seq] = admission{before, loc, string(fairKey)}
+}
+
+// followAdmission brings a found task up to date if its admission is its only change since a lookup began, and reports
+// whether that is so. Beside a fast worker, every lookup misses one for each key, and a move that looked again would
+// never get past it.
+func (c *Partition) followAdmission(look uint64, t *rows.StoredTask) bool {
+	a, ok := c.admitted[t.Seq]
+	if !ok || a.before >= look {
+		return false
+	}
+	t.State, t.Loc, t.Key, t.Held = rows.StoredFresh, a.loc, a.fairKey, rows.Held{}
+	return true
 }

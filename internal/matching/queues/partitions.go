@@ -263,6 +263,9 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 		if err := q.checkNoSchedules(ctx, routing.Root(req.GetNamespace(), req.GetQueue())); err != nil {
 			return nil, err
 		}
+		if err := q.checkNoMoveTo(ctx, row); err != nil {
+			return nil, err
+		}
 		counts, err := q.countTasks(ctx, row)
 		if err != nil {
 			return nil, err

@@ -24,6 +24,9 @@ func (q *Queues) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksR
 		if _, err := q.GetRow(ctx, req.GetNamespace(), to); err != nil {
 			return nil, err
 		}
+		if err := q.checkNoMoveFrom(ctx, r.id); err != nil {
+			return nil, err
+		}
 		r.to = to
 	}
 	switch {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -116,4 +117,9 @@ func (r MovableRead) first(all []Movable) []Movable {
 		slices.SortStableFunc(all, func(a, b Movable) int { return cmp.Compare(a.At, b.At) })
 	}
 	return all[:min(len(all), r.Limit)]
+}
+
+// IsLetter reports whether the task is marked as having died in another queue.
+func (b *Body) IsLetter() bool {
+	return slices.Contains(b.Headers, Header{Key: api.HeaderDeadLetter, Value: "true"})
 }

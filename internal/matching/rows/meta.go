@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/bits"
+	"time"
 )
 
 // Meta is the meta row of a partition. Every batch ends with a new version of it, so after a crash it agrees exactly
@@ -34,22 +35,54 @@ type Meta struct {
 	// FirstLetter is the sequence number of the first dead letter that has arrived, or 0. Only from there on can a task
 	// have an error without having failed here, so other partitions spare searches for errors their backlog.
 	FirstLetter uint64
+	// WorkedAt is set only beside FirstLetter. It is when a worker last took a dead letter, in unix nanoseconds, or 0. Once
+	// a worker has taken any other task it is Never, which is later than any time.
+	WorkedAt int64
 }
 
-// Use says what a partition, or a queue, has been used for since it was created.
+// lettersWorkedFor is for how long a partition counts as worked on after a worker has taken a dead letter. Somebody may just
+// have looked at one.
+const lettersWorkedFor = int64(time.Hour)
+
+// Use says what a partition, or a queue, is used for.
 type Use struct {
-	// Letters says that dead letters have arrived, and Worked that a worker has taken a task.
+	// Letters says that dead letters have arrived. Worked says that a worker has taken one lately, or another task ever.
 	Letters, Worked bool
 }
 
-// Use returns what the partition has been used for.
-func (m *Meta) Use() Use {
-	u := Use{Letters: m.FirstLetter != 0, Worked: m.Counts.Leased > 0}
+// Use returns what the partition is used for at a time in unix nanoseconds.
+func (m *Meta) Use(now int64) Use {
+	if m.FirstLetter != 0 {
+		return Use{Letters: true, Worked: m.Counts.Leased > 0 || m.WorkedAt != 0 && m.WorkedAt > now-lettersWorkedFor}
+	}
+	u := Use{Worked: m.Counts.Leased > 0}
 	for i := range m.Priorities {
 		// Only handing out a task advances the virtual time.
 		u.Worked = u.Worked || m.Priorities[i].Base != 0
 	}
 	return u
+}
+
+// NoteLetter records that a dead letter has arrived.
+func (m *Meta) NoteLetter(seq uint64) {
+	if m.FirstLetter != 0 {
+		return
+	}
+	if m.Use(0).Worked {
+		m.WorkedAt = Never
+	}
+	m.FirstLetter = seq
+}
+
+// NoteLease records that a worker has taken the task with this body.
+func (m *Meta) NoteLease(body []byte, now int64) {
+	if m.FirstLetter == 0 || m.WorkedAt == Never {
+		return
+	}
+	var b Body
+	if m.WorkedAt = Never; b.Decode(body) == nil && b.IsLetter() {
+		m.WorkedAt = now
+	}
 }
 
 // Add adds the use of another partition of the same queue.
@@ -142,6 +175,9 @@ func (m *Meta) Append(b []byte) []byte {
 	}
 	if m.FirstLetter != 0 {
 		b = binary.AppendUvarint(b, m.FirstLetter)
+		if m.WorkedAt != 0 {
+			b = binary.AppendVarint(b, m.WorkedAt)
+		}
 	}
 	return b
 }
@@ -193,6 +229,11 @@ func (m *Meta) Decode(b []byte) error {
 	}
 	if len(r.Rest) > 0 {
 		if m.FirstLetter = r.uvarint(); m.FirstLetter == 0 {
+			return Corrupt("partition meta")
+		}
+	}
+	if len(r.Rest) > 0 {
+		if m.WorkedAt = r.varint(); m.WorkedAt == 0 {
 			return Corrupt("partition meta")
 		}
 	}

@@ -1,0 +1,97 @@
+package queues
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// What is refused while an operation moves tasks, because it would mix up the tasks of a key.
+
+// maxMoveSources bounds the sources that the row of a queue remembers.
+const maxMoveSources = 100
+
+// Moves reports whether an operation takes tasks to another queue.
+func Moves(op *v1.Operation) bool {
+	return op.GetRequest().GetToQueue() != "" && !op.GetRequest().GetDryRun()
+}
+
+// CheckNoMove refuses a move if one of the running operations of its queue is a move too. Each could take some tasks of a key.
+func CheckNoMove(running []*rows.Operation) error {
+	for _, row := range running {
+		s, err := DecodeOperation(row)
+		if err != nil {
+			return err
+		}
+		if op := s.GetOperation(); Moves(op) {
+			return reason.New(codes.FailedPrecondition, reason.TooManyOperations, map[string]string{"queue": op.GetQueue(), "operation": op.GetId()},
+				"operation %q is moving tasks out of queue %q, and a second move could mix up their order; wait for it to end, or stop it", op.GetId(), op.GetQueue())
+		}
+	}
+	return nil
+}
+
+// checkNoMoveFrom is CheckNoMove for a move that is no operation.
+func (q *Queues) checkNoMoveFrom(ctx context.Context, root routing.Partition) error {
+	running, err := ViewStored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) { return rows.RunningOperations(v, uid) })
+	if err != nil {
+		return err
+	}
+	return CheckNoMove(running)
+}
+
+// NoteMoveSource records in the row of a destination that a move to it is about to start. Otherwise its deletion would have
+// to ask every queue of the namespace.
+func (q *Queues) NoteMoveSource(ctx context.Context, source routing.Partition, to string) error {
+	row, err := q.GetRow(ctx, source.Namespace, to)
+	if err != nil || slices.Contains(row.GetMoveSources(), source.Queue) {
+		return err
+	}
+	_, err = q.ChangeRow(ctx, source.Namespace, to, func(row *v1.StoredQueue) error {
+		all := append(row.GetMoveSources(), source.Queue)
+		row.MoveSources = all[max(len(all)-maxMoveSources, 0):]
+		return nil
+	})
+	return err
+}
+
+// checkNoMoveTo refuses to delete a queue that is the destination of a running move, or of tasks that a stopped one has left
+// on their way.
+func (q *Queues) checkNoMoveTo(ctx context.Context, row *v1.StoredQueue) error {
+	namespace, to := row.GetNamespace(), row.GetName()
+	for _, name := range row.GetMoveSources() {
+		source, err := q.GetRow(ctx, namespace, name)
+		if reason.Of(err) == reason.QueueNotFound {
+			continue
+		} else if err != nil {
+			return err
+		}
+		// The operations come first: one that ends meanwhile has its tasks in the outbox or in the destination.
+		running, err := q.readOperations(ctx, routing.Root(namespace, name), true)
+		if err != nil {
+			return err
+		}
+		outgoing, err := q.outgoing(ctx, source)
+		if err != nil {
+			return err
+		}
+		if outgoing[to] == 0 && !slices.ContainsFunc(running, func(op *v1.Operation) bool { return Moves(op) && op.GetRequest().GetToQueue() == to }) {
+			continue
+		}
+		from := "another queue"
+		if access.Viewer(ctx).May(access.Read, namespace, name) {
+			from = `queue "` + name + `"`
+		}
+		return reason.New(codes.FailedPrecondition, reason.QueueNotEmpty, map[string]string{"queue": to},
+			"tasks are being moved to queue %q from %s; let them arrive first: with force, those on their way go back as dead, behind the later tasks of their keys", to, from)
+	}
+	return nil
+}
