@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // An operation changes all tasks that match a filter. A dry run counts them first.
@@ -44,4 +45,34 @@ func ExampleQueues_UpdateTasks() {
 	// Output:
 	// run_now, dry run false: done, 2 of 3 tasks
 	// run_now, dry run true: done, 2 of 3 tasks
+}
+
+// The tasks of a worker that has died need not wait until their leases expire.
+func ExampleQueues_UpdateTasks_release() {
+	address, stop := exampleServer()
+	defer stop()
+	client, err := switchyard.Dial(address)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	ctx := context.Background()
+	if _, err := client.Add(ctx, "mail", switchyard.Task{Kind: "reminder", LeaseTime: time.Hour}); err != nil {
+		log.Fatal(err)
+	}
+	// This worker takes the task, and is never heard of again.
+	if _, err := client.TaskService().PollTasks(ctx, &v1.PollTasksRequest{Queue: "mail", Identity: "host-7:4211"}); err != nil {
+		log.Fatal(err)
+	}
+
+	filter := switchyard.TaskFilter{Workers: []string{"host-7:4211"}}
+	op, err := client.Queues().UpdateTasks(ctx, "mail", switchyard.TaskUpdate{Filter: filter, Action: switchyard.ActionRelease})
+	if err == nil {
+		op, err = client.Queues().WaitOperation(ctx, "mail", op.ID)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(op.Action, op.Changed)
+	// Output: release 1
 }

@@ -47,6 +47,8 @@ type fakeServer struct {
 	syncing  bool
 	toSync   int
 	nextSync chan struct{}
+	// heartbeat is what the last poll has promised.
+	heartbeat int32
 }
 
 type fakeQueue struct {
@@ -273,6 +275,7 @@ func (f *fakeServer) PollTasks(ctx context.Context, r *v1.PollTasksRequest) (*v1
 			return nil, err
 		}
 		now := time.Now()
+		f.heartbeat = r.GetHeartbeatSeconds()
 		q.pollers[r.Identity] = &v1.Poller{Identity: r.Identity, LastPollAt: timestamppb.New(now)}
 		out := &v1.PollTasksResponse{}
 		for _, task := range q.order {

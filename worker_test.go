@@ -247,6 +247,19 @@ func TestWorker_longJobsKeepTheirLease(t *testing.T) {
 	}
 }
 
+func TestWorker_promisesTheHeartbeatThatItKeeps(t *testing.T) {
+	f := startFake(t)
+	client := dialFake(t, f)
+	addTasks(t, client, 1)
+	w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }), WorkerOptions{})
+	await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if promised := time.Duration(f.heartbeat) * time.Second; promised != untilExtension(24*time.Hour) {
+		t.Errorf("it promises %v", promised)
+	}
+}
+
 func TestWorker_aLostLeaseCancelsTheJob(t *testing.T) {
 	f := startFake(t)
 	client := dialFake(t, f)

@@ -64,6 +64,28 @@ func TestWorkersWanted_leaveOutKilledWorkersWhoseLeasesAreLong(t *testing.T) {
 	}
 }
 
+func TestWorkersWanted_doNotGrowWhileTasksKillTheirWorkers(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		stop := f.handle(2, time.Second, func(task *v1.LeasedTask) { f.complete("q", task) })
+		for range 75 {
+			f.addSome("q", 3)
+			time.Sleep(2 * time.Second)
+		}
+		stop()
+		// Each replacement takes one task and dies, while the backlog grows. No lease expires.
+		for round := range 8 {
+			f.addSome("q", 200)
+			f.takeFor(fmt.Sprint("first-", round), 1, 15)
+			f.takeFor(fmt.Sprint("second-", round), 1, 15)
+			for range 3 {
+				time.Sleep(15 * time.Second)
+				e := f.explainQueue("q")
+				require.Equal(f, int32(2), e.GetWorkers().GetWanted(), "round %d: %v", round, e)
+			}
+		}
+	})
+}
+
 func TestExplainQueue_aWorkerIsSilentOnlyWhileItMissesItsHeartbeats(t *testing.T) {
 	toExplain(t, nil, func(f *fixture) {
 		f.addSome("q", 2)

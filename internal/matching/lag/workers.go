@@ -84,7 +84,7 @@ func (q *queue) findDemand() {
 	if q.CappedBy != None || q.recovering || q.vain && !missing && (q.Workers > 0 || q.lapsed()) && q.quiet().Seconds() >= q.runTime {
 		q.Wanted = min(q.Wanted, q.Workers)
 	}
-	// A worker that is stopped under a task counts until its lease expires, beside the one that replaces it. An autoscaler
+	// A worker that is stopped under a task counts until it is silent, beside the one that replaces it. An autoscaler
 	// would make that number come true again and again.
 	if q.partlyFailing() {
 		// Workers that somebody has added since the failures began get tasks done, so those that are needed stay.
@@ -155,8 +155,8 @@ func (q *queue) forBacklog(sure bool) int {
 		if q.best > perWorker*4/3 {
 			perWorker = q.best
 		}
-		// Workers that have just been stopped still count as present, and those that an outage has killed do so until their
-		// leases expire. What gets done shows how many are at work.
+		// Workers that have just been stopped still count as present, and those that an outage has killed do so until they
+		// are silent. What gets done shows how many are at work.
 		places := float64(max(q.Leased+q.Free, 1)) / float64(max(q.Workers, 1))
 		if q.Recent.Completed >= enough || q.LongestRun >= leastPatience && q.LongestRun.Seconds() >= patientRuns*places/perWorker {
 			working = min(working, whole(math.Round(q.CompleteRate/max(perWorker, q.best))))
