@@ -120,6 +120,6 @@ func (r MovableRead) first(all []Movable) []Movable {
 }
 
 // IsLetter reports whether the task is marked as having died in another queue.
-func (b *Body) IsLetter() bool {
-	return slices.Contains(b.Headers, Header{Key: api.HeaderDeadLetter, Value: "true"})
+func (t *Body) IsLetter() bool {
+	return slices.Contains(t.Headers, Header{Key: api.HeaderDeadLetter, Value: "true"})
 }
