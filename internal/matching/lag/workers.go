@@ -155,10 +155,9 @@ func (q *queue) forBacklog(sure bool) int {
 		if q.best > perWorker*4/3 {
 			perWorker = q.best
 		}
-		// Workers that have just been stopped still count as present, and those that an outage has killed do so until they
-		// are silent. What gets done shows how many are at work.
-		places := float64(max(q.Leased+q.Free, 1)) / float64(max(q.Workers, 1))
-		if q.Recent.Completed >= enough || q.LongestRun >= leastPatience && q.LongestRun.Seconds() >= patientRuns*places/perWorker {
+		// Workers that have just been stopped or killed still count as present until they are silent.
+		// What gets done shows how many are at work.
+		if q.Recent.Completed >= enough {
 			working = min(working, whole(math.Round(q.CompleteRate/max(perWorker, q.best))))
 			busy = min(busy, working)
 		}
