@@ -1,10 +1,16 @@
 package matching
 
 import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -47,4 +53,75 @@ func TestPolls_even_out_a_backlog_from_before_the_queue_had_more_partitions(t *t
 		// In one line, all would wait for 70 s. With equal shares of the polls, those of the first partition wait for 220 s.
 		require.Less(t, longest, 105*time.Second)
 	})
+}
+
+// One tenant's tasks fail and come back, so it falls behind while fairness lets the others through.
+func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behind(t *testing.T) {
+	for name, c := range map[string]struct {
+		places []int // of each worker
+		urgent int   // percent of the tasks
+	}{
+		"batches":           {[]int{8, 8, 8, 8}, 0},
+		"different workers": {[]int{1, 3, 8, 20}, 0},
+		"urgent tasks":      {[]int{1, 1, 2, 4, 24}, 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			config := &v1.QueueConfig{Partitions: 4, MaxAttempts: 3, Retry: &v1.RetryPolicy{InitialBackoff: durationpb.New(5 * time.Second)}}
+			toExplain(t, config, func(f *fixture) {
+				var over atomic.Bool
+				var workers sync.WaitGroup
+				defer workers.Wait()
+				defer over.Store(true)
+				for i, places := range c.places {
+					workers.Go(func() {
+						for r := rand.New(rand.NewPCG(1, uint64(i))); !over.Load(); {
+							tasks := f.poll("q", places, time.Second, time.Minute)
+							time.Sleep(time.Duration(2200+r.IntN(1600)) * time.Millisecond)
+							var good []*v1.LeasedTask
+							failures := &v1.FailTasksRequest{Namespace: "default", Queue: "q"}
+							for _, task := range tasks {
+								if task.GetFairnessKey() == "failing" {
+									failures.Failures = append(failures.Failures, &v1.FailTasksRequest_Failure{LeaseToken: task.GetLeaseToken()})
+								} else {
+									good = append(good, task)
+								}
+							}
+							if len(good) > 0 {
+								f.complete("q", good...)
+							}
+							if len(good) < len(tasks) {
+								_, err := f.FailTasks(f.ctx, failures)
+								assert.NoError(t, err)
+							}
+						}
+					})
+				}
+				r := rand.New(rand.NewPCG(2, 0))
+				var spread, looks float64
+				for second := range 600 {
+					tasks := make([]*v1.TaskSpec, 9)
+					for i := range tasks {
+						tasks[i] = spec("x")
+						if tasks[i].FairnessKey = []string{"failing", "failing", "a", "b", "c"}[r.IntN(5)]; r.IntN(100) < c.urgent {
+							tasks[i].Priority, tasks[i].FairnessKey = 1, "a"
+						}
+					}
+					f.add("q", tasks...)
+					if time.Sleep(time.Second); second >= 400 && second%10 == 0 {
+						var ages []float64
+						for n := range int32(4) {
+							d, err := f.DescribePartition(f.ctx, &v1.DescribePartitionRequest{Namespace: "default", Queue: "q", Partition: n})
+							require.NoError(t, err)
+							ages = append(ages, d.GetStats().GetBacklogAge().AsDuration().Seconds())
+						}
+						spread, looks = spread+slices.Max(ages)/slices.Min(ages), looks+1
+						if second == 590 {
+							t.Logf("ages %.0f; the oldest partition was %.2f times as old as the youngest", ages, spread/looks)
+						}
+					}
+				}
+				require.Less(t, spread/looks, 1.8)
+			})
+		})
+	}
 }

@@ -85,11 +85,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 			return nil, err
 		}
 	}
-	stale := p.Stale
-	var waited time.Duration
-	if n := len(p.Granted); n > 0 {
-		waited = timeSince(e.now(), p.Granted[n-1].ReadyAt)
-	}
+	stale, head := p.Stale, p.Head
 	reuse(p)
 	if err := ctx.Err(); err != nil {
 		tasks := resp.GetTasks()
@@ -105,7 +101,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		}
 		return nil, err
 	}
-	return &v1.PartitionPollTasksResponse{Response: resp, Counts: counts, Stale: stale, TaskWaited: int64(waited)}, nil
+	return &v1.PartitionPollTasksResponse{Response: resp, Counts: counts, Stale: stale, TaskWaited: int64(head.Waited), TaskPriority: head.Priority}, nil
 }
 
 // originOf is the partition's word for the way that a poll came; checkOrigin has refused unknown ones.

@@ -125,6 +125,7 @@
 //	queue_*.go, bounds.go            limits of the whole queue: rate, concurrency, length, dead tasks
 //	limits.go                        limits on the partition's own memory and work
 //	survey.go, poller_kinds.go       what is measured for forecasts
+//	head.go                          the age of the backlog, by which polls are spread
 //	outbox.go                        messages to other partitions
 //	background_jobs.go, alarm.go     work without a caller, and when the partition has to be loaded for it
 //

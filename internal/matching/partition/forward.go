@@ -19,7 +19,7 @@ import (
 // poll. The parent then polls the child in that poll's place, and the child leases the task in its own log. So an
 // offered task is as durable as any other, and its lease ends at the child.
 //
-// Offers wait in the order of their first tasks: by priority, then by age. A poll takes the first task here or the first
+// Offers wait in the order of their heads (head.go): by priority, then by age. A poll takes the first task here or the first
 // offer, whichever has the higher priority. With equal ones it takes the older, and if they are within a second of each
 // other the task here, which is nearer.
 //
@@ -130,20 +130,20 @@ type pollRoute struct {
 type Offer struct {
 	Request
 	Source int32 // the child's number
-	Oldest int64 // when its first task became ready, in unix nanoseconds
-	// Priority is that of its first task. 0 stands for the default.
+	Oldest int64 // when its head became ready, in unix nanoseconds
+	// Priority is that of its head. 0 stands for the default.
 	Priority uint8
 	Taken    bool // result: a poll has been sent and has reached the child
 	over     bool // it has been answered
 }
 
-// before reports whether the tasks of an offer go before a task here. With equal priorities they have to be clearly older,
+// before reports whether the tasks of an offer go before those here. With equal priorities they have to be clearly older,
 // because a task here costs no call to another partition.
-func (o *Offer) before(t *task) bool {
-	if o.Priority != t.queue.priority {
-		return o.Priority < t.queue.priority
+func (o *Offer) before(here head) bool {
+	if o.Priority != here.priority {
+		return o.Priority < here.priority
 	}
-	return t.readyAt > o.Oldest+olderBy
+	return here.readyAt > o.Oldest+olderBy
 }
 
 // Calls to other partitions, for Work.Forwards, and the events that end them.
@@ -275,7 +275,7 @@ func (c *Partition) serveOffers(firstOnly bool) {
 	for i := 0; i < len(c.fwd.offers); {
 		o := c.fwd.offers[i]
 		if firstOnly {
-			if here := c.ready.peek(); here == nil || !o.before(here) {
+			if c.ready.peek() == nil || !o.before(c.ready.head()) {
 				return
 			}
 		}
@@ -335,8 +335,9 @@ func (c *Partition) forward() {
 		f.offering, f.offerServed = true, false
 		// An offer stands for everything below this partition, so it tells of the task that goes first.
 		offer := OfferTasks{Tasks: c.ready.len() + len(f.offers)}
-		if t := c.ready.peek(); t != nil {
-			offer.Oldest, offer.Priority = t.readyAt, t.queue.priority
+		if c.ready.peek() != nil {
+			h := c.ready.head()
+			offer.Oldest, offer.Priority = h.readyAt, h.priority
 		}
 		if len(f.offers) > 0 {
 			if o := f.offers[0]; offer.Priority == 0 || o.Priority < offer.Priority || o.Priority == offer.Priority && o.Oldest < offer.Oldest {

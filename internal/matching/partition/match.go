@@ -69,6 +69,7 @@ func (c *Partition) congested() bool {
 
 // answerServed answers a poll that has got all its tasks.
 func (c *Partition) answerServed(p *Poll) {
+	p.Head = c.ready.head().forPolls(c.wall)
 	c.stats.count(c.now, StatDispatched, len(p.Granted))
 	if p.sync {
 		c.stats.count(c.now, StatSyncMatched, len(p.Granted))

@@ -1,6 +1,10 @@
 package partition
 
-import "time"
+import (
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
 
 // Poll leases tasks. It is answered when the leases are durable, or without tasks.
 type Poll struct {
@@ -15,6 +19,8 @@ type Poll struct {
 	Waited time.Duration
 	// Granted is the result. The partition keeps no reference to it once the poll is answered.
 	Granted []grant
+	// Head is a result if there are tasks: the backlog that they have left behind.
+	Head routing.Head
 	// MaxPerKey is how many consecutive tasks of one group the poll may get; 0 means 1.
 	MaxPerKey int32
 	reserved  int32 // of Max, for such tasks while they are being read

@@ -63,6 +63,8 @@ type readyQueue struct {
 	last       rows.Position // no fresh task here is behind this
 	keys       int           // number of key queues
 	pruneAt    int           // the number at which to look for unused ones
+	lastHead   head          // the result of the last search, which holds until headUntil
+	headUntil  int64
 }
 
 // lane has the tasks of one priority.

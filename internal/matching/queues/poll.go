@@ -141,9 +141,7 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 			return err
 		}
 		resp, turns.stale = r.GetResponse(), r.GetStale()
-		if tasks := resp.GetTasks(); len(tasks) > 0 {
-			turns.head = routing.Head{Waited: time.Duration(r.GetTaskWaited()), Priority: tasks[len(tasks)-1].GetPriority()}
-		}
+		turns.head = routing.Head{Waited: time.Duration(r.GetTaskWaited()), Priority: r.GetTaskPriority()}
 		if e != nil {
 			e.learn(r.GetCounts())
 		}

@@ -2,7 +2,7 @@ package routing
 
 import "time"
 
-// Head describes the last task that a poll got from a partition. The zero value stands for none.
+// Head describes the oldest of the most urgent tasks that are ready in a partition. The zero value stands for none.
 type Head struct {
 	Waited   time.Duration // since it became ready
 	Priority int32
@@ -15,19 +15,19 @@ const behindBy = 5 * time.Second
 func (h Head) Old() bool { return h.Waited > behindBy }
 
 // Behind returns the partition whose tasks have waited longest, if that is clearly longer than in another one. Priority
-// comes before age: it returns none while another partition hands out more urgent tasks. heads must not be empty.
+// comes before age: only the most urgent tasks are compared. heads must not be empty.
 func Behind(heads []Head) (partition int32, ok bool) {
-	least := heads[0].Waited
 	for p, h := range heads {
-		if least = min(least, h.Waited); h.Waited > heads[partition].Waited {
+		if o := heads[partition]; h.Priority == o.Priority && h.Waited > o.Waited || h.Priority != 0 && (o.Priority == 0 || h.Priority < o.Priority) {
 			partition = int32(p)
 		}
 	}
 	oldest := heads[partition]
+	least := oldest.Waited
 	for _, h := range heads {
-		if h.Priority != 0 && h.Priority < oldest.Priority {
-			return 0, false
+		if least = min(least, h.Waited); h.Priority != oldest.Priority {
+			least = 0 // It has none of these tasks left.
 		}
 	}
-	return partition, oldest.Waited > least+least/4+behindBy
+	return partition, oldest.Waited > least+least/10+behindBy
 }

@@ -14,10 +14,11 @@ func TestBehind_goes_by_age_unless_a_priority_comes_first(t *testing.T) {
 	}{
 		"one partition":         {[]Head{{time.Hour, 3}}, -1},
 		"much older":            {[]Head{{4 * time.Minute, 3}, {14 * time.Minute, 3}, {5 * time.Minute, 3}}, 1},
-		"a little older":        {[]Head{{5 * time.Minute, 3}, {4 * time.Minute, 3}}, -1},
+		"a little older":        {[]Head{{5 * time.Minute, 3}, {280 * time.Second, 3}}, -1},
 		"young":                 {[]Head{{4 * time.Second, 3}, {}}, -1},
 		"others have nothing":   {[]Head{{}, {time.Minute, 3}}, 1},
 		"others are urgent":     {[]Head{{time.Hour, 3}, {time.Second, 3}, {time.Second, 2}}, -1},
+		"less urgent and older": {[]Head{{time.Hour, 5}, {time.Minute, 3}, {2 * time.Minute, 3}}, 2},
 		"older and more urgent": {[]Head{{time.Hour, 1}, {time.Second, 3}}, 0},
 	} {
 		got, ok := Behind(c.heads)
