@@ -69,6 +69,9 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	resp.DeadLetters, resp.Worked = d.Use.Letters, d.Use.Worked
 	if d.Workers != nil {
 		resp.ReviveRate = d.Rates[partition.StatRedriven] + d.Rates[partition.StatBroughtForward]
+		if resp.Movers = o.inbox.movers(e.monotonic()); d.Rates[partition.StatMoved] > 0 {
+			resp.Movers = append(resp.Movers, id.Queue)
+		}
 		resp.Activity, resp.LeaseExpiryRate = workersProto(*d.Workers), d.Rates[partition.StatLeaseExpired]
 		// This is no report, so the adds are free to be those of the last 30 s without bursts.
 		resp.Activity.Added, resp.ReleaseRate = d.SteadyAdds, d.Rates[partition.StatSnoozed]+d.Rates[partition.StatReleased]

@@ -159,3 +159,16 @@ func TestStopOperation_saysWhatAFullQueueHasNotAccepted(t *testing.T) {
 		require.Equal(f, "no worker polls; it is full at 10 and refuses new tasks", f.explainQueue("full").GetSummary())
 	})
 }
+
+func TestExplainQueue_namesAMoveAtBothOfItsEnds(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{}, func(f *fixture) {
+		f.makeQueue("to", 4)
+		f.addSpecs(100, nil)
+		id := f.startUpdate(&taskUpdate{Action: v1.TaskAction_TASK_ACTION_MOVE, ToQueue: "to", RateLimit: 0.5})
+		time.Sleep(90 * time.Second)
+		require.Contains(f, f.explainQueue("q").GetSummary(), `; an operation moves tasks to queue "to" at 0.5/s`)
+		require.Contains(f, f.explainQueue("to").GetSummary(), `; an operation moves tasks here from queue "q" at 0.5/s`)
+		f.stopUpdate(id)
+		require.NotContains(f, f.explainQueue("q").GetSummary()+f.explainQueue("to").GetSummary(), "operation")
+	})
+}

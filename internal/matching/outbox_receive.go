@@ -34,6 +34,23 @@ const (
 type inbox struct {
 	sync.Mutex
 	receiver delivery.Receiver
+	// mover is the queue that has last moved tasks here, at movedAt on the monotonic clock.
+	mover   string
+	movedAt int64
+}
+
+// moverTime is for how long after its last task a queue counts as moving tasks here. A slow operation has to reach only one
+// partition of a queue in that time.
+const moverTime = int64(time.Minute)
+
+// movers returns the queue that has lately moved tasks here, if there is one.
+func (in *inbox) movers(now int64) []string {
+	in.Lock()
+	defer in.Unlock()
+	if in.mover == "" || now-in.movedAt > moverTime {
+		return nil
+	}
+	return []string{in.mover}
 }
 
 func (in *inbox) with(fn func(delivery.Receiver)) {
@@ -145,6 +162,9 @@ func (e *Engine) receive(ctx context.Context, o *runner, req *v1.DeliverMessages
 	}
 	if len(all) == 0 {
 		return nil, nil
+	}
+	if slices.ContainsFunc(all, func(m incoming) bool { return m.Kind == rows.MessageMove }) {
+		o.inbox.with(func(delivery.Receiver) { o.inbox.mover, o.inbox.movedAt = source.Queue, e.monotonic() })
 	}
 	// A lane has either tasks or notes.
 	switch all[0].Kind {

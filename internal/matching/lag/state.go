@@ -40,8 +40,8 @@ type State struct {
 	Free    int64
 	// RateLimited and OutOfSlots say that some ready tasks wait for a rate limit, or for the concurrency limit.
 	RateLimited, OutOfSlots bool
-	// Revived says that tasks have been redriven or brought forward in the last seconds.
-	Revived bool
+	// Operators are the queues, perhaps this one, whose operations may have fed or drained it in the last seconds.
+	Operators []string
 	// Recent is what has happened in the last seconds, or zero if only the minutes are known.
 	Recent Work
 	// In the same seconds, workers have put back Released tasks, and Burst of the adds were no part of a steady flow.

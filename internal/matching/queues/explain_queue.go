@@ -227,7 +227,9 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 			s.Retrying += counts.GetRetrying()
 			s.Age = max(s.Age, d.GetStats().GetBacklogAge().AsDuration())
 			s.Recent.Added += (d.GetStats().GetAddRate() + d.GetReviveRate()) * rateSeconds
-			s.Revived = s.Revived || d.GetReviveRate() > 0
+			if s.Operators = append(s.Operators, d.GetMovers()...); d.GetReviveRate() > 0 {
+				s.Operators = append(s.Operators, id.Queue)
+			}
 			use.Add(rows.Use{Letters: d.GetDeadLetters(), Worked: d.GetWorked()})
 			s.Recent.Completed += d.GetStats().GetCompleteRate() * rateSeconds
 			s.Recent.Failed += (d.GetStats().GetFailRate() + d.GetLeaseExpiryRate()) * rateSeconds

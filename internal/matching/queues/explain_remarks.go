@@ -15,7 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-// addRemarks adds to a summary what is true of a queue whatever its cause is: that it is full, and that an operation feeds it.
+// addRemarks adds to a summary what is true of a queue whatever its cause is: that it is full, and that an operation feeds or drains it.
 func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.State, e *v1.QueueExplanation) {
 	if c := row.GetConfig(); c.GetMaxLength() > 0 {
 		// Workers keep making room, which is taken again at once. So a queue is rarely seen at its very limit.
@@ -27,26 +27,46 @@ func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.Sta
 			e.Summary += fmt.Sprintf("; it is full at %d and %s", limit, effect)
 		}
 	}
-	if !s.Revived {
-		return
-	}
-	// An error only costs the remark.
-	running, _ := q.readOperations(ctx, routing.Root(row.GetNamespace(), row.GetName()), true)
-	verbs := map[v1.TaskAction]string{v1.TaskAction_TASK_ACTION_REDRIVE: "redrives tasks", v1.TaskAction_TASK_ACTION_RUN_NOW: "brings tasks forward"}
-	for _, op := range running {
-		verb := verbs[op.GetRequest().GetAction()]
-		if verb == "" || op.GetRequest().GetDryRun() {
+	slices.Sort(s.Operators)
+	for _, queue := range slices.Compact(s.Operators) {
+		if !access.Viewer(ctx).May(access.Read, row.GetNamespace(), queue) {
 			continue
 		}
-		e.Summary += "; an operation " + verb
-		if rate := op.GetRequest().GetRateLimit(); rate > 0 {
-			e.Summary += fmt.Sprintf(" at %g/s", rate)
+		// An error only costs the remark.
+		running, _ := q.readOperations(ctx, routing.Root(row.GetNamespace(), queue), true)
+		for _, op := range running {
+			effect := effectOn(row.GetName(), queue, op.GetRequest())
+			if effect == "" {
+				continue
+			}
+			e.Summary += "; an operation " + effect
+			if rate := op.GetRequest().GetRateLimit(); rate > 0 {
+				e.Summary += fmt.Sprintf(" at %g/s", rate)
+			}
+			if e.GetNextStep() == "" || e.GetCause() == v1.QueueExplanation_CAUSE_NONE {
+				e.NextStep = newScene(row).Command("operation get", []string{queue, op.GetId()})
+			}
+			return
 		}
-		if e.GetNextStep() == "" || e.GetCause() == v1.QueueExplanation_CAUSE_NONE {
-			e.NextStep = newScene(row).Command("operation get", []string{row.GetName(), op.GetId()})
-		}
-		return
 	}
+}
+
+// effectOn says how an operation of the queue source feeds or drains a queue. It returns "" if it does neither.
+func effectOn(queue, source string, op *v1.UpdateTasksRequest) string {
+	switch action := op.GetAction(); {
+	case op.GetDryRun():
+	case source != queue:
+		if op.GetToQueue() == queue {
+			return fmt.Sprintf("moves tasks here from queue %q", source)
+		}
+	case action == v1.TaskAction_TASK_ACTION_MOVE:
+		return fmt.Sprintf("moves tasks to queue %q", op.GetToQueue())
+	case action == v1.TaskAction_TASK_ACTION_REDRIVE:
+		return "redrives tasks"
+	case action == v1.TaskAction_TASK_ACTION_RUN_NOW:
+		return "brings tasks forward"
+	}
+	return ""
 }
 
 // letterOf returns nil unless a task is a dead letter.
