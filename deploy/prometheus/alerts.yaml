@@ -40,6 +40,19 @@ groups:
           summary: A rate limit has kept a task of {{ $labels.namespace }}/{{ $labels.queue }} waiting for {{ $value | humanizeDuration }}.
           description: More workers would not help. Raise the limit, or add fewer tasks.
 
+      # The one task of a key that may run is ready only for moments. If ready tasks stay old too, the rules above name the cause.
+      - alert: SwitchyardKeyBacklogOld
+        expr: |
+          max by (job, namespace, queue) (switchyard_matching_key_backlog_age_seconds) > 900
+            unless on (job, namespace, queue) switchyard_matching_queue_paused == 1
+            unless on (job, namespace, queue) switchyard_matching_queue_dead_letters == 1
+            unless on (job, namespace, queue) min_over_time(switchyard_matching_backlog_age_seconds[3m]) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A task of {{ $labels.namespace }}/{{ $labels.queue }} has waited for its key for {{ $value | humanizeDuration }}.
+          description: A key gets more tasks than its limit lets run, or a group is stuck. `switchyard task list --state held` shows the tasks.
+
       # The second condition keeps a single failure in a quiet queue from being "100 %".
       - alert: SwitchyardTasksFailing
         expr: |
@@ -53,14 +66,15 @@ groups:
           description: The dashboard shows which kinds fail. Expired leases mean that workers crash or hang.
 
       # The events include tasks that went to a dead-letter queue. increase cannot see the value with which a series
-      # begins, so deaths before the first scrape are found by comparing with the time before. The series of an idle queue
-      # has gaps, after which it goes on where it was.
+      # begins, so deaths before the first scrape are found by comparing with the time before. The series of an empty queue
+      # ends after 2 minutes, and may come back with the same value.
       - alert: SwitchyardTasksDied
         expr: |
           sum by (job, namespace, queue) (increase(switchyard_matching_tasks_total{event="dead"}[15m])) > 0
           or sum by (job, namespace, queue) (
-            switchyard_matching_tasks_total{event="dead"} > 0
-              unless switchyard_matching_tasks_total{event="dead"} == last_over_time(switchyard_matching_tasks_total{event="dead"}[30m] offset 15m)
+            last_over_time(switchyard_matching_tasks_total{event="dead"}[15m]) > 0
+              unless last_over_time(switchyard_matching_tasks_total{event="dead"}[15m])
+                == last_over_time(switchyard_matching_tasks_total{event="dead"}[30m] offset 15m)
           )
           or (
             max by (job, namespace, queue) (switchyard_matching_tasks{state="dead"})
@@ -80,8 +94,15 @@ groups:
           summary: '{{ $labels.namespace }}/{{ $labels.queue }} has reached its max_length and refuses tasks.'
           description: Add workers, or raise the limit.
 
+      # As with deaths, the series may begin with the event.
       - alert: SwitchyardScheduleMissed
-        expr: sum by (job, namespace, queue) (increase(switchyard_matching_schedule_events_total{event="missed"}[15m])) > 0
+        expr: |
+          sum by (job, namespace, queue) (increase(switchyard_matching_schedule_events_total{event="missed"}[15m])) > 0
+          or sum by (job, namespace, queue) (
+            last_over_time(switchyard_matching_schedule_events_total{event="missed"}[15m]) > 0
+              unless last_over_time(switchyard_matching_schedule_events_total{event="missed"}[15m])
+                == last_over_time(switchyard_matching_schedule_events_total{event="missed"}[30m] offset 15m)
+          )
         labels: {severity: warning}
         annotations:
           summary: A schedule of {{ $labels.namespace }}/{{ $labels.queue }} has dropped fires.
@@ -159,7 +180,11 @@ groups:
       - alert: SwitchyardPartitionPanicked
         expr: |
           increase(switchyard_matching_partition_panics_total[15m]) > 0
-            or (switchyard_matching_partition_panics_total unless switchyard_matching_partition_panics_total offset 15m)
+          or (
+            last_over_time(switchyard_matching_partition_panics_total[15m])
+              unless last_over_time(switchyard_matching_partition_panics_total[15m])
+                == last_over_time(switchyard_matching_partition_panics_total[30m] offset 15m)
+          )
         labels: {severity: critical}
         annotations:
           summary: A partition of {{ $labels.namespace }}/{{ $labels.queue }} has hit a bug on {{ $labels.instance }}.

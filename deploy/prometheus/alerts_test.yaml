@@ -44,6 +44,25 @@ tests:
           - {labels: '{alertname="SwitchyardBacklogOld",queue="short-tasks"}', value: 1}
           - {labels: '{alertname="SwitchyardRateLimitTooLow",queue="limited"}', value: 1}
 
+  - name: a backlog behind a key fires, although hardly a task is ready
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_matching_key_backlog_age_seconds{queue="hot-key"}', values: 0+60x30}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="hot-key"}', values: 0x17 1080 0x11}
+      - {series: 'switchyard_matching_key_backlog_age_seconds{queue="keeps-up"}', values: 120x30}
+      - {series: 'switchyard_matching_key_backlog_age_seconds{queue="paused"}', values: 0+60x30}
+      - {series: 'switchyard_matching_queue_paused{queue="paused"}', values: 1x30}
+      - {series: 'switchyard_matching_key_backlog_age_seconds{queue="few-workers"}', values: 0+60x30}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="few-workers"}', values: 0+60x30}
+      - {series: 'switchyard_matching_tasks{queue="few-workers",state="leased"}', values: 2x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m}
+      - expr: *firing
+        eval_time: 21m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardKeyBacklogOld",queue="hot-key"}', value: 1}
+          - {labels: '{alertname="SwitchyardBacklogOld",queue="few-workers"}', value: 1}
+
   - name: many failures count, and few do not
     interval: 1m
     input_series:
@@ -58,7 +77,7 @@ tests:
       - {series: 'switchyard_matching_tasks{queue="died-at-once",state="dead"}', values: _x6 1x13}
       - {series: 'switchyard_matching_tasks{queue="died-long-ago",state="dead"}', values: 1x20}
       - {series: 'switchyard_matching_tasks_total{queue="full",event="queue_full"}', values: 0+1x20}
-      - {series: 'switchyard_matching_schedule_events_total{queue="nightly",event="missed"}', values: 0x6 1x13}
+      - {series: 'switchyard_matching_schedule_events_total{queue="nightly",event="missed"}', values: _x6 1x1 stale}
     promql_expr_test:
       - expr: *firing
         eval_time: 15m
@@ -73,7 +92,7 @@ tests:
   - name: a dead letter is a death in its source, and no outage of the queue that keeps it
     interval: 1m
     input_series:
-      - {series: 'switchyard_matching_tasks_total{queue="source",event="dead"}', values: _x5 1x10 stale _x15 1x20}
+      - {series: 'switchyard_matching_tasks_total{queue="source",event="dead"}', values: _x5 1x1 stale _x24 1x20}
       - {series: 'switchyard_matching_backlog_age_seconds{queue="letters"}', values: _x5 0+60x45}
       - {series: 'switchyard_matching_queue_dead_letters{queue="letters"}', values: _x5 1x45}
     promql_expr_test:
@@ -99,9 +118,9 @@ tests:
   - name: the first panic fires, and not for ever
     interval: 1m
     input_series:
-      - {series: 'switchyard_matching_partition_panics_total{queue="q"}', values: _x5 1x30}
+      - {series: 'switchyard_matching_partition_panics_total{queue="q"}', values: _x5 1x1 stale _x15 1x10}
     promql_expr_test:
-      - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="SwitchyardPartitionPanicked",queue="q"}', value: 1}]}
+      - {expr: *firing, eval_time: 12m, exp_samples: [{labels: '{alertname="SwitchyardPartitionPanicked",queue="q"}', value: 1}]}
       - {expr: *firing, eval_time: 25m}
 
   - name: a node is healthy for ten minutes, and then has every trouble

@@ -84,13 +84,13 @@ func (t *Table) Collect(ch chan<- prometheus.Metric) {
 	// Loading a partition needs the lock, so it is not held while metrics are made.
 	shown := map[*queue]*series{}
 	var limited []*queue
-	var otherPolls int64
+	var otherPolls, otherWorking int64
 	t.mu.Lock()
 	for _, q := range t.queues {
 		if s := q.own.Load(); s != nil {
 			shown[q] = s
 		} else {
-			otherPolls += q.polls.Load()
+			otherPolls, otherWorking = otherPolls+q.polls.Load(), otherWorking+q.working.Load()
 		}
 		if q.limited.running() {
 			limited = append(limited, q)
@@ -102,14 +102,14 @@ func (t *Table) Collect(ch chan<- prometheus.Metric) {
 		q.countLimited(0)
 	}
 	for q, s := range shown {
-		t.collect(output{ch, q.name}, s, q.polls.Load())
+		t.collect(output{ch, q.name}, s, q.polls.Load(), q.working.Load() > 0)
 	}
-	t.collect(output{ch, others}, &t.other, otherPolls)
+	t.collect(output{ch, others}, &t.other, otherPolls, otherWorking > 0)
 }
 
 // collect shows one queue. Related counters appear together, at 0 where nothing has happened, because Prometheus cannot
 // see the increase with which a series begins.
-func (t *Table) collect(out output, s *series, waiting int64) {
+func (t *Table) collect(out output, s *series, waiting int64, working bool) {
 	s.mu.Lock()
 	c := s.counters
 	c.failures = maps.Clone(c.failures)
@@ -120,6 +120,9 @@ func (t *Table) collect(out output, s *series, waiting int64) {
 	}
 	if c.hasTasks || waiting > 0 || polls != [len(polls)]int64{} {
 		out.counters(pollsOf, outcomeNames[:], polls[:])
+	}
+	// Unlike a counter, a gauge has no last value that must be seen. And 0 says something only while there are tasks.
+	if waiting > 0 || working && c.hasTasks {
 		out.value(waitingOf, prometheus.GaugeValue, float64(waiting))
 	}
 	if c.hasTasks {

@@ -13,6 +13,7 @@ type Source struct {
 	events  [partition.NumStats]int64
 	polls   int
 	limited bool
+	working bool
 }
 
 // Enter returns the source of a partition that was loaded. Call its Leave at the end.
@@ -26,7 +27,7 @@ func (t *Table) Enter(name Name) Source {
 
 // Leave takes the partition's share out of the gauges.
 func (s *Source) Leave() {
-	s.set(0, false)
+	s.set(0, false, false)
 	s.q.table.mu.Lock()
 	defer s.q.table.mu.Unlock()
 	s.q.partitions--
@@ -34,7 +35,7 @@ func (s *Source) Leave() {
 
 // Update reports what has changed since the last call, and empties the partition's measures.
 func (s *Source) Update(now *partition.Observation) {
-	s.set(now.Polls, now.RateLimited)
+	s.set(now.Polls, now.RateLimited, now.Working)
 	// Each measure comes with an event, so turns without one take no lock.
 	if *now.Events == s.events {
 		return
@@ -59,7 +60,14 @@ func (s *Source) Update(now *partition.Observation) {
 	s.q.events.Add(events)
 }
 
-func (s *Source) set(polls int, limited bool) {
+func (s *Source) set(polls int, limited, working bool) {
+	if working != s.working {
+		if s.working = working; working {
+			s.q.working.Add(1)
+		} else {
+			s.q.working.Add(-1)
+		}
+	}
 	if polls != s.polls {
 		if s.polls == 0 {
 			s.q.series() // A waiting worker is a reason to be shown.

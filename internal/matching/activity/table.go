@@ -19,9 +19,12 @@ type Name struct{ Namespace, Queue string }
 var others = Name{depth.OtherQueues, depth.OtherQueues}
 
 const (
-	// keep is how long a queue is still shown after it was last active, in nanoseconds. It is longer than the usual time
-	// between two scrapes, so that the last events are seen.
-	keep = int64(10 * time.Minute)
+	// keep is how long a queue is still shown after it was last active, in nanoseconds. It covers two scrapes that are a
+	// minute apart, so that the last events are seen even if one fails.
+	keep = int64(2 * time.Minute)
+	// remember is for how long its counters are kept after that, at least. It is at most twice as long, which is how far
+	// the alert rules look back to tell a counter that continues from a new event.
+	remember = int64(15 * time.Minute)
 	// halfLife is the time after which an event counts half for how busy its queue is.
 	halfLife = 5 * time.Minute
 	// tenure is how many times as busy a queue has to be to take the place of another. Queues that are about equal
@@ -65,6 +68,7 @@ type queue struct {
 	events  atomic.Int64 // of tasks, since the last ranking
 	touched atomic.Bool  // something else was counted since then
 	polls   atomic.Int64 // that wait
+	working atomic.Int64 // partitions with tasks that are not dead
 	limited limitedTime
 
 	// Under the table's lock.
@@ -163,7 +167,7 @@ func (t *Table) Rank() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.o.Now()
-	if now-t.retiredAt > keep {
+	if now-t.retiredAt > remember {
 		t.age()
 	}
 	decay := math.Exp2(-float64(now-t.rankedAt) / float64(halfLife))
@@ -172,7 +176,7 @@ func (t *Table) Rank() {
 	for name, q := range t.queues {
 		events := q.events.Swap(0)
 		q.busy = q.busy*decay + float64(events)
-		if q.touched.Swap(false) || events > 0 || q.polls.Load() > 0 {
+		if q.touched.Swap(false) || events > 0 || q.polls.Load() > 0 || q.working.Load() > 0 {
 			q.activeAt = now
 		}
 		if q.own.Load() != nil && now-q.activeAt > keep {

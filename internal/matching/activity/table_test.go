@@ -83,19 +83,25 @@ func TestTable_showsOnlyWhatAQueueHasDoneAndOnlyForAWhile(t *testing.T) {
 	require.Len(t, f.scrape(), 1+len(outcomeNames))
 	used.add(1)
 	f.rankAfter(time.Second)
-	f.rankAfter(time.Duration(keep))
+	require.NotContains(t, f.scrape(), "waiting_polls used", "an empty queue has no gauges")
+	f.rankAfter(2 * time.Minute)
 	require.EqualValues(t, 1, f.scrape()["tasks_total added used"])
 	f.rankAfter(time.Second)
 	require.NotContains(t, f.scrape(), "tasks_total added used")
 	require.EqualValues(t, 2, f.scrape()["waiting_polls polled"])
 
+	f.rankAfter(15 * time.Minute)
+	used.Working = true
 	used.add(1)
 	require.EqualValues(t, 2, f.scrape()["tasks_total added used"], "a counter that comes back continues")
+	f.rankAfter(time.Second)
+	f.rankAfter(time.Hour)
+	require.Contains(t, f.scrape(), "waiting_polls used", "a queue with tasks keeps its series")
 	for _, p := range []*part{idle, polled, used} {
 		p.Leave()
 	}
 	for range 5 {
-		f.rankAfter(time.Duration(keep) + 1)
+		f.rankAfter(time.Duration(remember) + 1)
 	}
 	require.Empty(t, f.scrape())
 	require.Zero(t, len(f.queues)+len(f.retired[0])+len(f.retired[1]), "nothing stays in memory")

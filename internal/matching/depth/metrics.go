@@ -10,6 +10,7 @@ var (
 	labels    = []string{"namespace", "queue"}
 	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, retrying, held, leased, dead. States without tasks have no series. Exported by only one node per cluster.", append(labels, "state"), nil)
 	ageOf     = prometheus.NewDesc("switchyard_matching_backlog_age_seconds", "How long the oldest ready task of a queue has been ready; 0 if there is none.", labels, nil)
+	keyAgeOf  = prometheus.NewDesc("switchyard_matching_key_backlog_age_seconds", "How long the oldest task that is held by its key or its group has waited; no series if there is none.", labels, nil)
 	pausedOf  = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if a queue with tasks is paused; no series otherwise.", labels, nil)
 	lettersOf = prometheus.NewDesc("switchyard_matching_queue_dead_letters", "1 if a queue with tasks has taken in dead letters, and workers have taken none of them for an hour and never another task; no series otherwise.", labels, nil)
 	leftOut   = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues with tasks that are summed up as "+OtherQueues+", because there are more than matching.metric_backlogs.", nil, nil)
@@ -18,7 +19,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (m *Monitor) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range [...]*prometheus.Desc{tasksOf, ageOf, pausedOf, lettersOf, leftOut, countedAt} {
+	for _, d := range [...]*prometheus.Desc{tasksOf, ageOf, keyAgeOf, pausedOf, lettersOf, leftOut, countedAt} {
 		ch <- d
 	}
 }
@@ -49,6 +50,9 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 			age = max(now-q.oldest, 0)
 		}
 		gauge(ageOf, float64(age)/1e9, q.namespace, q.name)
+		if q.heldSince != 0 {
+			gauge(keyAgeOf, float64(max(now-q.heldSince, 0))/1e9, q.namespace, q.name)
+		}
 		if q.use.OnlyLetters() {
 			gauge(lettersOf, 1, q.namespace, q.name)
 		}

@@ -15,7 +15,7 @@ import (
 //	arguments   version 1 | wall clock in unix nanoseconds 8 | highest cost 4 | start
 //	result      version 1 | cost 4 | length of next 2 | next | items
 //	item        length of key 2 | key | flags 1 | polled partitions 2 | known partitions 2 | rate limit 8 | concurrency 4, for a queue
-//	            length of key 2 | key | flags 1 | ready 8 | delayed 8 | retrying 8 | leased 8 | dead 8 | held 8 | oldest 8, for a partition
+//	            length of key 2 | key | flags 1 | ready 8 | delayed 8 | retrying 8 | leased 8 | dead 8 | held 8 | oldest 8 | held since 8, for a partition
 //
 // start is where the page begins: a space and a key, or nothing for the beginning of the bucket. next is where the next
 // page does, or nothing if this is the last one. The cost is about how many rows were read. Partitions without tasks or
@@ -26,7 +26,7 @@ const fnRead = "matching.depth"
 
 // readVersion is that of arguments and result. Nodes of another version are refused; they are there only during an
 // upgrade.
-const readVersion = 7
+const readVersion = 8
 
 const (
 	flagPaused     = 1  // of a queue
@@ -157,7 +157,7 @@ func (p *pager) partitions(from []byte) error {
 			if m.Counts.Tasks() > 0 {
 				batch = append(batch, found{append([]byte(nil), key...), m})
 			} else if m.Young(p.wall) {
-				p.partition(key, rows.Tally{}, m.Use(p.wall))
+				p.partition(key, rows.Tally{}, 0, m.Use(p.wall))
 			} else if m.Use(p.wall).Worked {
 				// The other partitions of its queue may never have seen a worker.
 				p.items = append(appendKey(p.items, key), flagWorked|flagBare)
@@ -175,14 +175,19 @@ func (p *pager) partitions(from []byte) error {
 			if err != nil {
 				return err
 			}
-			p.partition(batch[i].key, t, batch[i].meta.Use(p.wall))
+			heldSince, cost, err := rows.HeldSince(p.view, &batch[i].meta, p.wall)
+			if err != nil {
+				return err
+			}
+			p.cost += cost
+			p.partition(batch[i].key, t, heldSince, batch[i].meta.Use(p.wall))
 		}
 	}
 	return nil
 }
 
 // partition adds the item of a partition.
-func (p *pager) partition(key []byte, t rows.Tally, u rows.Use) {
+func (p *pager) partition(key []byte, t rows.Tally, heldSince int64, u rows.Use) {
 	p.cost += t.Cost
 	var flags byte
 	if t.NeedsOwner || t.Overdue {
@@ -195,7 +200,7 @@ func (p *pager) partition(key []byte, t rows.Tally, u rows.Use) {
 		flags |= flagWorked
 	}
 	p.items = append(appendKey(p.items, key), flags)
-	for _, n := range [...]int64{t.Ready, t.Delayed, t.Retrying, t.Leased, t.Dead, t.Held, t.Oldest} {
+	for _, n := range [...]int64{t.Ready, t.Delayed, t.Retrying, t.Leased, t.Dead, t.Held, t.Oldest, heldSince} {
 		p.items = binary.BigEndian.AppendUint64(p.items, uint64(n))
 	}
 }

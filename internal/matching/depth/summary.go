@@ -20,6 +20,7 @@ type queue struct {
 	exists, paused                               bool
 	ready, delayed, retrying, leased, dead, held int64
 	oldest                                       int64 // when the oldest ready task became ready, in unix nanoseconds; 0 if there is none
+	heldSince                                    int64 // the same for the tasks that wait for their keys
 	// polled and known are how many partitions may have tasks and ids according to the row. withTasks and withIDs are how
 	// many do, counted up to the last one.
 	polled, known, withTasks, withIDs int32
@@ -36,10 +37,11 @@ func (q *queue) add(o *queue) {
 	q.leased += o.leased
 	q.dead += o.dead
 	q.held += o.held
-	if o.oldest != 0 && (q.oldest == 0 || o.oldest < q.oldest) {
-		q.oldest = o.oldest
-	}
+	q.oldest, q.heldSince = earlier(q.oldest, o.oldest), earlier(q.heldSince, o.heldSince)
 }
+
+// earlier returns the earlier of two times, of which 0 stands for none.
+func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // census adds up what the pages say. The zero value is empty.
 type census struct {
@@ -78,7 +80,7 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 			continue
 		}
 		part := queue{ready: int64(r.U64()), delayed: int64(r.U64()), retrying: int64(r.U64()),
-			leased: int64(r.U64()), dead: int64(r.U64()), held: int64(r.U64()), oldest: int64(r.U64())}
+			leased: int64(r.U64()), dead: int64(r.U64()), held: int64(r.U64()), oldest: int64(r.U64()), heldSince: int64(r.U64())}
 		id, ok := routing.ParseKey(string(key))
 		if !ok {
 			return 0, nil, rows.Corrupt("key of a partition")
@@ -165,7 +167,7 @@ func (c *census) summary(limit int) summary {
 		// Paused tasks and dead letters are expected to wait. For the queues above, an alert can look at each; here it
 		// could not.
 		if q.paused || q.use.OnlyLetters() {
-			q.oldest = 0
+			q.oldest, q.heldSince = 0, 0
 		}
 		s.others.add(q)
 	}

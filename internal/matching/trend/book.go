@@ -72,6 +72,7 @@ type ring struct {
 	newest, active, first minute
 
 	// The rest is only kept up to date on the keeper: the last count, the last verdict, and the last tick.
+	inUse                              bool // it has tasks or workers
 	count                              Count
 	cause                              lag.Cause
 	wanted                             int32
@@ -273,6 +274,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		minutes = b.appendMinutes(minutes[:0], r, now)
 		e := lag.Explain(state, minutes, lag.Options{})
 		r.cause, r.wanted, r.rate = e.Cause, int32(e.Wanted), float32(e.AddRate+e.CompleteRate)
+		r.inUse = e.Wanted > 0 || state.Workers > 0 || c.hasWork() || c.Delayed || c.Dead
 	}
 	b.forget(now - Minutes + 1)
 }

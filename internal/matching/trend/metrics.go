@@ -8,7 +8,7 @@ import (
 )
 
 var wantedOf = prometheus.NewDesc("switchyard_matching_workers_wanted",
-	"Workers that a queue should have, for autoscalers. Queues without tasks or workers in the last hour have no series. Exported by only one node per cluster.",
+	"Workers that a queue should have, for autoscalers. Queues without tasks or workers have no series. Exported by only one node per cluster.",
 	[]string{"namespace", "queue"}, nil)
 
 // Describe implements prometheus.Collector.
@@ -24,8 +24,9 @@ func (r *Recorder) Collect(ch chan<- prometheus.Metric) {
 	r.mu.Lock()
 	if r.o.Keeper() && !r.judged.IsZero() {
 		for name, ring := range r.book.rings {
-			// A queue that is newer than the last tick has no verdict yet.
-			if ring.cause != 0 {
+			// A queue that is newer than the last tick has no verdict yet. One that still has workers needs its 0, or
+			// an autoscaler might keep them.
+			if ring.inUse {
 				all = append(all, series{name, ring.wanted})
 			}
 		}
