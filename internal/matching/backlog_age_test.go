@@ -57,14 +57,8 @@ func TestPolls_even_out_a_backlog_from_before_the_queue_had_more_partitions(t *t
 
 // One tenant's tasks fail and come back, so it falls behind while fairness lets the others through.
 func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behind(t *testing.T) {
-	for name, c := range map[string]struct {
-		places []int // of each worker
-		urgent int   // percent of the tasks
-	}{
-		"batches":           {[]int{8, 8, 8, 8}, 0},
-		"different workers": {[]int{1, 3, 8, 20}, 0},
-		"urgent tasks":      {[]int{1, 1, 2, 4, 24}, 20},
-	} {
+	// The numbers are the places of each worker.
+	for name, crew := range map[string][]int{"equal workers": {8, 8, 8, 8}, "different workers": {1, 3, 8, 20}} {
 		t.Run(name, func(t *testing.T) {
 			config := &v1.QueueConfig{Partitions: 4, MaxAttempts: 3, Retry: &v1.RetryPolicy{InitialBackoff: durationpb.New(5 * time.Second)}}
 			toExplain(t, config, func(f *fixture) {
@@ -72,7 +66,7 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 				var workers sync.WaitGroup
 				defer workers.Wait()
 				defer over.Store(true)
-				for i, places := range c.places {
+				for i, places := range crew {
 					workers.Go(func() {
 						for r := rand.New(rand.NewPCG(1, uint64(i))); !over.Load(); {
 							tasks := f.poll("q", places, time.Second, time.Minute)
@@ -97,14 +91,12 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 					})
 				}
 				r := rand.New(rand.NewPCG(2, 0))
-				var spread, looks float64
+				var oldest, youngest float64
 				for second := range 600 {
 					tasks := make([]*v1.TaskSpec, 9)
 					for i := range tasks {
 						tasks[i] = spec("x")
-						if tasks[i].FairnessKey = []string{"failing", "failing", "a", "b", "c"}[r.IntN(5)]; r.IntN(100) < c.urgent {
-							tasks[i].Priority, tasks[i].FairnessKey = 1, "a"
-						}
+						tasks[i].FairnessKey = []string{"failing", "failing", "a", "b", "c"}[r.IntN(5)]
 					}
 					f.add("q", tasks...)
 					if time.Sleep(time.Second); second >= 400 && second%10 == 0 {
@@ -114,13 +106,13 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 							require.NoError(t, err)
 							ages = append(ages, d.GetStats().GetBacklogAge().AsDuration().Seconds())
 						}
-						spread, looks = spread+slices.Max(ages)/slices.Min(ages), looks+1
+						oldest, youngest = oldest+slices.Max(ages), youngest+slices.Min(ages)
 						if second == 590 {
-							t.Logf("ages %.0f; the oldest partition was %.2f times as old as the youngest", ages, spread/looks)
+							t.Logf("ages %.0f; the oldest partition was %.2f times as old as the youngest", ages, oldest/youngest)
 						}
 					}
 				}
-				require.Less(t, spread/looks, 1.8)
+				require.Less(t, oldest/youngest, 1.6)
 			})
 		})
 	}

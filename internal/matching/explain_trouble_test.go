@@ -207,7 +207,7 @@ func TestExplainQueue_countsTheTasksThatAFullQueueDoesNotLetIn(t *testing.T) {
 		f.addSpecs(20, nil)
 		f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small"})
 		time.Sleep(time.Second)
-		require.Equal(f, "17 tasks are waiting to be let into another queue", f.explainQueue("q").GetSummary())
+		require.Equal(f, `17 tasks are waiting to be let into another queue; an operation moves tasks to queue "small"`, f.explainQueue("q").GetSummary())
 		list, err := f.ListQueues(f.ctx, &v1.ListQueuesRequest{Namespace: "default", PageSize: 10})
 		require.NoError(f, err)
 		outgoing := map[string]int64{}
