@@ -1832,8 +1832,11 @@ type QueueStats struct {
 	RateLimited bool `protobuf:"varint,7,opt,name=rate_limited,json=rateLimited,proto3" json:"rate_limited,omitempty"`
 	// Tasks are waiting because of the queue's concurrency limit.
 	ConcurrencyLimited bool `protobuf:"varint,8,opt,name=concurrency_limited,json=concurrencyLimited,proto3" json:"concurrency_limited,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Tasks whose time to live has ended before they started, within about the last 5 minutes.
+	// A partition forgets them when it is unloaded.
+	RecentlyExpired int64 `protobuf:"varint,9,opt,name=recently_expired,json=recentlyExpired,proto3" json:"recently_expired,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *QueueStats) Reset() {
@@ -1920,6 +1923,13 @@ func (x *QueueStats) GetConcurrencyLimited() bool {
 		return x.ConcurrencyLimited
 	}
 	return false
+}
+
+func (x *QueueStats) GetRecentlyExpired() int64 {
+	if x != nil {
+		return x.RecentlyExpired
+	}
+	return 0
 }
 
 type DescribeQueueRequest struct {
@@ -3145,7 +3155,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"backlogAge\x12\x19\n" +
 	"\badd_rate\x18\x04 \x01(\x01R\aaddRate\x12#\n" +
 	"\rdispatch_rate\x18\x05 \x01(\x01R\fdispatchRate\x12(\n" +
-	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\"\xc8\x02\n" +
+	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\"\xf3\x02\n" +
 	"\n" +
 	"QueueStats\x12:\n" +
 	"\vbacklog_age\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -3156,7 +3166,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tfail_rate\x18\x05 \x01(\x01R\bfailRate\x12(\n" +
 	"\x10sync_match_share\x18\x06 \x01(\x01R\x0esyncMatchShare\x12!\n" +
 	"\frate_limited\x18\a \x01(\bR\vrateLimited\x12/\n" +
-	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\"\xd2\x01\n" +
+	"\x13concurrency_limited\x18\b \x01(\bR\x12concurrencyLimited\x12)\n" +
+	"\x10recently_expired\x18\t \x01(\x03R\x0frecentlyExpired\"\xd2\x01\n" +
 	"\x14DescribeQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12)\n" +
