@@ -1505,7 +1505,9 @@ type WorkerLoad struct {
 	// them, a new process has usually taken over the identity of one that has died.
 	Silent int32 `protobuf:"varint,6,opt,name=silent,proto3" json:"silent,omitempty"`
 	// EndWorkerPolls has ended its polls, and it has not polled since.
-	PollsEnded    bool `protobuf:"varint,7,opt,name=polls_ended,json=pollsEnded,proto3" json:"polls_ended,omitempty"`
+	PollsEnded bool `protobuf:"varint,7,opt,name=polls_ended,json=pollsEnded,proto3" json:"polls_ended,omitempty"`
+	// The part of finish_rate that are failed attempts, per second.
+	FailRate      float64 `protobuf:"fixed64,8,opt,name=fail_rate,json=failRate,proto3" json:"fail_rate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1587,6 +1589,13 @@ func (x *WorkerLoad) GetPollsEnded() bool {
 		return x.PollsEnded
 	}
 	return false
+}
+
+func (x *WorkerLoad) GetFailRate() float64 {
+	if x != nil {
+		return x.FailRate
+	}
+	return 0
 }
 
 type PartitionDescription struct {
@@ -3117,7 +3126,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"lastPollAt\x12\x18\n" +
 	"\awaiting\x18\x03 \x01(\x05R\awaiting\x12\x14\n" +
 	"\x05kinds\x18\x04 \x03(\tR\x05kinds\x12-\n" +
-	"\x04load\x18\x05 \x01(\v2\x19.switchyard.v1.WorkerLoadR\x04load\"\xd0\x01\n" +
+	"\x04load\x18\x05 \x01(\v2\x19.switchyard.v1.WorkerLoadR\x04load\"\xed\x01\n" +
 	"\n" +
 	"WorkerLoad\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\x05R\x04held\x12\x12\n" +
@@ -3130,7 +3139,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"lostLeases\x12\x16\n" +
 	"\x06silent\x18\x06 \x01(\x05R\x06silent\x12\x1f\n" +
 	"\vpolls_ended\x18\a \x01(\bR\n" +
-	"pollsEnded\"\xd9\x03\n" +
+	"pollsEnded\x12\x1b\n" +
+	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\xd9\x03\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +

@@ -1964,10 +1964,13 @@ type Task struct {
 	Attempts []*Attempt `protobuf:"bytes,28,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	// The task's own settings, as it was added. Empty fields stand for those of the queue. Only GetTask
 	// sets them.
-	LeaseTime     *durationpb.Duration `protobuf:"bytes,29,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
-	Retry         *RetryPolicy         `protobuf:"bytes,30,opt,name=retry,proto3" json:"retry,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LeaseTime *durationpb.Duration `protobuf:"bytes,29,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
+	Retry     *RetryPolicy         `protobuf:"bytes,30,opt,name=retry,proto3" json:"retry,omitempty"`
+	// For LEASED: when the lease was granted, and when it was last granted or extended.
+	LeasedAt       *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=leased_at,json=leasedAt,proto3" json:"leased_at,omitempty"`
+	LeaseRenewedAt *timestamppb.Timestamp `protobuf:"bytes,32,opt,name=lease_renewed_at,json=leaseRenewedAt,proto3" json:"lease_renewed_at,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -2206,6 +2209,20 @@ func (x *Task) GetLeaseTime() *durationpb.Duration {
 func (x *Task) GetRetry() *RetryPolicy {
 	if x != nil {
 		return x.Retry
+	}
+	return nil
+}
+
+func (x *Task) GetLeasedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LeasedAt
+	}
+	return nil
+}
+
+func (x *Task) GetLeaseRenewedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LeaseRenewedAt
 	}
 	return nil
 }
@@ -3707,8 +3724,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
-	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\x86\n" +
-	"\n" +
+	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\x85\v\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3745,7 +3761,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\battempts\x18\x1c \x03(\v2\x16.switchyard.v1.AttemptR\battempts\x128\n" +
 	"\n" +
 	"lease_time\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x120\n" +
-	"\x05retry\x18\x1e \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x1a:\n" +
+	"\x05retry\x18\x1e \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x127\n" +
+	"\tleased_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\bleasedAt\x12D\n" +
+	"\x10lease_renewed_at\x18  \x01(\v2\x1a.google.protobuf.TimestampR\x0eleaseRenewedAt\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -3996,61 +4014,63 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	24, // 47: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
 	48, // 48: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
 	5,  // 49: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	25, // 50: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	1,  // 51: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	47, // 52: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	49, // 53: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	49, // 54: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	48, // 55: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	28, // 56: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	25, // 57: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	50, // 58: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	1,  // 59: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	51, // 60: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	52, // 61: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	52, // 62: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	53, // 63: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	49, // 64: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	48, // 65: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	1,  // 66: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	1,  // 67: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	9,  // 68: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	48, // 69: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 70: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	49, // 71: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	9,  // 72: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	48, // 73: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	49, // 74: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	9,  // 75: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	10, // 76: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	12, // 77: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	16, // 78: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	18, // 79: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	20, // 80: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	22, // 81: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	26, // 82: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	29, // 83: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	31, // 84: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	33, // 85: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	35, // 86: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	37, // 87: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	11, // 88: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	14, // 89: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	17, // 90: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	19, // 91: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	21, // 92: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	23, // 93: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	27, // 94: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	30, // 95: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	32, // 96: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	34, // 97: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	36, // 98: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	38, // 99: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	88, // [88:100] is the sub-list for method output_type
-	76, // [76:88] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	49, // 50: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	49, // 51: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	25, // 52: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	1,  // 53: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	47, // 54: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	49, // 55: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	49, // 56: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	48, // 57: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	28, // 58: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	25, // 59: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	50, // 60: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	1,  // 61: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	51, // 62: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	52, // 63: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	52, // 64: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	53, // 65: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	49, // 66: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	48, // 67: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	1,  // 68: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	1,  // 69: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	9,  // 70: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	48, // 71: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 72: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	49, // 73: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	9,  // 74: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	48, // 75: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	49, // 76: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	9,  // 77: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	10, // 78: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	12, // 79: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	16, // 80: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	18, // 81: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	20, // 82: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	22, // 83: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	26, // 84: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	29, // 85: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	31, // 86: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	33, // 87: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	35, // 88: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	37, // 89: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	11, // 90: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	14, // 91: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	17, // 92: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	19, // 93: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	21, // 94: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	23, // 95: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	27, // 96: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	30, // 97: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	32, // 98: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	34, // 99: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	36, // 100: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	38, // 101: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	90, // [90:102] is the sub-list for method output_type
+	78, // [78:90] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
