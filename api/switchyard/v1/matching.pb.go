@@ -3792,9 +3792,11 @@ type DescribePartitionRequest struct {
 	// Return activity instead of all pollers.
 	WithActivity bool `protobuf:"varint,10,opt,name=with_activity,json=withActivity,proto3" json:"with_activity,omitempty"`
 	// Like DescribeQueueRequest.include_workers.
-	WithWorkers   bool `protobuf:"varint,20,opt,name=with_workers,json=withWorkers,proto3" json:"with_workers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WithWorkers bool `protobuf:"varint,20,opt,name=with_workers,json=withWorkers,proto3" json:"with_workers,omitempty"`
+	// Return silent_leases.
+	WithSilentLeases bool `protobuf:"varint,60,opt,name=with_silent_leases,json=withSilentLeases,proto3" json:"with_silent_leases,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DescribePartitionRequest) Reset() {
@@ -3876,6 +3878,13 @@ func (x *DescribePartitionRequest) GetWithWorkers() bool {
 	return false
 }
 
+func (x *DescribePartitionRequest) GetWithSilentLeases() bool {
+	if x != nil {
+		return x.WithSilentLeases
+	}
+	return false
+}
+
 type DescribePartitionResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Loaded    bool                   `protobuf:"varint,1,opt,name=loaded,proto3" json:"loaded,omitempty"`
@@ -3899,7 +3908,9 @@ type DescribePartitionResponse struct {
 	DeadLetters bool `protobuf:"varint,31,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
 	Worked      bool `protobuf:"varint,32,opt,name=worked,proto3" json:"worked,omitempty"`
 	// With activity: queues that have lately moved tasks out of this partition or into it.
-	Movers        []string `protobuf:"bytes,50,rep,name=movers,proto3" json:"movers,omitempty"`
+	Movers []string `protobuf:"bytes,50,rep,name=movers,proto3" json:"movers,omitempty"`
+	// If requested and loaded: the sequence numbers of the tasks whose workers are silent, in ascending order.
+	SilentLeases  []uint64 `protobuf:"varint,60,rep,packed,name=silent_leases,json=silentLeases,proto3" json:"silent_leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4028,6 +4039,13 @@ func (x *DescribePartitionResponse) GetWorked() bool {
 func (x *DescribePartitionResponse) GetMovers() []string {
 	if x != nil {
 		return x.Movers
+	}
+	return nil
+}
+
+func (x *DescribePartitionResponse) GetSilentLeases() []uint64 {
+	if x != nil {
+		return x.SilentLeases
 	}
 	return nil
 }
@@ -6951,7 +6969,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x1b\n" +
 	"\tleave_ids\x18\x06 \x01(\bR\bleaveIds\"-\n" +
 	"\x15DropPartitionResponse\x12\x14\n" +
-	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\"\xff\x01\n" +
+	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\"\xad\x02\n" +
 	"\x18DescribePartitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -6960,7 +6978,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x0eonly_if_loaded\x18\x05 \x01(\bR\fonlyIfLoaded\x12#\n" +
 	"\rwith_activity\x18\n" +
 	" \x01(\bR\fwithActivity\x12!\n" +
-	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\"\xe6\x04\n" +
+	"\fwith_workers\x18\x14 \x01(\bR\vwithWorkers\x12,\n" +
+	"\x12with_silent_leases\x18< \x01(\bR\x10withSilentLeases\"\x8b\x05\n" +
 	"\x19DescribePartitionResponse\x12\x16\n" +
 	"\x06loaded\x18\x01 \x01(\bR\x06loaded\x12A\n" +
 	"\tpartition\x18\x02 \x01(\v2#.switchyard.v1.PartitionDescriptionR\tpartition\x12/\n" +
@@ -6977,7 +6996,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"reviveRate\x12!\n" +
 	"\fdead_letters\x18\x1f \x01(\bR\vdeadLetters\x12\x16\n" +
 	"\x06worked\x18  \x01(\bR\x06worked\x12\x16\n" +
-	"\x06movers\x182 \x03(\tR\x06movers\"\x8d\x04\n" +
+	"\x06movers\x182 \x03(\tR\x06movers\x12#\n" +
+	"\rsilent_leases\x18< \x03(\x04R\fsilentLeases\"\x8d\x04\n" +
 	"\rQueueActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +

@@ -2369,8 +2369,11 @@ type TaskFilter struct {
 	ErrorGroup string `protobuf:"bytes,11,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
 	// The task is leased to a worker with any of these identities; at most 100.
 	Workers []string `protobuf:"bytes,12,rep,name=workers,proto3" json:"workers,omitempty"`
-	// The task is leased, and its lease was last granted or extended at least so long ago.
-	SilentFor     *durationpb.Duration `protobuf:"bytes,13,opt,name=silent_for,json=silentFor,proto3" json:"silent_for,omitempty"`
+	// The task is leased, and its lease was last granted or extended at least so long ago. Its
+	// worker may be alive.
+	SilentFor *durationpb.Duration `protobuf:"bytes,13,opt,name=silent_for,json=silentFor,proto3" json:"silent_for,omitempty"`
+	// The task is leased, and its worker is silent; see QueueExplanation.silent.
+	Silent        bool `protobuf:"varint,14,opt,name=silent,proto3" json:"silent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2494,6 +2497,13 @@ func (x *TaskFilter) GetSilentFor() *durationpb.Duration {
 		return x.SilentFor
 	}
 	return nil
+}
+
+func (x *TaskFilter) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
 }
 
 type ListTasksRequest struct {
@@ -3774,7 +3784,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\":\n" +
 	"\x0fGetTaskResponse\x12'\n" +
-	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\xfb\x04\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\x93\x05\n" +
 	"\n" +
 	"TaskFilter\x120\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x18.switchyard.v1.TaskStateR\x06states\x12\x14\n" +
@@ -3793,7 +3803,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"errorGroup\x12\x18\n" +
 	"\aworkers\x18\f \x03(\tR\aworkers\x128\n" +
 	"\n" +
-	"silent_for\x18\r \x01(\v2\x19.google.protobuf.DurationR\tsilentFor\x1a:\n" +
+	"silent_for\x18\r \x01(\v2\x19.google.protobuf.DurationR\tsilentFor\x12\x16\n" +
+	"\x06silent\x18\x0e \x01(\bR\x06silent\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
