@@ -42,15 +42,17 @@ type TaskFilter struct {
 	// Workers selects the tasks that are leased to any of these identities, at
 	// most 100.
 	Workers []string
+	// Silent selects the tasks of the workers that Queues.Explain calls silent.
+	Silent bool
 	// SilentFor selects leased tasks whose lease was last granted or extended at
-	// least so long ago. It is 0, or at least 1 s.
+	// least so long ago, even if the worker is alive. It is 0, or at least 1 s.
 	SilentFor time.Duration
 }
 
 func (f *TaskFilter) proto() *v1.TaskFilter {
 	p := &v1.TaskFilter{Kinds: f.Kinds, Headers: f.Headers, Key: f.Key, FairnessKey: f.FairnessKey,
 		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup,
-		Workers: f.Workers, SilentFor: durationProto(f.SilentFor)}
+		Workers: f.Workers, Silent: f.Silent, SilentFor: durationProto(f.SilentFor)}
 	for _, s := range f.States {
 		p.States = append(p.States, v1.TaskState(saturate(int(s))))
 	}

@@ -26,6 +26,7 @@ type filterFlags struct {
 	minAttempts, maxAttempts    int32
 	errorGroup                  string
 	workers                     []string
+	silent                      bool
 	silentFor                   time.Duration
 }
 
@@ -53,7 +54,8 @@ func (f *filterFlags) add(c *cobra.Command) {
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, in upper or lower case")
 	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
 	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks that are leased to the worker with this `IDENTITY`; repeat it for any of several")
-	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago")
+	fs.BoolVar(&f.silent, "silent", false, "only the tasks of workers that \"explain\" calls silent")
+	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
 	f.set = fs
 	c.Flags().AddFlagSet(fs)
 	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateWords, cobra.ShellCompDirectiveNoFileComp)) // fails only for a flag that is not there
@@ -81,11 +83,13 @@ func (f *filterFlags) filter(now time.Time) (*v1.TaskFilter, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case f.set.Changed("silent") && !f.silent:
+		return nil, errors.New("--silent=false is no condition; leave it out")
 	case f.minAttempts < 0 || f.maxAttempts < 0:
 		return nil, errors.New("--min-attempts and --max-attempts must not be negative")
 	}
 	filter := &v1.TaskFilter{Kinds: f.kinds, Key: f.key, FairnessKey: f.fairnessKey, MinAttempts: f.minAttempts, ErrorContains: f.errorText, ErrorGroup: f.errorGroup}
-	if filter.Workers = f.workers; f.set.Changed("silent-for") {
+	if filter.Workers, filter.Silent = f.workers, f.silent; f.set.Changed("silent-for") {
 		filter.SilentFor = durationpb.New(f.silentFor)
 	}
 	if f.set.Changed("max-attempts") {

@@ -62,7 +62,7 @@ progress; Ctrl-C stops it. "switchyard operation" shows it from elsewhere.
 
 Only --cancel and --release apply to leased tasks. To cancel or drop tasks without
 naming them, the command asks for confirmation; scripts need --yes. So it does to
-release tasks that neither IDs, --worker nor --silent-for select.`,
+release tasks that neither IDs, --worker nor --silent select.`,
 		Example: `  switchyard task update mail --state dead --error timeout --redrive --dry-run
   switchyard task update mail --state dead --error timeout --redrive --rate 200
   switchyard task update mail --kind newsletter --delay 2h
@@ -142,7 +142,7 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 			return err
 		}
 	}
-	if req.Action == v1.TaskAction_TASK_ACTION_RELEASE && len(req.Ids)+len(req.Filter.Workers) == 0 && req.Filter.SilentFor == nil && !f.dryRun {
+	if req.Action == v1.TaskAction_TASK_ACTION_RELEASE && len(req.Ids)+len(req.Filter.Workers) == 0 && !req.Filter.Silent && !f.dryRun {
 		if err := a.confirm(f.yes, fmt.Sprintf("Take tasks of queue %q from workers that may be running them, so that they run twice?", req.Queue)); err != nil {
 			return err
 		}
@@ -251,6 +251,8 @@ func (a *app) printOutcome(op *v1.Operation) error {
 		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))
 		if req.GetToQueue() != "" {
 			text += " (tasks that are leased, or have dependencies or dependents, are among those that stay)"
+		} else if req.GetAction() == v1.TaskAction_TASK_ACTION_RELEASE {
+			text += " (they are not leased, or the queue is full and would drop them as its oldest; then raise its --max-length first)"
 		}
 	}
 	_, err := fmt.Fprintln(a.stdout, text)

@@ -4,19 +4,33 @@ groups:
   - name: switchyard-queues
     rules:
       # Any sign of life counts: a worker that waits, one that is busy with a long task, or one that came lately.
+      # The leases of silent workers do not.
       - alert: SwitchyardNoWorkers
         expr: |
           max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 60
             unless on (job, namespace, queue) switchyard_matching_queue_paused == 1
             unless on (job, namespace, queue) switchyard_matching_queue_dead_letters == 1
             unless on (job, namespace, queue) switchyard_matching_waiting_polls > 0
-            unless on (job, namespace, queue) switchyard_matching_tasks{state="leased"} > 0
+            unless on (job, namespace, queue) (
+              switchyard_matching_tasks{state="leased"} > 0
+                unless on (job, namespace, queue)
+                  max by (job, namespace, queue) (switchyard_matching_tasks{state="leased"}) <= max by (job, namespace, queue) (switchyard_matching_silent_tasks)
+            )
             unless on (job, namespace, queue) rate(switchyard_matching_tasks_total{event="dispatched"}[2m]) > 0
         for: 3m
         labels: {severity: critical}
         annotations:
           summary: Tasks wait in {{ $labels.namespace }}/{{ $labels.queue }}, and no worker takes any.
           description: See whether its workers run and reach the server. `switchyard queue describe` lists those that polled lately.
+
+      # Short leases expire before this fires.
+      - alert: SwitchyardSilentWorkers
+        expr: max by (job, namespace, queue) (switchyard_matching_silent_tasks) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Workers that give no sign of life hold tasks of {{ $labels.namespace }}/{{ $labels.queue }}.
+          description: '`switchyard explain` names them. If they have died, `switchyard task update --silent --release` takes the tasks back.'
 
       - alert: SwitchyardBacklogOld
         expr: |

@@ -23,6 +23,29 @@ tests:
               summary: Tasks wait in shop/mails, and no worker takes any.
               description: See whether its workers run and reach the server. `switchyard queue describe` lists those that polled lately.
 
+  - name: workers with long leases died at noon, all of them or some
+    interval: 15s
+    input_series:
+      - {series: 'switchyard_matching_tasks_total{queue="all",event="dispatched"}', values: 0+30x40 1200x60}
+      - {series: 'switchyard_matching_tasks{queue="all",state="leased"}', values: 8x100}
+      - {series: 'switchyard_matching_silent_tasks{queue="all"}', values: _x43 8x57}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="all"}', values: 0x40 15+15x60}
+      - {series: 'switchyard_matching_tasks{queue="some",state="leased"}', values: 8x100}
+      - {series: 'switchyard_matching_silent_tasks{queue="some"}', values: _x43 7x57}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="some"}', values: 0x40 15+15x60}
+    promql_expr_test:
+      - {expr: &alerts 'count by (alertname, queue) (ALERTS{alertstate="firing"})', eval_time: 14m}
+      - expr: *alerts
+        eval_time: 15m # 12:05
+        exp_samples:
+          - {labels: '{alertname="SwitchyardNoWorkers",queue="all"}', value: 1}
+      - expr: *alerts
+        eval_time: 21m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardNoWorkers",queue="all"}', value: 1}
+          - {labels: '{alertname="SwitchyardSilentWorkers",queue="all"}', value: 1}
+          - {labels: '{alertname="SwitchyardSilentWorkers",queue="some"}', value: 1}
+
   - name: an old backlog gets the alert of its cause
     interval: 1m
     input_series:

@@ -162,11 +162,6 @@ func listed(words []string) string {
 	return strings.Join(words, "")
 }
 
-// SilentFor returns the condition that selects the tasks of its silent workers.
-func (q queueWorkers) SilentFor() string {
-	return q.Explanation.GetSilent().GetSilentFor().AsDuration().Truncate(time.Second).String()
-}
-
 // Within returns how far apart the last polls of those that are gone were, or 0 if they did not go together.
 func (q queueWorkers) Within() time.Duration {
 	if d := q.To.Sub(q.From); d < time.Minute {

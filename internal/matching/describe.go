@@ -27,7 +27,7 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	var o *runner
 	describe := func(to *runner, use bool) error {
 		partitions := max(1, int(to.partitionCounts().GetRead()))
-		o, d = to, &partition.Describe{MaxPollers: max(1, api.DescribedPollers/partitions)}
+		o, d = to, &partition.Describe{MaxPollers: max(1, api.DescribedPollers/partitions), ListSilent: req.GetWithSilentLeases()}
 		if req.GetWithWorkers() {
 			// A load takes about as much memory as its poller.
 			d.Loads, d.MaxPollers = true, max(1, d.MaxPollers/2)
@@ -62,7 +62,7 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	} else if err := e.retryUnloaded(ctx, id, false, func(to *runner) error { return describe(to, true) }); err != nil {
 		return nil, err
 	}
-	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: o.partitionCounts()}
+	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: o.partitionCounts(), SilentLeases: d.SilentLeases}
 	d.TrimKinds(api.DescribedKindBytes / max(1, int(o.partitionCounts().GetRead())))
 	resp.Partition, resp.Stats, resp.Pollers = describeProto(d, id)
 	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())

@@ -58,7 +58,11 @@ func TestWorkersWanted_leaveOutKilledWorkersWhoseLeasesAreLong(t *testing.T) {
 				require.InDelta(t, 1, e.GetWorkers().GetRatePerWorker(), 0.15)
 				require.EqualValues(t, 12, more.GetWorkers())
 				require.Contains(t, e.GetSummary(), "; 3 tasks are held by 3 silent workers for up to 56m")
-				require.Regexp(t, `^switchyard task update q --release --silent-for 3m\d+s --worker x --worker y --worker z$`, e.GetSilent().GetReleaseCommand())
+				require.Equal(t, "switchyard task update q --release --silent", e.GetSilent().GetReleaseCommand())
+				require.EqualValues(t, 3, values(t, reg)["silent_tasks q"])
+				f.endOf(f.startUpdate(&taskUpdate{Action: doRelease, Filter: &v1.TaskFilter{Silent: true}}))
+				time.Sleep(time.Minute)
+				require.NotContains(t, values(t, reg), "silent_tasks q")
 			})
 		})
 	}

@@ -85,6 +85,29 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 			}
 		}()
 	}
+	if plan.Filter.Silent && !stopping {
+		d := &partition.Describe{MaxPollers: 1, ListSilent: true}
+		if err := o.doUnnoticed(ctx, d); err != nil {
+			return part, err
+		}
+		plan.Filter.SilentLeases = d.SilentLeases
+	}
+	limit := int(req.GetLimit())
+	// Released tasks are the oldest of their queue, so one that drops those must have room for them.
+	if most := o.settings.Load().Bounds.DropAbove; plan.Action == bulk.Release && most > 0 && !plan.Sticky && !stopping {
+		counts, err := o.storedCounts(ctx)
+		if err != nil {
+			return part, err
+		}
+		room := most
+		for _, c := range counts {
+			room -= c.Waiting()
+		}
+		// The other partitions may be taking a step too.
+		if plan.Full = room <= 0; !plan.Full && !plan.DryRun {
+			limit = int(min(int64(limit), max(room/int64(max(len(counts), 1)), 1)))
+		}
+	}
 	type lookup struct {
 		bulk.Page
 		stored *rows.OperationPart   // nil before the first step
@@ -107,7 +130,7 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		l.Part.Done = l.Part.Done || stopping
 		plan.Now, plan.Paused = e.now(), o.settings.Load().Paused
 		plan.Drift = partition.Drift(plan.Now, e.monotonic()+o.ahead)
-		l.Page, err = plan.Read(v, o.uid, l.Part, int(req.GetLimit()))
+		l.Page, err = plan.Read(v, o.uid, l.Part, limit)
 		return l, err
 	}
 	for stale := true; stale && err == nil; {

@@ -25,7 +25,7 @@ type Query []Condition
 // names has the conditions in the order in which they are shown.
 var names = []string{
 	"queue", "id", "state", "kind", "header", "key", "fairness-key", "added-after", "added-before",
-	"min-attempts", "max-attempts", "error", "error-group", "worker", "silent-for",
+	"min-attempts", "max-attempts", "error", "error-group", "worker", "workers", "silent-for",
 }
 
 // maxValues limits how often a condition can be repeated.
@@ -88,7 +88,7 @@ func (q Query) Without(c Condition) Query {
 var (
 	uuid   = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 	header = regexp.MustCompile(`^[\w.-]+=\S*$`)
-	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|worker|silent[ -]for|error[ -]group|error has|error)(?::\s*|\s+)(.+)$`)
+	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|error[ -]group|error has|error)(?::\s*|\s+)(.+)$`)
 )
 
 // Read returns the condition that a person means by a text such as "kind email.send", "older than 2h", "dead" or
@@ -112,6 +112,8 @@ func Read(text string, now time.Time) (c Condition, guessed bool) {
 		return Condition{"id", strings.ToLower(text)}, false
 	case state(text) != 0:
 		return Condition{"state", strings.ToLower(text)}, false
+	case strings.EqualFold(text, "silent"):
+		return Condition{"workers", "silent"}, false
 	case header.MatchString(text):
 		return Condition{"header", text}, false
 	}
@@ -185,6 +187,10 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 			f.ErrorGroup = c.Value
 		case "worker":
 			f.Workers = append(f.Workers, c.Value)
+		case "workers":
+			if f.Silent = c.Value == "silent"; !f.Silent {
+				return nil, fmt.Errorf(`%q says nothing about workers; try "silent" or "worker NAME"`, c.Value)
+			}
 		case "silent-for":
 			d, err := time.ParseDuration(c.Value)
 			if err != nil {
@@ -207,6 +213,9 @@ func Of(f *v1.TaskFilter) Query {
 	}
 	for _, worker := range f.GetWorkers() {
 		q = q.With("worker", worker)
+	}
+	if f.GetSilent() {
+		q = q.With("workers", "silent")
 	}
 	if d := f.GetSilentFor(); d != nil {
 		q = q.With("silent-for", d.AsDuration().String())

@@ -124,6 +124,9 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 
 // stranded reports whether nothing goes on in a queue because its tasks are with silent workers.
 func (q *queue) stranded() bool {
+	if q.Concurrency > 0 && q.Silent.Tasks >= q.Concurrency && q.Leased == 0 && q.limit() == ConcurrencyLimit {
+		return true
+	}
 	return q.Silent.Tasks > 0 && q.Ready+q.Leased == 0 && attempts(q.Recent)+q.Released == 0 && !q.Paused
 }
 
@@ -239,6 +242,8 @@ func (q *queue) limit() Cause {
 
 func (q *queue) findCause() (Cause, string) {
 	switch limit := q.limit(); {
+	case q.stranded():
+		return Stalled, q.Silent.String()
 	case limit == Paused:
 		return limit, "paused"
 	case limit == RateLimit && q.RateLimit >= 0 && q.CompleteRate+q.FailRate >= q.RateLimit/2:
@@ -249,8 +254,6 @@ func (q *queue) findCause() (Cause, string) {
 		return limit, fmt.Sprintf("held back by its concurrency limit of %d", q.Concurrency)
 	}
 	switch {
-	case q.stranded():
-		return Stalled, q.Silent.String()
 	case q.stalled && !q.failing:
 		return Stalled, q.stallText()
 	case q.Outgoing > 0 && q.Ready+q.Leased+q.Held+q.Delayed == 0 && attempts(q.Recent) == 0:
@@ -291,6 +294,8 @@ func (q *queue) findCause() (Cause, string) {
 		return q.compareRates()
 	case q.Held > 0:
 		return Held, tasks(q.Held) + " held by keys or by other tasks" + q.andDead()
+	case q.Silent.Tasks > 0 && q.Recent.Completed == 0:
+		return None, "no task has been completed lately" + q.andDead()
 	case q.Leased > 0 || q.CompleteRate > 0 || q.Ready > 0:
 		return None, "keeps up" + q.andDead()
 	case q.Delayed > 0:

@@ -7,7 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Describe returns the condition of the partition as its owner sees it. All fields but MaxPollers and Loads are results.
+// Describe returns the condition of the partition as its owner sees it. All fields but MaxPollers, Loads and ListSilent are results.
 type Describe struct {
 	Request
 	// MaxPollers limits Pollers, unless it is 0.
@@ -16,6 +16,9 @@ type Describe struct {
 	Loads bool
 	// Workers is filled in unless it is nil.
 	Workers *Workers
+	// ListSilent asks for SilentLeases, the sequence numbers of the tasks of silent workers in ascending order.
+	ListSilent   bool
+	SilentLeases []uint64
 
 	Counts  StateCounts
 	Use     rows.Use
@@ -107,6 +110,9 @@ func (c *Partition) describe(d *Describe) {
 	d.SteadyAdds, d.Sending = c.stats.steady(c.now, StatAdded), c.sendingTasks()
 	if d.Workers != nil {
 		*d.Workers = c.Workers()
+	}
+	if d.ListSilent {
+		d.SilentLeases = c.silentLeases()
 	}
 	if d.Loads {
 		d.Pollers = c.describeLoads()

@@ -1,9 +1,12 @@
 package partition
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A lease says when a task may be given to another worker, and can be an hour long. Whether its worker is still at work
-// is a different question, on which nothing depends but explanations and the workers wanted. So it is answered sooner,
+// is a different question, on which only explanations, the workers wanted and a filter depend. So it is answered sooner,
 // and only when somebody asks.
 
 const (
@@ -63,4 +66,15 @@ func (c *Partition) addSilent(s *Silence, l *heldLease) bool {
 		s.Identities[l.Identity] = struct{}{}
 	}
 	return true
+}
+
+// silentLeases returns the sequence numbers of the tasks whose workers are silent, in ascending order.
+func (c *Partition) silentLeases() (seqs []uint64) {
+	for seq, l := range c.leases.bySeq {
+		if c.silenceOf(l) > 0 {
+			seqs = append(seqs, seq)
+		}
+	}
+	slices.Sort(seqs)
+	return seqs
 }

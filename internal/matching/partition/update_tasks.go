@@ -107,6 +107,11 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 			again = append(again, t.ID[:]...)
 			continue
 		}
+		// A sign of life may have come since the silent leases were listed.
+		if l := c.leases.bySeq[t.Seq]; u.Plan.Filter.Silent && (l == nil || c.silenceOf(l) == 0) {
+			u.Part.Examined++
+			continue
+		}
 		switch u.Plan.Action {
 		case bulk.Cancel, bulk.Drop:
 			c.endStoredIn(b, &t.StoredTask, rows.EndingSelected)

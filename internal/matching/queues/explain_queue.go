@@ -261,7 +261,7 @@ func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1
 	if silent := s.Silent; silent.Tasks > 0 {
 		out.Silent = &v1.SilentLeases{
 			Tasks: silent.Tasks, WorkerCount: int32(silent.Workers), Workers: silent.Names, SilentFor: durationpb.New(silent.For),
-			Until: timestamppb.New(s.Now.Add(silent.Left)), ReleaseCommand: releaseCommand(newScene(row), silent),
+			Until: timestamppb.New(s.Now.Add(silent.Left)), ReleaseCommand: releaseCommand(newScene(row)),
 		}
 		// Silent workers use up a concurrency limit and the slots of their keys, and raising those is no cure.
 		if out.NextStep == "" || slices.Contains([]lag.Cause{lag.None, lag.ConcurrencyLimit, lag.Held}, e.Cause) || e.Cause == lag.Stalled && s.Leased == 0 {
@@ -278,16 +278,8 @@ func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1
 }
 
 // releaseCommand returns a command that takes back the tasks of silent workers.
-func releaseCommand(sc *forecast.Scene, s lag.Silence) string {
-	// The time spares a worker that comes back or has been restarted under its name. The names spare those that never
-	// extend their leases.
-	flags := []string{"--release", "--silent-for", s.For.Truncate(time.Second).String()}
-	if len(s.Names) == s.Workers && !slices.Contains(s.Names, "") {
-		for _, name := range s.Names {
-			flags = append(flags, "--worker", name)
-		}
-	}
-	return sc.Command("task update", []string{sc.Queue}, flags...)
+func releaseCommand(sc *forecast.Scene) string {
+	return sc.Command("task update", []string{sc.Queue}, "--release", "--silent")
 }
 
 // nextStep returns a command that removes a cause, or shows more about it.

@@ -173,7 +173,7 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	addVerdict(sc, &verdict)
 	sc.Letter = letterOf(ctx, row, task, !state.DeadLetters)
 	if s := state.Silent; s.Tasks > 0 {
-		sc.Silence = &forecast.Silence{Text: s.String(), Command: releaseCommand(sc, s)}
+		sc.Silence = &forecast.Silence{Text: s.String(), Command: releaseCommand(sc)}
 	}
 	if verdict.Mute {
 		sc.Trouble.Suspects = q.suspects(ctx, row)

@@ -68,6 +68,11 @@ func (q *Queues) ScanPartition(ctx context.Context, id routing.Partition, s Scan
 	}
 	args := scanArgs{partition: id.Key(), filter: string(filter), from: string(s.From), now: q.now(), beforeSeq: s.BeforeSeq,
 		tasks: int64(s.Tasks), bytes: int64(s.Bytes), maxScanned: int64(s.MaxScanned), maxEffort: int64(s.MaxEffort), reverse: s.Reverse, payloads: s.Payloads}
+	if s.Filter.GetSilent() {
+		if args.silent, err = q.silentLeases(ctx, id); err != nil {
+			return ScanPage{}, err
+		}
+	}
 	answer, err := q.router.Call(ctx, q.BucketOf(id), router.CallMR, fnScan, rows.Encode(&args))
 	if err != nil {
 		return ScanPage{}, q.StoreError(err)
@@ -83,16 +88,33 @@ func (q *Queues) ScanPartition(ctx context.Context, id routing.Partition, s Scan
 	return page, q.StoreError(err)
 }
 
+// silentLeases asks the owner of a partition for scanArgs.silent. Like an explanation, it does not load the partition.
+func (q *Queues) silentLeases(ctx context.Context, id routing.Partition) (string, error) {
+	var d *v1.DescribePartitionResponse
+	err := q.callRemaining(ctx, id, func(peer v1.MatchingServiceServer) (err error) {
+		d, err = peer.DescribePartition(ctx, &v1.DescribePartitionRequest{
+			Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number, StickyWorker: id.Sticky, OnlyIfLoaded: true, WithSilentLeases: true,
+		})
+		return err
+	})
+	var seqs []byte
+	for _, seq := range d.GetSilentLeases() {
+		seqs = binary.BigEndian.AppendUint64(seqs, seq)
+	}
+	return string(seqs), err
+}
+
 // scanArgs are the arguments of fnScan.
 type scanArgs struct {
 	partition, filter, from                  string
 	now, tasks, bytes, maxScanned, maxEffort int64
 	beforeSeq                                uint64
 	reverse, payloads                        bool
+	silent                                   string // search.Filter.SilentLeases, 8 bytes each
 }
 
 func (a *scanArgs) Fields() []any {
-	return []any{&a.partition, &a.filter, &a.from, &a.now, &a.tasks, &a.bytes, &a.maxScanned, &a.maxEffort, &a.beforeSeq, &a.reverse, &a.payloads}
+	return []any{&a.partition, &a.filter, &a.from, &a.now, &a.tasks, &a.bytes, &a.maxScanned, &a.maxEffort, &a.beforeSeq, &a.reverse, &a.payloads, &a.silent}
 }
 
 // scanResult is the first part of the result of fnScan: length 4 | scanResult | tasks.
@@ -134,6 +156,9 @@ func scanRows(v *storage.View, encoded []byte) ([]byte, error) {
 	}
 	step := search.Step{Filter: FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned), MaxEffort: int(args.maxEffort)}
 	step.Filter.BeforeSeq = args.beforeSeq
+	for seqs := []byte(args.silent); len(seqs) >= 8; seqs = seqs[8:] {
+		step.Filter.SilentLeases = append(step.Filter.SilentLeases, binary.BigEndian.Uint64(seqs))
+	}
 	if step.Clock, err = ClockOf(v, m, args.now); err != nil {
 		return nil, err
 	}
@@ -161,7 +186,7 @@ func FilterOf(p *v1.TaskFilter) search.Filter {
 	f := search.Filter{Kinds: p.GetKinds(), Key: p.GetKey(), FairKey: p.GetFairnessKey(), Error: strings.ToLower(p.GetErrorContains()),
 		AddedFrom: boundOf(p.GetAddedAfter()), AddedBefore: boundOf(p.GetAddedBefore()), AttemptsFrom: int64(p.GetMinAttempts())}
 	f.ErrorGroup = p.GetErrorGroup()
-	f.Workers, f.SilentFor = p.GetWorkers(), int64(p.GetSilentFor().AsDuration())
+	f.Workers, f.SilentFor, f.Silent = p.GetWorkers(), int64(p.GetSilentFor().AsDuration()), p.GetSilent()
 	for _, s := range p.GetStates() {
 		f.States |= 1 << search.State(s)
 	}

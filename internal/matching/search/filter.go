@@ -29,6 +29,10 @@ type Filter struct {
 	// Workers and SilentFor select leased tasks: by their workers, and by the nanoseconds since their last extension.
 	Workers   []string
 	SilentFor int64
+	// Silent selects the leased tasks in SilentLeases, which has sequence numbers in ascending order. Only the owner of
+	// a partition knows them.
+	Silent       bool
+	SilentLeases []uint64
 	// BeforeSeq leaves out tasks from this sequence number on, that is, those added after a search began. 0 is no bound.
 	BeforeSeq uint64
 	// DeadLetters is no condition. It says that the partition may have dead letters, whose errors are in their headers.
@@ -44,7 +48,7 @@ func (f *Filter) states() States {
 }
 
 // NeedsLease reports whether the filter has a condition that only a lease can meet.
-func (f *Filter) NeedsLease() bool { return len(f.Workers) > 0 || f.SilentFor > 0 }
+func (f *Filter) NeedsLease() bool { return len(f.Workers) > 0 || f.SilentFor > 0 || f.Silent }
 
 func (f *Filter) needsError() bool { return f.Error != "" || f.ErrorGroup != "" }
 
@@ -123,6 +127,9 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 		return false, nil
 	}
 	if len(f.Workers) > 0 && !slices.Contains(f.Workers, e.Identity) || f.SilentFor > 0 && c.Now-c.Drift-e.RenewedAt < f.SilentFor {
+		return false, nil
+	}
+	if _, silent := slices.BinarySearch(f.SilentLeases, e.Seq); f.Silent && !silent {
 		return false, nil
 	}
 	if asDead || !failed && f.DeadLetters && f.needsError() {

@@ -145,6 +145,8 @@ type book struct {
 	// orders has the latest ranking of each namespace. Ranks change only a few times a minute, and whatever changes
 	// them or the set of rings must clear it.
 	orders map[string]order
+	// silent has the tasks of silent workers at the last tick. Few queues have any, so it is not part of each ring.
+	silent map[Name]int32
 }
 
 // ticks returns how many ticks of a minute were entered.
@@ -237,6 +239,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		b.open(name, now)
 	}
 	var minutes []lag.Minute
+	b.silent = map[Name]int32{}
 	for name, r := range b.rings {
 		s := r.at(now)
 		if s == nil { // The clock was set back by an hour.
@@ -274,6 +277,9 @@ func (b *book) enter(end time.Time, reports activities) {
 		minutes = b.appendMinutes(minutes[:0], r, now)
 		e := lag.Explain(state, minutes, lag.Options{})
 		r.cause, r.wanted, r.rate = e.Cause, int32(e.Wanted), float32(e.AddRate+e.CompleteRate)
+		if n := state.Silent.Tasks; n > 0 {
+			b.silent[name] = int32(min(n, math.MaxInt32))
+		}
 		r.inUse = e.Wanted > 0 || state.Workers > 0 || c.hasWork() || c.Delayed || c.Dead
 	}
 	b.forget(now - Minutes + 1)

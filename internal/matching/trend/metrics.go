@@ -11,40 +11,58 @@ var wantedOf = prometheus.NewDesc("switchyard_matching_workers_wanted",
 	"Workers that a queue should have, for autoscalers. Queues without tasks or workers have no series. Exported by only one node per cluster.",
 	[]string{"namespace", "queue"}, nil)
 
+var silentOf = prometheus.NewDesc("switchyard_matching_silent_tasks",
+	"Leased tasks whose workers give no sign of life. Queues without any have no series. Exported by only one node per cluster.",
+	[]string{"namespace", "queue"}, nil)
+
 // Describe implements prometheus.Collector.
-func (r *Recorder) Describe(ch chan<- *prometheus.Desc) { ch <- wantedOf }
+func (r *Recorder) Describe(ch chan<- *prometheus.Desc) {
+	ch <- wantedOf
+	ch <- silentOf
+}
+
+// sample is the value of a gauge for one queue.
+type sample struct {
+	Name
+	value int32
+}
 
 // Collect implements prometheus.Collector.
 func (r *Recorder) Collect(ch chan<- prometheus.Metric) {
-	type series struct {
-		Name
-		wanted int32
-	}
-	var all []series
+	var wanted, silent []sample
 	r.mu.Lock()
 	if r.o.Keeper() && !r.judged.IsZero() {
 		for name, ring := range r.book.rings {
 			// A queue that is newer than the last tick has no verdict yet. One that still has workers needs its 0, or
 			// an autoscaler might keep them.
 			if ring.inUse {
-				all = append(all, series{name, ring.wanted})
+				wanted = append(wanted, sample{name, ring.wanted})
+			}
+			if n := r.book.silent[name]; n > 0 {
+				silent = append(silent, sample{name, n})
 			}
 		}
 	}
 	r.mu.Unlock()
+	r.export(ch, wantedOf, wanted)
+	r.export(ch, silentOf, silent)
+}
+
+// export sends the largest samples of a gauge, and the sum of the others.
+func (r *Recorder) export(ch chan<- prometheus.Metric, gauge *prometheus.Desc, all []sample) {
 	if limit := r.o.MetricQueues; len(all) > limit {
 		// Going by name among equals keeps the same queues each time.
-		slices.SortFunc(all, func(a, b series) int {
-			return cmp.Or(cmp.Compare(b.wanted, a.wanted), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Queue, b.Queue))
+		slices.SortFunc(all, func(a, b sample) int {
+			return cmp.Or(cmp.Compare(b.value, a.value), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Queue, b.Queue))
 		})
 		rest := 0.0
 		for _, s := range all[limit:] {
-			rest += float64(s.wanted)
+			rest += float64(s.value)
 		}
-		ch <- prometheus.MustNewConstMetric(wantedOf, prometheus.GaugeValue, rest, r.o.Other, r.o.Other)
+		ch <- prometheus.MustNewConstMetric(gauge, prometheus.GaugeValue, rest, r.o.Other, r.o.Other)
 		all = all[:limit]
 	}
 	for _, s := range all {
-		ch <- prometheus.MustNewConstMetric(wantedOf, prometheus.GaugeValue, float64(s.wanted), s.Namespace, s.Queue)
+		ch <- prometheus.MustNewConstMetric(gauge, prometheus.GaugeValue, float64(s.value), s.Namespace, s.Queue)
 	}
 }

@@ -68,7 +68,7 @@ func TestMetrics_areDocumented(t *testing.T) {
 		"switchyard_matching_tasks": true, "switchyard_matching_backlog_age_seconds": true, "switchyard_matching_queue_paused": true,
 		"switchyard_matching_task_failures_total": true, "switchyard_matching_schedule_events_total": true, "switchyard_matching_outbox_messages_total": true,
 		"switchyard_matching_workers_wanted": true, "switchyard_matching_queue_dead_letters": true, "switchyard_matching_key_backlog_age_seconds": true,
-		"switchyard_matching_queues_summed": true, "switchyard_matching_tasks_counted_timestamp_seconds": true,
+		"switchyard_matching_silent_tasks": true, "switchyard_matching_queues_summed": true, "switchyard_matching_tasks_counted_timestamp_seconds": true,
 	}
 	for _, part := range strings.Split(documented, "`") {
 		if strings.HasPrefix(part, "switchyard_") && !found[part] && !later[part] {
