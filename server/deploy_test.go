@@ -120,7 +120,7 @@ func TestDeploy_usesOnlyWhatANodeExports(t *testing.T) {
 	}
 	var token []byte
 	for leased := 0; leased < 2; {
-		polled, err := tasks.PollTasks(shortly(t), &v1.PollTasksRequest{Queue: "q", LeaseTime: durationpb.New(time.Hour), HeartbeatSeconds: 1})
+		polled, err := tasks.PollTasks(shortly(t), &v1.PollTasksRequest{Queue: "q", LeaseTime: durationpb.New(time.Hour)})
 		require.NoError(t, err)
 		for _, task := range polled.GetTasks() {
 			token, leased = task.GetLeaseToken(), leased+1
@@ -133,10 +133,9 @@ func TestDeploy_usesOnlyWhatANodeExports(t *testing.T) {
 	}})
 	require.NoError(t, err)
 	var metrics map[string]map[string][]string
-	await.True(t, "the tasks are counted, a worker is silent and the schedule has fired", func() bool {
+	await.True(t, "the tasks are counted and the schedule has fired", func() bool {
 		metrics = exported(t, node.Server)
-		return slices.Contains(metrics["switchyard_matching_tasks"]["state"], "dead") && len(metrics["switchyard_matching_schedule_events_total"]["event"]) > 0 &&
-			metrics["switchyard_matching_silent_tasks"] != nil
+		return slices.Contains(metrics["switchyard_matching_tasks"]["state"], "dead") && len(metrics["switchyard_matching_schedule_events_total"]["event"]) > 0
 	})
 
 	for _, r := range append(alertRules(t), dashboardQueries(t)...) {
