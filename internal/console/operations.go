@@ -168,6 +168,9 @@ func (o operation) Verb() string {
 	return a.did
 }
 
+// Skips names the tasks that its action leaves alone, or returns "" if there is nothing to say.
+func (o operation) Skips() string { return o.action().skips }
+
 // LeftLetters reports whether it is a redrive that has met dead letters. Without IDs, it skips nothing else.
 func (o operation) LeftLetters() bool {
 	return o.Redrove() && o.GetIdCount() == 0 && o.GetSkipped() > 0

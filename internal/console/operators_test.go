@@ -129,6 +129,16 @@ func TestWorkers_thatAreSilentAreMarkedAndTheirTasksCanBeTakenBack(t *testing.T)
 	awaitText(t, b, "workers?queue=mail", "w silent")
 	list := linkTo(t, b.Get("workers?queue=mail"), "List the tasks")
 	require.Contains(t, b.Get(list).Text(), "Take back")
+	require.Contains(t, b.Get(list).Text(), "Leased by w")
+	workers := b.Get("workers?queue=mail")
+	require.Contains(t, workers.Text(), "Polling or silent 1")
+	awaitText(t, b, linkTo(t, workers, "Take back"), "Take back 2 tasks of mail?")
+	awaitText(t, b, linkTo(t, awaitText(t, b, "queue?queue=mail", "Take back"), "Take back"), "Take back 2 tasks of mail?")
+
+	task := b.Get(list).Find(`href="/console/(task\?[^"]*)"`)
+	answerEntry(b, b.Get(linkTo(t, awaitText(t, b, task, "silent"), "Take back")))
+	awaitText(t, b, task, "Took back 1 task of mail")
+	require.EqualValues(t, 1, describeQueue(t, n, "mail").GetCounts().GetLeased())
 }
 
 func TestCluster_ofOneNodeShowsItsBuckets(t *testing.T) {

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 
@@ -47,6 +45,8 @@ type errorList struct {
 	Unreached unreached
 	// Newest is the latest failure of the errors that are shown.
 	Newest time.Time
+	// Succeeded says that the queue of the Quietened error has completed tasks since. An error is also quiet if nothing is tried.
+	Succeeded bool
 	// View has the page's filter, for the changes that lead back to it.
 	View string
 	// Axis has the labels of the time axis.
@@ -114,7 +114,44 @@ func deadPage(r *request) (*view, error) {
 		list.Tasks, title = list.Retried, "Retrying tasks"
 	}
 	r.arrangeErrors(list)
+	if next := r.pressedFor(list); next != "" {
+		return redirect(next), nil
+	}
+	if g := list.Quietened(); g != nil {
+		list.Succeeded = r.succeededSince(g.Queue, g.GetNewestAt().AsTime())
+	}
 	return page("dead", title, list), nil
+}
+
+// pressedFor returns where the button of an error leads, or "" if none was pressed. These buttons send the form of the
+// filter, so they act on what its field shows, whether or not that has been applied.
+func (r *request) pressedFor(l *errorList) string {
+	if !r.Query.Has("change") && !r.Query.Has("try") && !r.Query.Has("see") {
+		return ""
+	}
+	for _, g := range l.Groups {
+		switch g.Key() {
+		case r.Query.Get("change"):
+			return g.Change
+		case r.Query.Get("try"):
+			return cmp.Or(g.Trial, g.See)
+		case r.Query.Get("see"):
+			return g.See
+		}
+	}
+	// No task of the error matches, which the filtered list shows.
+	return r.Here("change", "", "try", "", "see", "")
+}
+
+// succeededSince reports whether a queue is known to have completed a task after a time.
+func (r *request) succeededSince(queue string, t time.Time) bool {
+	ctx, cancel := r.briefly()
+	defer cancel()
+	// Without the history, the page promises nothing.
+	history, _ := r.queues.GetQueueHistory(ctx, &v1.GetQueueHistoryRequest{Namespace: r.Namespace, Queue: queue}, r.seldom())
+	return slices.ContainsFunc(history.GetMinutes(), func(m *v1.QueueMinute) bool {
+		return m.GetCompleted() > 0 && m.GetStart().AsTime().After(t)
+	})
 }
 
 // askWithinBudget makes the calls, several at once. Each reserves much memory, so the node may refuse some only because of
@@ -211,7 +248,7 @@ func (r *request) arrangeErrors(l *errorList) {
 		}
 		g.Share = (100*g.Tasks + l.Tasks.N/2) / max(l.Tasks.N, 1)
 		g.Strip = failureStrip(history(g).GetTasks(), period, l.Retrying)
-		key := g.Id + g.Queue
+		key := g.Key()
 		g.Open = r.Query.Get("open") == key || i == 0 && !r.Query.Has("open")
 		if g.Toggle = r.Here("open", key); g.Open {
 			g.Toggle, g.Struggle = r.Here("open", "none"), r.struggleOf(g)
@@ -295,8 +332,8 @@ func (r *request) struggleOf(g *errorRow) time.Duration {
 	return all[n-1].GetEndedAt().AsTime().Sub(all[0].GetStartedAt().AsTime())
 }
 
-// Mended returns the largest error that has become quiet, or nil.
-func (l *errorList) Mended() *errorRow {
+// Quietened returns the largest error that has become quiet, or nil.
+func (l *errorList) Quietened() *errorRow {
 	if i := slices.IndexFunc(l.Groups, (*errorRow).Quiet); i >= 0 && !l.Retrying {
 		return l.Groups[i]
 	}
@@ -349,98 +386,8 @@ func (g *errorRow) Kind() string {
 	return top[0].GetValue() + " and other kinds"
 }
 
-// valueTable has the most frequent values of a placeholder.
-type valueTable struct {
-	Name string
-	Rows []valueRow
-	// Instead is said in place of the rows if no value is frequent.
-	Instead string
-}
-
-type valueRow struct {
-	Value string
-	// See is the address of the tasks with this value. The row of the others has none.
-	See   string
-	Tasks int64
-	// Width is the share in percent, but enough to be seen.
-	Width string
-}
-
-// values returns the tables for the first placeholders, or else one of the kinds. see returns the address of the group's
-// tasks that meet a further condition.
-func (g *errorRow) values(see func(name, value string) string) (tables []valueTable) {
-	varied := g.GetVaried()
-	if len(varied) == 0 {
-		varied = []*v1.ErrorGroup_Values{g.GetKinds()}
-	}
-	for i, v := range varied[:min(len(varied), 2)] {
-		t, rest := valueTable{Name: strings.TrimSuffix(sentence(v.GetType()), ".")}, g.Tasks
-		if top := v.GetTop(); g.Tasks > shownValues && (len(top) == 0 || top[0].GetTasks() <= 1) {
-			t.Instead = scattered(top)
-			tables = append(tables, t)
-			continue
-		}
-		add := func(value, address string, tasks int64) {
-			t.Rows = append(t.Rows, valueRow{value, address, tasks, fmt.Sprintf("%.1f", max(100*float64(tasks)/float64(g.Tasks), 1))})
-			rest -= tasks
-		}
-		for _, c := range v.GetTop()[:min(len(v.GetTop()), shownValues)] {
-			address := see("kind", c.GetValue())
-			if len(g.GetVaried()) > 0 {
-				address = see("error", g.textWith(i, c.GetValue()))
-			}
-			add(c.GetValue(), address, c.GetTasks())
-		}
-		if rest > 0 {
-			add("others", "", rest)
-		}
-		tables = append(tables, t)
-	}
-	return tables
-}
-
-// textWith returns what an error contains if it has this value in the place of a placeholder. That includes a character
-// on either side, so that a search for 5 does not find 503.
-func (g *errorRow) textWith(placeholder int, value string) string {
-	if start, shortened := strings.CutSuffix(value, "…"); shortened {
-		return start
-	}
-	pieces := g.Pieces()
-	for i, p := range pieces {
-		if !p.Marked {
-			continue
-		}
-		if placeholder--; placeholder >= 0 {
-			continue
-		}
-		if i > 0 && !pieces[i-1].Marked {
-			_, n := utf8.DecodeLastRuneInString(pieces[i-1].Text)
-			value = g.verbatim(pieces[i-1].Text[len(pieces[i-1].Text)-n:]) + value
-		}
-		if i+1 < len(pieces) && !pieces[i+1].Marked {
-			_, n := utf8.DecodeRuneInString(pieces[i+1].Text)
-			value += g.verbatim(pieces[i+1].Text[:n])
-		}
-		break
-	}
-	return value
-}
-
-// verbatim returns a character of the group's text, or "" if it may stand for another one: any white space is a space there.
-func (g *errorRow) verbatim(char string) string {
-	if char == " " && strings.ContainsFunc(strings.TrimSpace(g.GetSample().GetError()), func(r rune) bool { return r != ' ' && !unicode.IsPrint(r) }) {
-		return ""
-	}
-	return char
-}
-
-// scattered describes values of which none is frequent.
-func scattered(top []*v1.ErrorGroup_Values_Count) string {
-	if len(top) == 0 {
-		return "No value stands out."
-	}
-	return "No value stands out. One is " + top[0].GetValue() + "."
-}
+// Key names it in addresses.
+func (g *errorRow) Key() string { return g.GetId() + g.Queue }
 
 var errorMarks = map[string]struct {
 	action v1.UpdateErrorGroupRequest_Action

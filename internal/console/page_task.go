@@ -58,7 +58,7 @@ type taskDetail struct {
 	Status taskState
 	Track  []taskview.Stop
 	Shown  taskview.Payload
-	// Why is nil unless the task waits and the server has said why.
+	// Why is nil unless the task waits or is leased, and the server has explained that.
 	Why *v1.ExplainTaskResponse
 	// Group is the ID of the group of its last error.
 	Group   string
@@ -91,7 +91,7 @@ func taskPage(r *request) (*view, error) {
 		queue, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: t.GetQueue()}, lately)
 		d.Defaults = queue.GetSettings()
 	}
-	if d.Status.Waiting() {
+	if d.Status.Waiting() || d.Status.Leased() {
 		// The page says what the task is even if no forecast can be made.
 		d.Why, _ = r.tasks.ExplainTask(r.ctx, &v1.ExplainTaskRequest{Namespace: r.Namespace, Queue: t.GetQueue(), Id: t.GetId(), Key: t.GetKey()}, r.seldom())
 	}
@@ -174,7 +174,7 @@ func askAboutTask(verb, effect string, grave bool) func(*request) (*question, er
 var (
 	askRunTask     = askAboutTask("Run", "It stops waiting for its time. It still waits for a worker, its key and its dependencies.", false)
 	askRedriveTask = askAboutTask("Redrive", "It becomes ready again, with all its attempts. The list of its attempts starts anew.", false)
-	askCancelTask  = askAboutTask("Cancel", "It is removed, even if a worker holds it. This cannot be undone.", true)
+	askCancelTask  = askAboutTask("Cancel", "It is removed, even if a worker holds it. "+dependentsFail+" This cannot be undone.", true)
 )
 
 func runTask(r *request) (*view, error) {

@@ -192,11 +192,11 @@ func workersPage(r *request) (*view, error) {
 	var all []*workerRow
 	present := map[string]bool{}
 	for _, q := range queues {
-		if q.because(v1.QueueExplanation_CAUSE_WORKERS_GONE) || q.Unattended() {
-			list.Missed = append(list.Missed, q)
-		}
+		// Workers that are missed because they are silent get one banner, which leads to their tasks.
 		if q.Explanation.GetSilent() != nil {
 			list.Stranded = append(list.Stranded, q)
+		} else if q.because(v1.QueueExplanation_CAUSE_WORKERS_GONE) || q.Unattended() {
+			list.Missed = append(list.Missed, q)
 		}
 		if q.silent {
 			list.Unreached = append(list.Unreached, q.Name)
@@ -293,11 +293,15 @@ func (r *request) arrangeWorkers(list *workerList, all []*workerRow) {
 		}
 		return cmp.Or(strings.Compare(a.Queue, b.Queue), strings.Compare(a.GetIdentity(), b.GetIdentity()))
 	})
+	present := "Polling"
+	if slices.ContainsFunc(all, (*workerRow).Silent) {
+		present = "Polling or silent"
+	}
 	for _, f := range []struct {
 		key, name string
 		has       func(*workerRow) bool
 	}{
-		{"", "Polling", func(w *workerRow) bool { return !w.Gone }},
+		{"", present, func(w *workerRow) bool { return !w.Gone }},
 		{"slow", "Slow", (*workerRow).Slow},
 		{"gone", "Gone", func(w *workerRow) bool { return w.Gone }},
 	} {

@@ -27,6 +27,8 @@ type question struct {
 	// Button repeats the change and the count: "Redrive 29,870". Grave marks it as one that destroys something.
 	Button string
 	Grave  bool
+	// Wider is a second button, for a change to more tasks. Unlike a choice, it has its own count, so no button shows a wrong one.
+	Wider *fact
 	// Seen is the state of what the question is about. It arrives as "seen" in the request's Form.
 	Seen string
 	// Destroys has the numbers of tasks that the change would remove. If one has grown much by the time of the answer, the
@@ -66,7 +68,7 @@ func (q *question) outgrown(shown []string) bool {
 	return false
 }
 
-// fact is a line of a question. For a choice, Name is that of the field and Value its label.
+// fact is a line of a question. For a choice or a button, Name is that of the field and Value its label.
 type fact struct{ Name, Value string }
 
 // confirmed returns the route of a change. A get shows the question, whose form posts to the same address, so both ask

@@ -70,11 +70,11 @@ func askPurge(r *request) (*question, error) {
 	name, counts := d.GetQueue().GetName(), d.GetCounts()
 	q := &question{
 		Title: "Purge " + name + "?", Type: name, Button: "Purge " + show.Plural(waiting(counts), "task"), Grave: true, Back: r.queueURL(),
-		Text:  "All waiting tasks are removed, and those that workers hold stay. If there are over a tenth more when you confirm, you are asked again. This cannot be undone.",
+		Text:  "All waiting tasks are removed, and those that workers hold stay. " + dependentsFail + " If there are over a tenth more when you confirm, you are asked again. This cannot be undone.",
 		Facts: countFacts(counts), Destroys: []tally{{N: waiting(counts)}, {N: counts.GetDead()}},
 	}
 	if counts.GetDead() > 0 {
-		q.Choices = []fact{{"dead", "Also remove " + show.Plural(counts.GetDead(), "dead task")}}
+		q.Wider = &fact{"dead", "Purge " + show.Plural(waiting(counts)+counts.GetDead(), "task") + ", including " + show.Count(counts.GetDead()) + " dead"}
 	}
 	return q, nil
 }

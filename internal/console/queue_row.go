@@ -112,13 +112,13 @@ func (q queueRow) Cause() string { return capital(q.Summary()) }
 // Summary is that of the explanation, which says nothing of failures as long as they make no task wait.
 func (q queueRow) Summary() string {
 	if !q.Failing() || q.because(v1.QueueExplanation_CAUSE_FAILURES) {
-		return q.Explanation.GetSummary()
+		return show.Spans(q.Explanation.GetSummary())
 	}
 	fail := show.WholePercent(q.FailShare()) + " of its attempts fail"
 	if q.because(v1.QueueExplanation_CAUSE_NONE) {
 		return fail
 	}
-	return q.Explanation.GetSummary() + "; " + fail
+	return show.Spans(q.Explanation.GetSummary()) + "; " + fail
 }
 
 // onset says what happened when the queue fell behind, for the mark on a plot.

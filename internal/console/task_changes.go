@@ -25,6 +25,9 @@ const trialTasks = 10
 // sampleFact names the error that a question shows in place of the ID of its group.
 const sampleFact = "Errors such as"
 
+// dependentsFail says what the removal of tasks does to others.
+const dependentsFail = "Dependent tasks become dead, unless they ignore failures."
+
 // taskAction is something that can be done to many tasks.
 type taskAction struct {
 	action v1.TaskAction
@@ -34,27 +37,36 @@ type taskAction struct {
 	// The words go before a number of tasks.
 	verb, doing, did string
 	effect           string
-	applies          func(taskState) bool
+	// skips names the tasks that it leaves alone although they are selected.
+	skips   string
+	applies func(taskState) bool
 }
 
 // taskActions has the actions in the order of their buttons.
 var taskActions = []taskAction{
 	{action: v1.TaskAction_TASK_ACTION_REDRIVE, Key: "redrive", Label: "Redrive", Icon: "again", verb: "Redrive", doing: "Redriving", did: "Redrove",
-		effect: "Dead tasks become ready again, with all their attempts. Others stay as they are.", applies: taskState.Dead},
+		effect: "Dead tasks become ready again, with all their attempts.",
+		skips:  "tasks that are not dead, and dead letters", applies: taskState.Dead},
 	{action: v1.TaskAction_TASK_ACTION_RUN_NOW, Key: "run", Label: "Run now", Icon: "hand", verb: "Run", doing: "Ending the wait of", did: "Ended the wait of",
-		effect: "Delayed and retrying tasks stop waiting for their time. Others stay as they are.", applies: taskState.Timed},
+		effect: "Delayed and retrying tasks stop waiting for their time. They still wait for their keys and dependencies.",
+		skips:  "tasks that wait for no time", applies: taskState.Timed},
 	{action: v1.TaskAction_TASK_ACTION_DELAY, Key: "delay", Label: "Delay", verb: "Delay", doing: "Delaying", did: "Delayed",
-		effect: "Waiting tasks are postponed, unless they start later anyway or would expire first.", applies: taskState.Waiting},
+		effect: "Waiting tasks are postponed.",
+		skips:  "leased and dead tasks, those that start later anyway or would expire first, and all once the new time has passed", applies: taskState.Waiting},
 	{action: v1.TaskAction_TASK_ACTION_MOVE, Key: "move", Label: "Move to a queue", verb: "Move", doing: "Moving", did: "Moved",
-		effect: "Waiting and dead tasks go to another queue, where they have all their attempts. Tasks that depend on them are treated as if they had failed.", applies: taskState.resting},
+		effect: "Waiting and dead tasks go to another queue, where they have all their attempts and lose their unique values. Dead ones become ready.",
+		skips:  "leased tasks, those that wait for other tasks or that others wait for, those in sticky queues, and those that would expire in the destination before they start", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_SET_PRIORITY, Key: "priority", Label: "Change priority", verb: "Reprioritise", doing: "Reprioritising", did: "Reprioritised",
-		effect: "Waiting and dead tasks get another priority. Ready ones go to its end.", applies: taskState.resting},
+		effect: "Waiting and dead tasks get another priority. Ready ones go to its end, and a group keeps its order.",
+		skips:  "leased tasks, and those that have this priority already", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_RELEASE, Key: "release", Label: "Take back", Grave: true, verb: "Take back", doing: "Taking back", did: "Took back",
-		effect: "Leased tasks become ready again, and their attempts do not count. A worker that is alive may still be running them.", applies: taskState.Leased},
+		effect: "Leased tasks become ready again, and their attempts do not count. A worker that is alive may still be running them.",
+		skips:  "tasks that are not leased", applies: taskState.Leased},
 	{action: v1.TaskAction_TASK_ACTION_CANCEL, Key: "cancel", Label: "Cancel tasks", Grave: true, verb: "Cancel", doing: "Cancelling", did: "Cancelled",
-		effect: "The tasks are removed, also those that workers hold. This cannot be undone.", applies: func(s taskState) bool { return !s.Ended() }},
+		effect:  "The tasks are removed, also those that workers hold. " + dependentsFail + " This cannot be undone.",
+		applies: func(s taskState) bool { return !s.Ended() }},
 	// Only other clients start this one.
-	{action: v1.TaskAction_TASK_ACTION_DROP, doing: "Dropping", did: "Dropped", applies: func(taskState) bool { return false }},
+	{action: v1.TaskAction_TASK_ACTION_DROP, doing: "Dropping", did: "Dropped", skips: "leased tasks", applies: func(taskState) bool { return false }},
 }
 
 // taskChange is an action with the tasks that it is for.
@@ -136,10 +148,14 @@ func taskChangeRoute() route {
 	return change
 }
 
-// backFromChange returns the address of the list in which a change was begun.
+// backFromChange returns the address of the page on which a change was begun.
 func (r *request) backFromChange() string {
-	if r.Query.Get("back") == "dead" {
+	switch r.Query.Get("back") {
+	case "dead":
 		return r.backToDead()
+	case "task":
+		id, queue, _ := strings.Cut(r.Query.Get("task"), " ")
+		return r.TaskURL(queue, id)
 	}
 	return r.searchURL("tasks", taskquery.Parse(r.Query))
 }
@@ -160,12 +176,16 @@ func askTaskChange(r *request) (*entry, error) {
 	}
 	e.Title = c.verb + " " + count.Tasks() + " of " + strings.Join(queues, ", ") + "?"
 	e.Button = c.verb + " " + count.String()
+	if c.skips != "" {
+		e.Text += " This skips " + c.skips + "."
+	}
 
 	switch c.action {
 	case v1.TaskAction_TASK_ACTION_DELAY:
 		e.Inputs = []input{{Name: "delay", Label: "For how long", Hint: "From now, such as 90s or 2h", Required: true}}
 	case v1.TaskAction_TASK_ACTION_MOVE:
 		e.Inputs = []input{{Name: "to", Label: "To the queue", Hint: "It must exist.", Required: true}}
+		r.adviseOnPause(c, queues, e)
 	case v1.TaskAction_TASK_ACTION_SET_PRIORITY:
 		e.Inputs = []input{priorityInput(1)}
 	}
@@ -185,6 +205,25 @@ func askTaskChange(r *request) (*entry, error) {
 		e.Facts = append(e.Facts, fact{strings.TrimSuffix(sentence(cond.Label()), "."), cond.Value})
 	}
 	return e, nil
+}
+
+// adviseOnPause says before a move that the server will refuse it, and links to the pause that it needs.
+func (r *request) adviseOnPause(c taskChange, queues []string, e *entry) {
+	// Dead tasks belong to no group, so they move without a pause.
+	if len(statesWhere(func(s taskState) bool { return s.Waiting() && c.touches(s) })) == 0 {
+		return
+	}
+	ctx, cancel := r.briefly()
+	defer cancel()
+	for _, name := range queues {
+		// An error only costs the advice.
+		d, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: name})
+		if q := d.GetQueue(); q.GetConfig().GetOrdered() && !q.GetPaused() {
+			e.Text = "The queue " + name + " is ordered, so it must be paused before waiting tasks with a key can be moved. " + e.Text
+			e.Instead = &link{Name: "Pause " + name + " first", URL: r.URL("queue/pause", "queue", name)}
+			return
+		}
+	}
 }
 
 // selectTasks returns how many tasks a change is for, and their queues. It puts the tasks of a trial into the entry, so that

@@ -55,6 +55,13 @@ func twoErrors(t *testing.T, n *consoletest.Node) []string {
 func linkTo(t *testing.T, p *consoletest.Page, label string) string {
 	t.Helper()
 	path := p.Find(`href="/console/([^"]*)"[^>]*>(?:<svg[^>]*><use[^>]*></svg>)?` + regexp.QuoteMeta(label))
+	if path == "" {
+		// The buttons of an error send the form of the filter.
+		button := p.Find(`form="filter"[^>]* name="([^"]*" value="[^"]*)">(?:<svg[^>]*><use[^>]*></svg>)?` + regexp.QuoteMeta(label))
+		if button != "" {
+			path = "dead?" + strings.Replace(button, `" value="`, "=", 1) + "&" + p.Request.URL.RawQuery
+		}
+	}
 	require.NotEmpty(t, path, "no link %q in: %s", label, p.Text())
 	return path
 }

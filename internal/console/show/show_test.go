@@ -55,3 +55,8 @@ func TestPlot_hasARoundAxisAndGapsForWhatIsNotKnown(t *testing.T) {
 		require.NotRegexp(t, `NaN|%!`, p.HTML())
 	}
 }
+
+func TestSpans_rewritesOnlyDurations(t *testing.T) {
+	require.Equal(t, `vm:5s is silent for 2 min 43 s (59 min), 0 fail: "after 30s". In 1.5 s.`,
+		Spans(`vm:5s is silent for 2m43s (59m16s), 0 fail: "after 30s". In 1.5s.`))
+}

@@ -102,6 +102,18 @@ func Duration(d time.Duration) string {
 	return two(day, "d", time.Hour, "h")
 }
 
+var quoteOrSpan = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|[^\s,;()]*[^\s,;().:]`)
+
+// Spans rewrites the durations in a sentence of the server, such as "59m16s", like Duration. What is quoted stays as it is.
+func Spans(s string) string {
+	return quoteOrSpan.ReplaceAllStringFunc(s, func(word string) string {
+		if d, err := time.ParseDuration(word); err == nil && d > 0 {
+			return Duration(d)
+		}
+		return word
+	})
+}
+
 // Time writes t in the zone of now: relative within an hour ("26 min ago", "in 5 s"), and otherwise like Clock.
 func Time(t, now time.Time) template.HTML {
 	switch d := now.Sub(t); {

@@ -61,7 +61,7 @@
     };
   }
 
-  const rowNames = element => $$("tbody > tr, .grp", element).map(row => ($(".acts a", row) ?? $("th a", row) ?? $("a", row))?.getAttribute("href")).join("\n");
+  const rowNames = element => $$("tbody > tr, .grp", element).map(row => $("[name=see]", row)?.value ?? ($(".acts a", row) ?? $("th a", row) ?? $("a", row))?.getAttribute("href")).join("\n");
 
   function update(next) {
     const old = document.getElementById(next.id);
@@ -81,9 +81,9 @@
 
   // morph changes only what differs, so that the focus, selected text and open details stay.
   function morph(old, next) {
-    // htmx remembers where a link or a form leads, and a checkbox whether it is ticked, so these must not get another meaning.
+    // htmx remembers where a link or a form leads, a checkbox whether it is ticked, and a button that it has the focus, so these must not get another meaning.
     const other = name => old.getAttribute(name) !== next.getAttribute(name);
-    if (old.nodeName !== next.nodeName || old instanceof HTMLElement && (other("href") || other("action") || old.type === "checkbox" && other("value"))) {
+    if (old.nodeName !== next.nodeName || old instanceof HTMLElement && (other("href") || other("action") || ["checkbox", "submit"].includes(old.type) && other("value"))) {
       old.replaceWith(next);
     } else if (!(old instanceof Element)) {
       if (old.data !== next.data) old.data = next.data;

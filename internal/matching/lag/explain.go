@@ -276,11 +276,11 @@ func (q *queue) findCause() (Cause, string) {
 		case q.Workers == 0 && q.lapsed() && most <= 1:
 			return WorkersGone, "its worker is gone, or hangs"
 		case q.Workers == 0 && q.lapsed():
-			return WorkersGone, fmt.Sprintf("all %d workers are gone, or hang", most)
+			return WorkersGone, allWorkers(most) + " are gone, or hang"
 		case q.Workers == 0 && most <= 1:
 			return WorkersGone, "its worker is gone"
 		case q.Workers == 0:
-			return WorkersGone, fmt.Sprintf("all %d workers are gone", most)
+			return WorkersGone, allWorkers(most) + " are gone"
 		case 4*q.Workers <= 3*most && most-q.Workers == 1:
 			return WorkersGone, fmt.Sprintf("1 of %d workers is gone", most)
 		case 4*q.Workers <= 3*most:
@@ -306,6 +306,14 @@ func (q *queue) findCause() (Cause, string) {
 		return None, tasks(q.Dead) + " dead"
 	}
 	return None, "idle"
+}
+
+// allWorkers writes "both workers" and "all 3 workers".
+func allWorkers(n int) string {
+	if n == 2 {
+		return "both workers"
+	}
+	return fmt.Sprintf("all %d workers", n)
 }
 
 // outgoingText writes "2 tasks are". The partitions stop counting at some point.

@@ -14,7 +14,7 @@ func TestFreshServer_ticksOffTheFirstTask(t *testing.T) {
 	s.See("Add the first task.")
 	s.run("add", "thumbnails", "cat.jpg")
 	s.Press("A task has arrived") // The link comes over the stream.
-	s.See("1 matches.")
+	s.See("1 task matches.")
 	s.Open(strings.TrimPrefix(s.Eval(`document.querySelector("a.id").getAttribute("href")`), "/console"))
 	s.See("cat.jpg")
 }
@@ -30,7 +30,7 @@ func TestTask_isFoundByItsErrorAndRedriven(t *testing.T) {
 			}
 			s.Open("/")
 			s.Type("q", "mailbox is\r")
-			s.See("1 matches.")
+			s.See("1 task matches.")
 			s.Press("Select " + id)
 			s.Press("Redrive")
 			s.See("Redrive 1 task of hooks?")
@@ -201,5 +201,22 @@ func TestPages_areAccessibleAndFitTheScreen(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestDead_redrivesWhatTheFieldShowsWithoutEnter(t *testing.T) {
+	for _, scripts := range []string{"with scripts", "without scripts"} {
+		t.Run(scripts, func(t *testing.T) {
+			s := start(t)
+			s.kill("hooks", Object{"kind": "deliver"}, 30, "Post https://lumen.example/h: timeout")
+			s.kill("hooks", Object{"kind": "deliver"}, 3, "Post https://acme.example/h: timeout")
+			if scripts == "without scripts" {
+				s.DisableScripts()
+			}
+			s.Open("/dead")
+			s.Type("error", "acme")
+			s.Press("Redrive ten")
+			s.See("Redrive 3 tasks of hooks?")
+		})
 	}
 }
