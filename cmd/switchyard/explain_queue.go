@@ -249,6 +249,10 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		t.field("Caution", "the limit "+limitCaution)
 	case cause == v1.QueueExplanation_CAUSE_STALLED && e.GetReleaseRate() == 0:
 		t.field("Then", "replace workers that have died; give tasks that hang a timeout (work --task-timeout)")
+		if release == "" && e.GetLeased() > 0 {
+			t.field("If they died", printable(a.command("task update", queue, "--release", "--silent-for", lag.SuspectAfter.String()), unlimited))
+			t.field("Caution", "a worker that is alive may still be running the tasks that this takes back")
+		}
 	case len(origins) > 0 && cause != v1.QueueExplanation_CAUSE_DEAD_LETTERS:
 		t.field("Caution", "it holds dead letters, which a worker would consume")
 	}

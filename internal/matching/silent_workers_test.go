@@ -205,3 +205,23 @@ func TestUpdateTasks_aReleaseKeepsTheOrderOfAGroupAndSparesNewerLeases(t *testin
 		f.requireSound("q")
 	})
 }
+
+func TestExplain_offersToTakeBackLeasesFromBeforeAReload(t *testing.T) {
+	for _, heartbeat := range []int32{15, 0} {
+		toExplain(t, &v1.QueueConfig{Concurrency: new(int32(2))}, func(f *fixture) {
+			specs := f.addSpecs(3, func(int, *v1.TaskSpec) {})
+			f.takeFor("w", 1, heartbeat)
+			f.showLife(f.takeFor("w", 1, heartbeat)[0])
+			f.unloadAll("q", 1)
+			defer f.handle(1, time.Second, func(task *v1.LeasedTask) { f.complete("q", task) })()
+			time.Sleep(20 * time.Second)
+			require.Nil(f, f.explainQueue("q").GetSilent())
+			time.Sleep(time.Minute)
+			if heartbeat > 0 {
+				require.EqualValues(f, 2, f.explainQueue("q").GetSilent().GetTasks())
+			}
+			e := f.explain(specs[2].Id, nil)
+			require.Contains(f, e.GetReasons()[0].GetRemedies()[0].GetCommand(), "--release --silent-for 1m", "%v", e)
+		})
+	}
+}

@@ -51,8 +51,17 @@ func (sc *Scene) troubleReason() Reason {
 			{"replace the workers that have died", "", unknown},
 			{"restart those that hang, with a task timeout (work --task-timeout)", t.Command, unknown},
 		}
+		r.Remedies = append(r.Remedies, sc.takeBack()...)
 	}
 	return r
+}
+
+// takeBack returns the remedy for workers that may have died although they are not known to be silent, if there are any.
+func (sc *Scene) takeBack() []Remedy {
+	if sc.TakeBack == "" {
+		return nil
+	}
+	return []Remedy{{"find that workers have died and take their tasks back (a live one would go on running them)", sc.TakeBack, Estimate{AtLeast: true}}}
 }
 
 // letterReason is the reason of a dead letter in a queue without workers.

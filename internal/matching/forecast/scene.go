@@ -87,6 +87,8 @@ type Scene struct {
 	Growing bool
 	// Silence is set if the task waits and silent workers hold others.
 	Silence *Silence
+	// TakeBack is set if no task ends, and it is not known whether the workers that hold them are alive. It is a command.
+	TakeBack string
 	// Letter is set if the task is a dead letter.
 	Letter *Letter
 

@@ -22,6 +22,10 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	}
 	update := func(flag, value string) string { return sc.Command("queue update", []string{sc.Queue}, flag, value) }
 	removed := change{without: causeSet(0).with(cause)}
+	// A limit is not to blame if its places are taken by tasks whose workers have died.
+	if cause == Concurrency || cause == KeyConcurrency && t.Line.Slots > 0 || cause == Group && t.Line.HeadState == HeadLeased {
+		r.Remedies = sc.takeBack()
+	}
 	switch cause {
 	case Time:
 		r.Text = "it is delayed for another " + span(t.Due)

@@ -48,6 +48,9 @@ type State struct {
 	Released, Burst float64
 }
 
+// SuspectAfter is the time without an extension after which a lease in a stalled queue may be that of a dead worker.
+const SuspectAfter = time.Minute
+
 // Silence sums up the leases of silent workers.
 type Silence struct {
 	Tasks   int64

@@ -12,8 +12,6 @@ import (
 type heldLease struct {
 	seq uint64
 	pos int32 // in the heap
-	// heartbeat is that of the poll. It is not stored, so it is 0 for a lease of a previous owner.
-	heartbeat int32
 	// ends is when the task is taken back, on the partition's clock: at the deadline, or up to leaseGrace later if the
 	// partition was loaded during the lease.
 	ends int64

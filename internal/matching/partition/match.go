@@ -145,9 +145,9 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	}
 	c.measures.Wait.observe(c.wall - t.readyAt)
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
-	l := &heldLease{seq: t.seq, kind: internKind(t.body), heartbeat: p.Heartbeat, Lease: rows.Lease{
+	l := &heldLease{seq: t.seq, kind: internKind(t.body), Lease: rows.Lease{
 		Attempt: min(t.attempt, math.MaxInt32-1) + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
-		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties,
+		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties, Heartbeat: p.Heartbeat,
 	}}
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,
 	// and the flags show that without decoding the body.

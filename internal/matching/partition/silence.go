@@ -30,8 +30,8 @@ func (c *Partition) silenceOf(l *heldLease) time.Duration {
 	// A deadline counts from the grant or the last extension. Before the partition was loaded, the worker may have had
 	// nobody to reach.
 	silence := min(c.time()-(l.Deadline-l.Duration), c.now-c.stats.started)
-	if l.heartbeat > 0 {
-		if silence <= missedHeartbeats*int64(l.heartbeat)*int64(time.Second) {
+	if l.Heartbeat > 0 {
+		if silence <= missedHeartbeats*int64(l.Heartbeat)*int64(time.Second) {
 			return 0
 		}
 		return time.Duration(silence)

@@ -175,6 +175,9 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	if s := state.Silent; s.Tasks > 0 {
 		sc.Silence = &forecast.Silence{Text: s.String(), Command: releaseCommand(sc)}
 	}
+	if verdict.Cause == lag.Stalled && !verdict.PutBack && sc.Silence == nil {
+		sc.TakeBack = releaseCommand(sc, lag.Silence{For: lag.SuspectAfter})
+	}
 	if verdict.Mute {
 		sc.Trouble.Suspects = q.suspects(ctx, row)
 	}

@@ -67,6 +67,8 @@ const (
 	formatV4 = 4
 	// formatV5 puts the start of a lease whose deadline has moved in front of one of the other versions.
 	formatV5 = 5
+	// formatV6 puts the heartbeat that a worker has promised in front of any other version of a lease.
+	formatV6 = 6
 )
 
 // Priorities run from 1, which goes first, to MaxPriority. Arrays that are indexed by priority leave element 0

@@ -49,6 +49,12 @@ func TestRows_come_back_as_they_were_written(t *testing.T) {
 	require.EqualValues(t, formatV3, l.Append(nil)[0], "a lease that was never extended needs no bytes for its start")
 	require.NoError(t, l2.decode(l.Append(nil)))
 	require.Equal(t, l, l2)
+	plain := len(l.Append(nil))
+	l.Heartbeat = 15
+	require.Len(t, l.Append(nil), plain+2)
+	l.StartedAt--
+	require.NoError(t, l2.decode(l.Append(nil)))
+	require.Equal(t, l, l2)
 
 	s := Scheduled{Attempt: 2, Loc: Location{Deferred: true}, LastError: "x"}
 	var s2 Scheduled

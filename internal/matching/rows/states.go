@@ -28,6 +28,7 @@ type Lease struct {
 	ID        routing.TaskID
 	AddedAt   int64 // unix nanoseconds
 	Loc       Location
+	Heartbeat int32  // every how many seconds the worker has promised to extend the lease, or 0
 	Identity  string // of the worker
 	LastError string // of the previous attempt, for a release to restore
 	Policy    AttemptPolicy
@@ -67,6 +68,9 @@ func (p *AttemptPolicy) read(r *Reader) {
 
 // Append appends the stored form of l.
 func (l *Lease) Append(b []byte) []byte {
+	if l.Heartbeat != 0 {
+		b = binary.AppendUvarint(append(b, formatV6), uint64(l.Heartbeat))
+	}
 	// The start follows from the deadline until that is moved, so most leases need no bytes for it.
 	if moved := l.Deadline - l.Duration - l.StartedAt; moved != 0 {
 		b = binary.AppendVarint(append(b, formatV5), moved)
@@ -96,6 +100,9 @@ func (l *Lease) decode(b []byte) error {
 	*l = Lease{}
 	r := Reader{Rest: b}
 	version := r.Byte()
+	if version == formatV6 {
+		l.Heartbeat, version = int32(r.uvarint()), r.Byte()
+	}
 	var moved int64
 	if version == formatV5 {
 		moved, version = r.varint(), r.Byte()
