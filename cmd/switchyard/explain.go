@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 )
 
 func newExplainCommand(a *app) *cobra.Command {
@@ -196,9 +197,9 @@ func (a *app) printWaitReasons(reasons []*v1.WaitReason) error {
 			if m.GetCommand() != "" {
 				fmt.Fprintf(&out, "    %s\n", printable(m.GetCommand(), unlimited))
 			}
-		}
-		if r.GetCause() == v1.WaitCause_WAIT_CAUSE_RATE_LIMIT || r.GetCause() == v1.WaitCause_WAIT_CAUSE_CONCURRENCY {
-			fmt.Fprintf(&out, "  The limit %s.\n", limitCaution)
+			if forecast.RaisesLimit(m.GetCommand()) {
+				fmt.Fprintf(&out, "  The limit %s.\n", forecast.LimitCaution)
+			}
 		}
 	}
 	_, err := fmt.Fprint(a.stdout, out.String())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/lag"
 )
 
@@ -164,9 +165,6 @@ func (a *app) letterOrigins(ctx context.Context, conn *conn, queue string, e *v1
 	return origins[:min(len(origins), hintQueues)]
 }
 
-// limitCaution goes with the advice to raise a limit.
-const limitCaution = "may protect a service that the tasks call"
-
 func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMinute, origins []string, now time.Time) error {
 	verdict := queue + " is not behind"
 	if e.GetBehind() {
@@ -245,8 +243,8 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	switch cause := e.GetCause(); {
 	case release != "" && release == e.GetNextStep():
 		t.field("Caution", "a silent worker that is alive may still be running its tasks")
-	case e.GetNextStep() != "" && (cause == v1.QueueExplanation_CAUSE_RATE_LIMIT || cause == v1.QueueExplanation_CAUSE_CONCURRENCY_LIMIT):
-		t.field("Caution", "the limit "+limitCaution)
+	case forecast.RaisesLimit(e.GetNextStep()):
+		t.field("Caution", "the limit "+forecast.LimitCaution)
 	case cause == v1.QueueExplanation_CAUSE_STALLED && e.GetReleaseRate() == 0:
 		t.field("Then", "replace workers that have died; give tasks that hang a timeout (work --task-timeout)")
 		if release == "" && e.GetLeased() > 0 {

@@ -225,3 +225,15 @@ func TestExplain_offersToTakeBackLeasesFromBeforeAReload(t *testing.T) {
 		})
 	}
 }
+
+func TestExplain_offersToCancelTheHeadOfAGroupOnlyIfNoReleaseWouldDo(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Ordered: true}, func(f *fixture) {
+		specs := f.addSpecs(2, func(_ int, s *v1.TaskSpec) { s.Key = "k" })
+		f.takeFor("w", 1, 15)
+		require.Contains(f, f.explain(specs[1].Id, nil).String(), "deletes that task for good")
+		time.Sleep(time.Minute)
+		e := f.explain(specs[1].Id, nil).String()
+		require.Contains(f, e, "--release")
+		require.NotContains(f, e, "task cancel")
+	})
+}

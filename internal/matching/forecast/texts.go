@@ -75,8 +75,10 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 			r.Text += fmt.Sprintf("; of the others, %s is delayed for another %s", d.ID, span(d.In))
 			try("make task "+d.ID+" due now", sc.Command("task reschedule", []string{sc.Queue, d.ID}), change{memberDue: true})
 		}
-		if l.Admitted+l.Before == 1 {
-			offer("cancel the first task of the group", sc.Command("task cancel", []string{sc.Queue, l.Head}), removed)
+		// A release frees the group as well, and loses no task.
+		releasable := l.HeadState == HeadLeased && (sc.Silence != nil || sc.TakeBack != "")
+		if l.Admitted+l.Before == 1 && !releasable {
+			offer("cancel the first task of the group, which deletes that task for good", sc.Command("task cancel", []string{sc.Queue, l.Head}), removed)
 		}
 	case Dependency:
 		return sc.dependencyReason()
@@ -195,6 +197,12 @@ func (sc *Scene) Command(name string, args []string, flags ...string) string {
 	}
 	return line
 }
+
+// LimitCaution goes with every command for which RaisesLimit is true.
+const LimitCaution = "may protect a service that the tasks call"
+
+// RaisesLimit reports whether a suggested command raises or removes a limit. No other setting is ever suggested.
+func RaisesLimit(command string) bool { return strings.HasPrefix(command, "switchyard queue update ") }
 
 // ShellWord quotes a word for a POSIX shell, if it has to be. Producers choose keys, and an operator may paste the
 // command without reading it.
