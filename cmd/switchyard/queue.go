@@ -192,7 +192,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 		// Loads are sent only on request, and then for all workers.
 		loads := d.GetPollers()[0].GetLoad() != nil
 		if loads {
-			columns = slices.Insert(columns, 3, "HELD", "FREE", "FINISHED")
+			columns = slices.Insert(columns, 3, "HELD", "FREE", "COMPLETED", "FAILED")
 		}
 		t = a.newTable(columns...)
 		for _, p := range d.GetPollers() {
@@ -202,7 +202,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 				if l.GetSilent() > 0 {
 					held += " (" + count(l.GetSilent()) + " silent)"
 				}
-				cells = slices.Insert(cells, 3, held, count(l.GetFree()), perSecond(l.GetFinishRate()))
+				cells = slices.Insert(cells, 3, held, count(l.GetFree()), perSecond(max(l.GetFinishRate()-l.GetFailRate(), 0)), perSecond(l.GetFailRate()))
 				if l.GetPollsEnded() {
 					cells[2] = "ended"
 				}

@@ -88,6 +88,7 @@ type loadView struct {
 	Free       int32   `json:"free"`
 	HeldMillis []int64 `json:"held_millis,omitempty"`
 	FinishRate float64 `json:"finish_rate"`
+	FailRate   float64 `json:"fail_rate"`
 	LostLeases int32   `json:"lost_leases"`
 	PollsEnded bool    `json:"polls_ended,omitempty"`
 	Silent     int32   `json:"silent,omitempty"`
@@ -245,7 +246,7 @@ func viewPollers(pollers []*v1.Poller) []pollerView {
 	for _, p := range pollers {
 		v := pollerView{Identity: p.GetIdentity(), LastPollAt: viewTime(p.GetLastPollAt()), Waiting: p.GetWaiting(), Kinds: p.GetKinds()}
 		if l := p.GetLoad(); l != nil {
-			v.Load = &loadView{l.GetHeld(), l.GetFree(), l.GetHeldMillis(), l.GetFinishRate(), l.GetLostLeases(), l.GetPollsEnded(), l.GetSilent()}
+			v.Load = &loadView{l.GetHeld(), l.GetFree(), l.GetHeldMillis(), l.GetFinishRate(), l.GetFailRate(), l.GetLostLeases(), l.GetPollsEnded(), l.GetSilent()}
 		}
 		out = append(out, v)
 	}

@@ -237,3 +237,18 @@ func TestExplain_offersToCancelTheHeadOfAGroupOnlyIfNoReleaseWouldDo(t *testing.
 		require.NotContains(f, e, "task cancel")
 	})
 }
+
+func TestDescribeQueue_tellsAWorkerThatFailsFromOneThatCompletes(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		f.addSome("q", 2)
+		f.complete("q", f.takeFor("good", 1, 0)...)
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.takeFor("bad", 1, 0)[0].GetLeaseToken(), Error: "no"})
+		d, err := f.DescribeQueue(f.ctx, &v1.DescribeQueueRequest{Namespace: "default", Queue: "q", IncludeWorkers: true})
+		require.NoError(f, err)
+		shares := map[string]float64{}
+		for _, p := range d.GetPollers() {
+			shares[p.GetIdentity()] = p.GetLoad().GetFailRate() / p.GetLoad().GetFinishRate()
+		}
+		require.Equal(f, map[string]float64{"good": 0, "bad": 1}, shares)
+	})
+}

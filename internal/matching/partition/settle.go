@@ -85,14 +85,14 @@ func (c *Partition) settle(e *Settle) {
 		case SettleComplete:
 			c.measures.Run.observe(c.ranFor(l))
 			c.meter.Ran(c.ranFor(l))
-			c.history.finished(l.Identity, c.now)
+			c.history.finished(l.Identity, c.now, false)
 			c.complete(l)
 			completed++
 		case SettleFail:
 			c.measures.Run.observe(c.ranFor(l))
 			c.meter.Ran(c.ranFor(l))
 			c.measures.failed(l.taskKind())
-			c.history.finished(l.Identity, c.now)
+			c.history.finished(l.Identity, c.now, true)
 			if u := c.failAttempt(l, it); u != nil {
 				back = append(back, u)
 			}

@@ -175,6 +175,7 @@ type pollerRecord struct {
 	lost     int32 // leases that have expired since it last polled
 	leaving  bool  // its polls were ended, and one is still on its way back
 	finishes finishes
+	failures finishes // those of them that failed
 	// finishedAt is when it last completed or failed an attempt.
 	finishedAt int64
 }
@@ -195,7 +196,7 @@ func (h *pollerHistory) began(identity string, now int64) {
 				return
 			}
 		}
-		r = &pollerRecord{finishes: finishes{since: now}}
+		r = &pollerRecord{finishes: finishes{since: now}, failures: finishes{since: now}}
 		h.by[identity] = r
 		delete(h.left, identity)
 	}

@@ -22,8 +22,8 @@ type WorkerLoad struct {
 	Held, Free int
 	// HeldFor has the ages of its DescribedLeases oldest leases, longest first.
 	HeldFor []time.Duration
-	// FinishRate is how many attempts it completes or fails in a second.
-	FinishRate float64
+	// FinishRate is how many attempts it completes or fails in a second, and FailRate how many of them it fails.
+	FinishRate, FailRate float64
 	// Lost is how many of its leases have expired since it last polled.
 	Lost int
 	// Ended says that its polls were ended, and that it has not polled since.
@@ -56,10 +56,14 @@ func (f *finishes) rate(now int64) float64 {
 }
 
 // finished records that a worker has completed or failed an attempt.
-func (h *pollerHistory) finished(identity string, now int64) {
+func (h *pollerHistory) finished(identity string, now int64, failed bool) {
 	if r := h.by[identity]; r != nil {
 		r.finishes.turn(now)
 		r.finishes.current++
+		if failed {
+			r.failures.turn(now)
+			r.failures.current++
+		}
 		r.finishedAt = now
 	}
 }
@@ -69,7 +73,7 @@ func (c *Partition) describeLoads() []PollerInfo {
 	loads := make(map[string]*WorkerLoad, len(c.history.by))
 	var list []PollerInfo
 	for identity, r := range c.history.by {
-		loads[identity] = &WorkerLoad{FinishRate: r.finishes.rate(c.now), Lost: int(r.lost)}
+		loads[identity] = &WorkerLoad{FinishRate: r.finishes.rate(c.now), FailRate: r.failures.rate(c.now), Lost: int(r.lost)}
 		list = append(list, c.pollerInfo(identity, r, loads[identity]))
 	}
 	for identity, last := range c.history.left {

@@ -30,7 +30,7 @@ func TestFinishRate_follows_a_worker_and_falls_to_zero(t *testing.T) {
 	h.began("a", 0)
 	const step = int64(time.Second / 4)
 	for i := range int64(400) {
-		h.finished("a", i*step)
+		h.finished("a", i*step, false)
 		if i >= 40 {
 			require.InDelta(t, 4, h.by["a"].finishes.rate(i*step), 0.11)
 		}

@@ -230,6 +230,7 @@ func addLoad(sum, l *v1.WorkerLoad) *v1.WorkerLoad {
 	sum.Held += l.GetHeld()
 	sum.Free += l.GetFree()
 	sum.FinishRate += l.GetFinishRate()
+	sum.FailRate += l.GetFailRate()
 	sum.LostLeases += l.GetLostLeases()
 	sum.Silent += l.GetSilent()
 	ages := append(sum.HeldMillis, l.GetHeldMillis()...)
