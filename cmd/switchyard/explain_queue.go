@@ -254,6 +254,10 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	case len(origins) > 0 && cause != v1.QueueExplanation_CAUSE_DEAD_LETTERS:
 		t.field("Caution", "it holds dead letters, which a worker would consume")
 	}
+	if e.GetRetrying() > 0 && e.GetFailRate() == 0 {
+		t.field("Retry now", printable(a.command("task update", queue, "--state", "retrying", "--run-now"), unlimited))
+		t.row("", "if the cause is mended; no attempt has failed lately")
+	}
 	// The origin is in a header, so it is empty for a caller without the right "payloads".
 	for _, origin := range origins {
 		origin = cmp.Or(origin, "QUEUE")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -164,6 +165,9 @@ func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReques
 			a.hintWayBack(ctx, conn, selection{queue: req.GetQueue(), filter: req.GetFilter(), words: append(words, "--error-group", group)})
 		}
 	})
+	if !a.json() {
+		defer a.hintRunNow(req.GetQueue(), view.Groups, words, time.Now())
+	}
 	if view.StoppedEarly {
 		defer fmt.Fprintf(a.stderr, "The count stopped after %s, so the numbers are lower bounds; --max-tasks 0 and a longer --timeout count more.\n", plural(view.Tasks, "failed task"))
 	}
@@ -176,6 +180,20 @@ func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReques
 		return a.printErrorGroup(req.GetQueue(), &view.Groups[0])
 	}
 	return a.printErrorGroups(req.GetQueue(), &view)
+}
+
+// calmAfter is the time without a failure after which the retrying tasks of a group may be waiting for nothing.
+const calmAfter = 30 * time.Second
+
+// hintRunNow says how to end the backoff of the first group that has not failed lately.
+func (a *app) hintRunNow(queue string, groups []errorGroupView, words []string, now time.Time) {
+	for i := range groups {
+		if g := &groups[i]; g.Retrying > 0 && g.NewestAt != nil && now.Sub(*g.NewestAt) >= calmAfter {
+			fmt.Fprintf(a.stderr, "No task has failed like %s for %s. If the cause is mended, retry now: %s\n", g.ID, now.Sub(*g.NewestAt).Truncate(time.Second),
+				a.command("task update", slices.Concat([]string{queue}, words, []string{"--error-group", g.ID, "--run-now"})...))
+			return
+		}
+	}
 }
 
 func (a *app) printErrorGroups(queue string, v *errorGroupsView) error {

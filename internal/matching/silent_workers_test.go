@@ -252,3 +252,14 @@ func TestDescribeQueue_tellsAWorkerThatFailsFromOneThatCompletes(t *testing.T) {
 		require.Equal(f, map[string]float64{"good": 0, "bad": 1}, shares)
 	})
 }
+
+func TestExplainQueue_pointsToTheErrorsOfHeadsThatHoldTheirGroups(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Ordered: true, Retry: &v1.RetryPolicy{InitialBackoff: durationpb.New(time.Hour)}}, func(f *fixture) {
+		f.addSpecs(3, func(_ int, s *v1.TaskSpec) { s.Key = "k" })
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.takeFor("w", 1, 0)[0].GetLeaseToken(), Error: "no"})
+		time.Sleep(10 * time.Minute)
+		e := f.explainQueue("q")
+		require.Equal(f, v1.QueueExplanation_CAUSE_HELD, e.GetCause())
+		require.Equal(f, "switchyard queue errors q", e.GetNextStep())
+	})
+}

@@ -339,6 +339,10 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 		}
 		return command("task list", "--state", "dead")
 	case lag.Held:
+		// A task that has failed keeps its key, and holds up those that depend on it.
+		if s.Dead+s.Retrying > 0 {
+			return command("queue errors")
+		}
 		return command("task list", "--state", "held")
 	}
 	switch {
