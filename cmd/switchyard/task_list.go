@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
@@ -209,11 +211,21 @@ func (l *taskList) cells(t *v1.Task) []string {
 		attempts = fmt.Sprintf("%d/%s", t.GetAttempt(), attemptsText(t.GetMaxAttempts()))
 	}
 	cells := []string{cell(t.GetId(), unlimited), stateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attempts, unlimited),
-		viewTimeText(viewTime(t.GetAddedAt())), cell(stateDetail(t), 50), cell(errorgroup.Headline(t.GetLastError()), 100)}
+		viewTimeText(viewTime(t.GetAddedAt())), cell(stateDetail(t), 90), cell(errorgroup.Headline(t.GetLastError()), 100)}
 	if l.payloads {
 		cells = append(cells, cell(strings.TrimRight(string(t.GetPayload()), "\n"), 100))
 	}
 	return cells
+}
+
+// leaseAges says for how long a task has been leased, and how long ago its worker last showed that it is at work. That
+// is what --silent-for selects by.
+func leaseAges(t *v1.Task, now time.Time) string {
+	if t.GetLeasedAt() == nil {
+		return ""
+	}
+	since := func(at *timestamppb.Timestamp) string { return spanText(durationpb.New(max(now.Sub(at.AsTime()), 0))) }
+	return fmt.Sprintf("for %s, last heard %s ago, ", since(t.GetLeasedAt()), since(t.GetLeaseRenewedAt()))
 }
 
 // stateDetail says in a few words what a task waits for, or who has it.
@@ -224,7 +236,8 @@ func stateDetail(t *v1.Task) string {
 	case v1.TaskState_TASK_STATE_DEAD:
 		return "since " + viewTimeText(viewTime(t.GetDeadAt()))
 	case v1.TaskState_TASK_STATE_LEASED:
-		return "by " + cmp.Or(t.GetWorkerIdentity(), "a worker without a name")
+		// The name comes last, because a long one is cut.
+		return leaseAges(t, time.Now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "a worker without a name")
 	case v1.TaskState_TASK_STATE_HELD:
 		return "by " + strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(t.GetHeldBy().String(), "HOLD_REASON_"), "_", " "))
 	}

@@ -104,7 +104,7 @@ func (b board) lines(list *v1.ListQueueHistoriesResponse) []string {
 	}
 	foot := b.hint
 	if more {
-		foot = strings.TrimSuffix("there are more queues; "+foot, "; ")
+		foot = strings.TrimSuffix("there are more queues (see --limit, or name a PREFIX); "+foot, "; ")
 	}
 	if foot != "" {
 		out = append(out, b.paint(faint, foot))

@@ -138,6 +138,8 @@ type taskView struct {
 	AddedAt       *time.Time        `json:"added_at,omitempty"`
 	RunAt         *time.Time        `json:"run_at,omitempty"`
 	LeaseDeadline *time.Time        `json:"lease_deadline,omitempty"`
+	LeasedAt      *time.Time        `json:"leased_at,omitempty"`
+	RenewedAt     *time.Time        `json:"lease_renewed_at,omitempty"`
 	Worker        string            `json:"worker,omitempty"`
 	LastError     string            `json:"last_error,omitempty"`
 	DeadAt        *time.Time        `json:"dead_at,omitempty"`
@@ -287,6 +289,7 @@ func viewTask(t *v1.Task) taskView {
 		State: stateName(t.GetState()), MaxAttempts: t.GetMaxAttempts(),
 		Headers: t.GetHeaders(), AddedAt: viewTime(t.GetAddedAt()), RunAt: viewTime(t.GetRunAt()),
 		LeaseDeadline: viewTime(t.GetLeaseDeadline()), Worker: t.GetWorkerIdentity(),
+		LeasedAt: viewTime(t.GetLeasedAt()), RenewedAt: viewTime(t.GetLeaseRenewedAt()),
 		LastError: t.GetLastError(), DeadAt: viewTime(t.GetDeadAt()), ExpiresAt: viewTime(t.GetExpiresAt()),
 		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),

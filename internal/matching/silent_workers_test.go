@@ -263,3 +263,16 @@ func TestExplainQueue_pointsToTheErrorsOfHeadsThatHoldTheirGroups(t *testing.T) 
 		require.Equal(f, "switchyard queue errors q", e.GetNextStep())
 	})
 }
+
+func TestGetTask_saysWhenALeaseWasGrantedAndExtended(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		f.addSome("q", 1)
+		task, granted := f.takeFor("w", 1, 15)[0], time.Now()
+		time.Sleep(time.Minute)
+		f.showLife(task)
+		time.Sleep(time.Minute)
+		got := f.get("q", task.GetId())
+		require.WithinDuration(f, granted, got.GetLeasedAt().AsTime(), time.Second)
+		require.WithinDuration(f, granted.Add(time.Minute), got.GetLeaseRenewedAt().AsTime(), time.Second)
+	})
+}

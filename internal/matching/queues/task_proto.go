@@ -44,6 +44,7 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 		t.RunAt = Timestamp(rows.WallTime(f.At, c.Drift))
 	case search.Leased:
 		t.LeaseDeadline, t.WorkerIdentity = Timestamp(f.Deadline+c.Drift), f.Identity
+		t.LeasedAt, t.LeaseRenewedAt = Timestamp(f.StartedAt+c.Drift), Timestamp(f.RenewedAt+c.Drift)
 	case search.Held:
 		t.HeldBy = holdReasonProto(&f.Held)
 	case search.Dead:
