@@ -202,7 +202,7 @@ func (sc *Scene) Command(name string, args []string, flags ...string) string {
 const LimitCaution = "may protect a service that the tasks call"
 
 // RaisesLimit reports whether a suggested command raises or removes a limit. No other setting is ever suggested.
-func RaisesLimit(command string) bool { return strings.HasPrefix(command, "switchyard queue update ") }
+func RaisesLimit(command string) bool { return strings.Contains(command, " queue update ") }
 
 // ShellWord quotes a word for a POSIX shell, if it has to be. Producers choose keys, and an operator may paste the
 // command without reading it.
