@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -49,4 +50,16 @@ func TestSuggestions_allComeFromTheHelper(t *testing.T) {
 			require.Empty(t, byHand.FindAllString(string(text), -1), "%s must use app.command", file)
 		}
 	}
+}
+
+func TestHintRunNow_namesAGroupThatWaitsAndHasStoppedFailing(t *testing.T) {
+	a, now := appWithFlags(t, nil), time.Now()
+	var out strings.Builder
+	a.stderr = &out
+	old := now.Add(-time.Minute)
+	groups := []errorGroupView{{ID: "a", Retrying: 1, NewestAt: &now}, {ID: "b", Dead: 1, NewestAt: &old}, {ID: "c", Retrying: 1, NewestAt: &old}}
+	a.hintRunNow("q", groups[:2], nil, now)
+	require.Empty(t, out.String())
+	a.hintRunNow("q", groups, []string{"--kind", "k"}, now)
+	require.Contains(t, out.String(), "switchyard task update q --kind k --error-group c --run-now\n")
 }
