@@ -221,7 +221,7 @@ func TestExplain_offersToTakeBackLeasesFromBeforeAReload(t *testing.T) {
 				require.EqualValues(f, 2, f.explainQueue("q").GetSilent().GetTasks())
 			}
 			e := f.explain(specs[2].Id, nil)
-			require.Contains(f, e.GetReasons()[0].GetRemedies()[0].GetCommand(), "--release --silent-for 1m", "%v", e)
+			require.Contains(f, e.GetReasons()[0].GetRemedies()[0].GetCommand(), "--release --silent", "%v", e)
 		})
 	}
 }

@@ -176,7 +176,7 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 		sc.Silence = &forecast.Silence{Text: s.String(), Command: releaseCommand(sc)}
 	}
 	if verdict.Cause == lag.Stalled && !verdict.PutBack && sc.Silence == nil {
-		sc.TakeBack = releaseCommand(sc, lag.Silence{For: lag.SuspectAfter})
+		sc.TakeBack = sc.Command("task update", []string{sc.Queue}, "--release", "--silent-for", lag.SuspectAfter.String())
 	}
 	if verdict.Mute {
 		sc.Trouble.Suspects = q.suspects(ctx, row)
