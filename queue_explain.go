@@ -28,6 +28,7 @@ const (
 	QueueIsStalled          QueueCause = "stalled"
 	QueueHasHeldTasks       QueueCause = "held"
 	QueueHoldsDeadLetters   QueueCause = "dead_letters"
+	QueueHasExpiredTasks    QueueCause = "expired"
 	QueueIsBlocked          QueueCause = "blocked"
 )
 

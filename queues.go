@@ -45,6 +45,9 @@ type QueueStats struct {
 	RateLimited bool
 	// ConcurrencyLimited reports the same for QueueConfig.Concurrency.
 	ConcurrencyLimited bool
+	// RecentlyExpired is the number of tasks whose time to live has ended before
+	// they started, within about the last 5 minutes.
+	RecentlyExpired int64
 }
 
 // PriorityStats has statistics about the tasks of one priority. See QueueStats.
@@ -232,6 +235,7 @@ func statsOf(s *v1.QueueStats) QueueStats {
 		RateLimited:    s.GetRateLimited(),
 
 		ConcurrencyLimited: s.GetConcurrencyLimited(),
+		RecentlyExpired:    s.GetRecentlyExpired(),
 	}
 }
 

@@ -286,6 +286,8 @@ func trouble(e *v1.QueueExplanation) string {
 		return "stalled"
 	case v1.QueueExplanation_CAUSE_BLOCKED:
 		return "blocked"
+	case v1.QueueExplanation_CAUSE_EXPIRED:
+		return "losing tasks"
 	}
 	return ""
 }

@@ -165,6 +165,9 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	}
 	t.field("Rates, last 30 s", fmt.Sprintf("added %s, delivered %s, completed %s, failed %s",
 		perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), perSecond(s.GetCompleteRate()), perSecond(s.GetFailRate())))
+	if n := s.GetRecentlyExpired(); n > 0 {
+		t.field("Expired, last 5 min", plural(n, "task")+" that never started")
+	}
 	t.field("Sync matches", fmt.Sprintf("%.0f %%", 100*s.GetSyncMatchShare()))
 	if s.GetConcurrencyLimited() {
 		t.field("Concurrency limit", "reached; tasks are waiting")
@@ -413,12 +416,15 @@ func newQueuePauseCommand(a *app) *cobra.Command {
 		Use:   "pause QUEUE",
 		Short: "Stop delivering tasks of a queue",
 		Long: `Stop delivering tasks of a queue. Producers can still add tasks, and workers can
-finish the tasks that they hold.`,
+finish the tasks that they hold. Tasks with a time to live go on expiring.`,
 		Example: "  switchyard queue pause thumbnails",
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 				resp, err := conn.queues.PauseQueue(ctx, &v1.PauseQueueRequest{Namespace: a.namespace, Queue: args[0]})
+				if ttl := resp.GetQueue().GetConfig().GetTimeToLive().AsDuration(); ttl > 0 {
+					fmt.Fprintf(a.stderr, "warning: a pause does not stop the queue's time to live: tasks that have not started %v after they were added expire\n", ttl)
+				}
 				return a.queueDone(resp.GetQueue(), err, "paused queue %s")
 			})
 		},

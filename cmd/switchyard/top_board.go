@@ -137,7 +137,7 @@ func headline(list *v1.ListQueueHistoriesResponse) string {
 	if behind+silent == len(list.GetQueues()) && behind > 0 && list.GetMore() {
 		text = "At least " + text
 	}
-	for _, word := range []string{"failing", "stalled", "blocked"} {
+	for _, word := range []string{"failing", "stalled", "blocked", "losing tasks"} {
 		if n := troubled[word]; n > 0 {
 			text += fmt.Sprintf(", %d %s", n, word)
 		}

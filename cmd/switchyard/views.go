@@ -72,7 +72,8 @@ type statsView struct {
 	SyncMatchShare float64  `json:"sync_match_share"`
 	RateLimited    bool     `json:"rate_limited,omitempty"`
 
-	ConcurrencyLimited bool `json:"concurrency_limited,omitempty"`
+	ConcurrencyLimited bool  `json:"concurrency_limited,omitempty"`
+	RecentlyExpired    int64 `json:"recently_expired,omitempty"`
 }
 
 type pollerView struct {
@@ -240,6 +241,7 @@ func viewStats(s *v1.QueueStats) statsView {
 		RateLimited:    s.GetRateLimited(),
 
 		ConcurrencyLimited: s.GetConcurrencyLimited(),
+		RecentlyExpired:    s.GetRecentlyExpired(),
 	}
 }
 

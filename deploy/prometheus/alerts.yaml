@@ -108,6 +108,20 @@ groups:
           summary: '{{ $labels.namespace }}/{{ $labels.queue }} has reached its max_length and refuses tasks.'
           description: Add workers, or raise the limit.
 
+      # As with deaths, the series may begin with the event. Leave out the queues whose tasks are meant to expire.
+      - alert: SwitchyardTasksExpired
+        expr: |
+          sum by (job, namespace, queue) (increase(switchyard_matching_tasks_total{event="expired"}[15m])) > 0
+          or sum by (job, namespace, queue) (
+            last_over_time(switchyard_matching_tasks_total{event="expired"}[15m]) > 0
+              unless last_over_time(switchyard_matching_tasks_total{event="expired"}[15m])
+                == last_over_time(switchyard_matching_tasks_total{event="expired"}[30m] offset 15m)
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: Tasks of {{ $labels.namespace }}/{{ $labels.queue }} have expired before they started.
+          description: '`switchyard explain` says why tasks wait. Add workers, or raise the time to live.'
+
       # As with deaths, the series may begin with the event.
       - alert: SwitchyardScheduleMissed
         expr: |

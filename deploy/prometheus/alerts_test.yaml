@@ -112,6 +112,20 @@ tests:
           - {labels: '{alertname="SwitchyardQueueFull",queue="full"}', value: 1}
           - {labels: '{alertname="SwitchyardScheduleMissed",queue="nightly"}', value: 1}
 
+  - name: expired tasks are reported for a while, also if the series begins with them
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_matching_tasks_total{queue="slow",event="expired"}', values: 0x5 80x40}
+      - {series: 'switchyard_matching_tasks_total{queue="at-once",event="expired"}', values: _x5 80x1 stale}
+      - {series: 'switchyard_matching_tasks_total{queue="fine",event="expired"}', values: 0x45}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardTasksExpired",queue="slow"}', value: 1}
+          - {labels: '{alertname="SwitchyardTasksExpired",queue="at-once"}', value: 1}
+      - {expr: *firing, eval_time: 30m}
+
   - name: a dead letter is a death in its source, and no outage of the queue that keeps it
     interval: 1m
     input_series:

@@ -104,6 +104,9 @@ func (o *overview) judge() {
 	if len(found) == 0 {
 		found, one, many = having(queueRow.Failing), "is failing", "are failing"
 	}
+	if len(found) == 0 {
+		found, one, many = having(queueRow.Losing), "is losing tasks", "are losing tasks"
+	}
 	n, all := len(found), len(o.Rows)
 	if n == 1 {
 		many = one
@@ -133,7 +136,7 @@ func (o *overview) judge() {
 	o.Heading = capital(o.Heading)
 	// A lesser trouble must not vanish behind a greater one.
 	if !o.Unreached {
-		for _, state := range []string{"Stuck", "Failing"} {
+		for _, state := range []string{"Stuck", "Failing", "Losing tasks"} {
 			if also := having(func(q queueRow) bool { return q.State() == state }); len(also) > 0 && found[0].State() != state {
 				o.Heading += ", " + word(len(also)) + map[bool]string{true: " is ", false: " are "}[len(also) == 1] + strings.ToLower(state)
 				found = append(found, also...)

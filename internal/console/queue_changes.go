@@ -40,8 +40,12 @@ func askPause(r *request) (*question, error) {
 
 func pauseQueue(r *request) (*view, error) {
 	name := r.Query.Get("queue")
-	if _, err := r.queues.PauseQueue(r.ctx, &v1.PauseQueueRequest{Namespace: r.Namespace, Queue: name}); err != nil {
+	resp, err := r.queues.PauseQueue(r.ctx, &v1.PauseQueueRequest{Namespace: r.Namespace, Queue: name})
+	if err != nil {
 		return nil, err
+	}
+	if resp.GetQueue().GetConfig().GetTimeToLive().AsDuration() > 0 {
+		return r.done(r.queueURL(), "Paused %s. Its tasks still expire when their time to live ends.", name), nil
 	}
 	return r.done(r.queueURL(), "Paused %s.", name), nil
 }

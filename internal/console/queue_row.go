@@ -58,6 +58,9 @@ func (q queueRow) Stuck() bool {
 	return q.because(v1.QueueExplanation_CAUSE_STALLED) || q.because(v1.QueueExplanation_CAUSE_BLOCKED)
 }
 
+// Losing reports whether tasks have lately expired in a queue that would otherwise seem to be on time.
+func (q queueRow) Losing() bool { return q.because(v1.QueueExplanation_CAUSE_EXPIRED) }
+
 // Unreached reports whether a partition of the queue has not answered.
 func (q queueRow) Unreached() bool { return q.Explanation == nil }
 
@@ -77,7 +80,7 @@ func (q queueRow) Level() string {
 		return "red"
 	case q.Behind() && q.Age() > show.VeryLate:
 		return "orange"
-	case q.Behind(), q.Failing(), q.Stuck():
+	case q.Behind(), q.Failing(), q.Stuck(), q.Losing():
 		return "yellow"
 	}
 	return ""
@@ -98,6 +101,8 @@ func (q queueRow) State() string {
 		return "Stuck"
 	case q.Failing():
 		return "Failing"
+	case q.Losing():
+		return "Losing tasks"
 	case q.Unattended():
 		return "No workers"
 	case q.because(v1.QueueExplanation_CAUSE_DEAD_LETTERS):

@@ -177,7 +177,7 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 	}
 	s := &v1.QueueStats{
 		AddRate: d.Rates[partition.StatAdded], DispatchRate: d.Rates[partition.StatDispatched], CompleteRate: d.Rates[partition.StatCompleted],
-		FailRate: d.Rates[partition.StatFailed], SyncMatchShare: d.SyncRate,
+		FailRate: d.Rates[partition.StatFailed], SyncMatchShare: d.SyncRate, RecentlyExpired: d.Expired,
 	}
 	if d.Oldest != 0 {
 		s.BacklogAge = durationpb.New(max(0, timeSince(d.Now, d.Oldest)))

@@ -29,6 +29,7 @@ const (
 	Held                              // tasks wait for their keys or for other tasks
 	Blocked                           // they do, and nothing is under way that would release them
 	DeadLetters                       // the tasks have died in other queues, and wait for a person
+	Expired                           // nothing else applies, but tasks have lately expired before they started
 )
 
 // Defaults of Options.
@@ -116,6 +117,7 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	q.Cause, q.Summary = q.findCause()
 	q.findTrouble()
 	q.judgeKeys()
+	q.judgeExpiry()
 	if s.Silent.Tasks > 0 && !q.stranded() {
 		q.Summary += "; " + s.Silent.String()
 	}
@@ -431,7 +433,7 @@ func Compare(a, b Rank) int {
 		switch {
 		case r.Behind:
 			return 0
-		case r.Cause == Failures, r.Cause == Stalled, r.Cause == Blocked:
+		case r.Cause == Failures, r.Cause == Stalled, r.Cause == Blocked, r.Cause == Expired:
 			return 1
 		case r.Cause > None:
 			return 2

@@ -45,5 +45,6 @@ func (q *queue) explainLetters() Explanation {
 	if q.Ready == 1 {
 		q.Summary = "holds 1 dead letter"
 	}
+	q.judgeExpiry()
 	return q.Explanation
 }

@@ -30,6 +30,9 @@ type State struct {
 	Retrying int64
 	// Outgoing tasks have left for other queues, and have not arrived.
 	Outgoing int64
+	// Expired tasks have reached the end of their time to live in the last minutes. TimeToLive is that of the queue, or 0.
+	Expired    int64
+	TimeToLive time.Duration
 	// LongestRun is for how long the oldest lease has been held. Quiet is the time since the last completion, or 0 if
 	// the partitions know of none.
 	LongestRun, Quiet time.Duration

@@ -31,6 +31,7 @@ type Describe struct {
 	Now      int64
 	Rates    [NumStats]float64 // events per second, by stat
 	SyncRate float64           // the share of sync matches among the tasks that were handed out, 0 to 1
+	Expired  int64             // tasks whose time to live has ended within about 5 minutes
 	Limited  bool              // ready tasks wait for a rate limit
 	// OutOfSlots says that ready tasks wait for the concurrency limit of the queue.
 	OutOfSlots bool
@@ -107,6 +108,7 @@ func (c *Partition) describe(d *Describe) {
 		d.Rates[i] = c.stats.rate(c.now, stat(i))
 	}
 	d.SyncRate = c.stats.share(c.now, StatSyncMatched, StatDispatched)
+	d.Expired = c.stats.recentlyExpired(c.now)
 	d.SteadyAdds, d.Sending = c.stats.steady(c.now, StatAdded), c.sendingTasks()
 	if d.Workers != nil {
 		*d.Workers = c.Workers()

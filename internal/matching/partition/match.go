@@ -215,7 +215,7 @@ func (c *Partition) expire(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
 	c.erase(b, t.ref(), rows.BodyAddedAt(t.body), t.loc, len(t.body)+len(t.lastError), rows.EndingExpired)
-	c.stats.count(c.now, StatExpired, 1)
+	c.stats.countExpired(c.now)
 }
 
 // countBytes changes the size of what is stored. That could fall below 0, since earlier versions counted less.

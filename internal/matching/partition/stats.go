@@ -54,6 +54,10 @@ type stats struct {
 	ends       int64 // when it ends
 	// completedAt is when the last task was completed, if there is one in total.
 	completedAt int64
+	// expired counts expired tasks by minute, from the minute expiredIn backwards. They often go all at once, and would
+	// have left the rates before anybody looks.
+	expired   [5]uint32
+	expiredIn int64
 }
 
 const numPriorityStats = StatSyncMatched + 1
@@ -71,6 +75,31 @@ func (s *stats) count(now int64, what stat, n int) {
 	s.turn(now)
 	s.total[what] += int64(n)
 	s.buckets[s.slot][what] += int64(n)
+}
+
+// countExpired counts a task whose time to live has ended.
+func (s *stats) countExpired(now int64) {
+	s.count(now, StatExpired, 1)
+	s.turnExpired(now)
+	s.expired[0]++
+}
+
+// recentlyExpired returns how many tasks have expired in this minute and the four before it.
+func (s *stats) recentlyExpired(now int64) (n int64) {
+	s.turnExpired(now)
+	for _, each := range s.expired {
+		n += int64(each)
+	}
+	return n
+}
+
+func (s *stats) turnExpired(now int64) {
+	minute := now / int64(time.Minute)
+	if by := min(minute-s.expiredIn, int64(len(s.expired))); by > 0 {
+		copy(s.expired[by:], s.expired[:])
+		clear(s.expired[:by])
+		s.expiredIn = minute
+	}
 }
 
 // countPriority counts an event for its priority only. The caller also calls count, once for many tasks.

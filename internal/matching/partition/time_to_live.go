@@ -68,7 +68,7 @@ func (c *Partition) gotExpired(r rows.Expired) {
 	for i := range r.Tasks {
 		if t := &r.Tasks[i]; !c.changedSince(e.look, t.Seq) {
 			c.endStored(t, rows.EndingExpired)
-			c.stats.count(c.now, StatExpired, 1)
+			c.stats.countExpired(c.now)
 		} else {
 			// It may only have moved from one kind of waiting to another, so the next sweep looks at it again.
 			c.expires(c.open(), e.swept, t.ID, t.Seq)

@@ -174,6 +174,7 @@ func mergeStats(all []*v1.DescribePartitionResponse) *v1.QueueStats {
 		sum.DispatchRate += s.GetDispatchRate()
 		sum.CompleteRate += s.GetCompleteRate()
 		sum.FailRate += s.GetFailRate()
+		sum.RecentlyExpired += s.GetRecentlyExpired()
 		sum.RateLimited = sum.RateLimited || s.GetRateLimited()
 		sum.ConcurrencyLimited = sum.ConcurrencyLimited || s.GetConcurrencyLimited()
 		sum.SyncMatchShare += s.GetSyncMatchShare() * s.GetDispatchRate()

@@ -208,6 +208,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 		s.KeysStopped = c.GetKeyConcurrency() == 0
 	}
 	s.Keyed = row.GetConfig().GetOrdered() || row.GetConfig().GetKeyConcurrency() > 0 || len(row.GetConfig().GetKeyOverrides()) > 0
+	s.TimeToLive = row.GetConfig().GetTimeToLive().AsDuration()
 	var mu sync.Mutex
 	var use rows.Use
 	workers := &v1.QueueActivity{}
@@ -235,6 +236,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 			s.Recent.Failed += (d.GetStats().GetFailRate() + d.GetLeaseExpiryRate()) * rateSeconds
 			s.Released += d.GetReleaseRate() * rateSeconds
 			s.Outgoing += d.GetOutgoing()
+			s.Expired += d.GetStats().GetRecentlyExpired()
 			trend.Merge(workers, a)
 			return nil
 		})
@@ -338,6 +340,8 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 			return raise("--key-concurrency", "", 0)
 		}
 		return command("task list", "--state", "dead")
+	case lag.Expired:
+		return command("task list", "--state", "expired")
 	case lag.Held:
 		// A task that has failed keeps its key, and holds up those that depend on it.
 		if s.Dead+s.Retrying > 0 {

@@ -1,0 +1,37 @@
+package lag
+
+import (
+	"fmt"
+	"strings"
+)
+
+// judgeExpiry adds to the summary that tasks have been lost to their time to live, or are about to be.
+func (q *queue) judgeExpiry() {
+	if q.Expired > 0 {
+		lost := fmt.Sprintf("%d tasks have lately expired unstarted", q.Expired)
+		if q.Expired == 1 {
+			lost = "1 task has lately expired unstarted"
+		}
+		if q.Cause != None {
+			q.Summary += "; " + lost
+		} else {
+			// A queue that has got rid of its backlog in this way has not kept up.
+			rest := strings.TrimPrefix(strings.TrimPrefix(strings.TrimPrefix(q.Summary, "idle"), "keeps up"), "; ")
+			q.Cause, q.Summary = Expired, strings.TrimSuffix(lost+"; "+rest, "; ")
+		}
+	}
+	if q.TimeToLive == 0 || q.Ready+q.Held == 0 {
+		return
+	}
+	// The rate of the last seconds is too low for workers that have just begun, so their pace counts unless a limit binds.
+	pace := q.CompleteRate
+	if q.limit() == None && !q.stalled {
+		pace = max(pace, q.Pace*float64(q.Workers))
+	}
+	switch {
+	case q.stopped(), q.Ready > 0 && (q.Workers == 0 || pace == 0 && q.Age > q.TimeToLive/2):
+		q.Summary += fmt.Sprintf("; tasks expire unless they start within its time to live of %v", q.TimeToLive)
+	case q.waiting && pace > 0 && float64(q.Ready)/pace > q.TimeToLive.Seconds():
+		q.Summary += fmt.Sprintf("; the backlog takes longer than its time to live of %v, so tasks will expire", q.TimeToLive)
+	}
+}
