@@ -1,8 +1,9 @@
 package api
 
-// Headers that a task gets when it is moved to another queue, such as a dead-letter queue. They describe its last move.
+// Headers that a task gets when it is moved to another queue, such as a dead-letter queue.
 const (
-	// HeaderOriginQueue is the queue that the task came from.
+	// HeaderOriginQueue is the queue that the task came from. Later moves replace it only if the task has failed
+	// meanwhile; for a dead letter, only if it moves on to another dead-letter queue.
 	HeaderOriginQueue = "switchyard-origin-queue"
 	// HeaderOriginID is its id there. It differs from the present one only if another task here had that id.
 	HeaderOriginID = "switchyard-origin-id"

@@ -145,9 +145,9 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 		if given("delay") {
 			return t, errors.New("use --delay or --run-at, not both")
 		}
-		at, err := time.Parse(time.RFC3339, f.runAt)
+		at, err := parseTime(f.runAt)
 		if err != nil {
-			return t, fmt.Errorf("--run-at %q is not a time like 2030-01-02T15:04:05Z", f.runAt)
+			return t, fmt.Errorf("--run-at %q is %w", f.runAt, err)
 		}
 		t.RunAt = at
 	}

@@ -225,6 +225,11 @@ filter the tasks and limit the rate.`,
 			}
 			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
+				if reason.Of(err) == reason.TaskNotFound && (to == "" || to == args[0]) {
+					a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) {
+						_ = a.hintWayBack(ctx, conn, selection{queue: args[0], ids: args[1:]}) || a.hintDeadLetters(ctx, conn, args[0], "task list")
+					})
+				}
 				return err
 			}
 			// The hint is deferred so that it follows the result.

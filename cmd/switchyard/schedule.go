@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -151,8 +150,8 @@ if the times do, and it stays paused if it was, so a deployment can repeat this.
 	fs.StringVar(&s.Cron, "cron", "", "cron `EXPRESSION`: five fields, six with the seconds first, or a name such as @daily")
 	fs.StringVar(&s.TimeZone, "time-zone", "", "`ZONE` of --cron, such as Europe/Berlin (default: UTC)")
 	fs.DurationVar(&s.Every, "every", 0, "fire at this interval, at least 1s")
-	fs.TimeVar(&s.StartAt, "start-at", time.Time{}, []string{time.RFC3339}, "earliest fire `TIME` (RFC 3339); intervals count from it")
-	fs.TimeVar(&s.EndAt, "end-at", time.Time{}, []string{time.RFC3339}, "latest fire `TIME` (RFC 3339)")
+	fs.Var(timeFlag{&s.StartAt}, "start-at", "earliest fire `TIME` (RFC 3339); intervals count from it")
+	fs.Var(timeFlag{&s.EndAt}, "end-at", "latest fire `TIME` (RFC 3339)")
 	fs.DurationVar(&s.Jitter, "jitter", 0, "delay each fire by a random time up to this")
 	fs.StringVar(&missed, "missed", "one", "which missed fires to make up for: one, skip (none) or all")
 	fs.DurationVar(&s.Grace, "grace", 0, "how late a fire may be before it counts as missed (default: 1m)")

@@ -47,8 +47,8 @@ func (f *filterFlags) add(c *cobra.Command) {
 	fs.StringVar(&f.fairnessKey, "fairness-key", "", "only tasks with this fairness `KEY`")
 	fs.DurationVar(&f.olderThan, "older-than", 0, "only tasks that were added more than this long ago")
 	fs.DurationVar(&f.newerThan, "newer-than", 0, "only tasks that were added at most this long ago")
-	fs.StringVar(&f.addedBefore, "added-before", "", "only tasks that were added before this `TIME` (RFC 3339)")
-	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks that were added at this `TIME` or later (RFC 3339)")
+	fs.StringVar(&f.addedBefore, "added-before", "", "only tasks that were added before this `TIME` (RFC 3339, or local as printed)")
+	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks that were added at this `TIME` or later (RFC 3339, or local as printed)")
 	fs.Int32Var(&f.minAttempts, "min-attempts", 0, "only tasks that have had at least `N` attempts")
 	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks that have had at most `N` attempts")
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, in upper or lower case")
@@ -156,9 +156,9 @@ func (f *filterFlags) bound(ageFlag string, age time.Duration, timeFlag, text st
 	case text == "":
 		return nil, nil
 	}
-	at, err := time.Parse(time.RFC3339, text)
+	at, err := parseTime(text)
 	if err != nil {
-		return nil, fmt.Errorf("--%s %q is not a time like 2030-01-02T15:04:05Z", timeFlag, text)
+		return nil, fmt.Errorf("--%s %q is %w", timeFlag, text, err)
 	}
 	return timestamppb.New(at), nil
 }

@@ -38,7 +38,7 @@ The task keeps its attempts, and still waits for its dependencies and its key.`,
 		},
 	}
 	c.Flags().DurationVar(&delay, "delay", 0, "wait this long before the task is ready")
-	c.Flags().TimeVar(&at, "run-at", time.Time{}, []string{time.RFC3339}, "`TIME` at which the task is ready (RFC 3339: 2030-01-02T15:04:05Z)")
+	c.Flags().Var(timeFlag{&at}, "run-at", "`TIME` at which the task is ready (RFC 3339: 2030-01-02T15:04:05Z)")
 	keyFlag(c, &key)
 	return c
 }

@@ -87,7 +87,7 @@ release tasks that neither IDs, --worker nor --silent select.`,
 	c.Flags().Bool("redrive", false, "make dead tasks ready again, with all their attempts")
 	c.Flags().Bool("run-now", false, "end the wait of delayed and retrying tasks")
 	c.Flags().DurationVar(&delay, "delay", 0, "let waiting tasks start no earlier than this long from now")
-	c.Flags().TimeVar(&at, "run-at", time.Time{}, []string{time.RFC3339}, "let waiting tasks start no earlier than this `TIME` (RFC 3339)")
+	c.Flags().Var(timeFlag{&at}, "run-at", "let waiting tasks start no earlier than this `TIME` (RFC 3339)")
 	c.Flags().Int32Var(&req.Priority, "priority", 0, "give the tasks priority `N`, 1 (first) to 5")
 	c.Flags().StringVar(&req.ToQueue, "move-to", "", "move the tasks to this `QUEUE`")
 	c.Flags().Bool("release", false, "take leased tasks back from their workers; the attempts do not count")
@@ -198,10 +198,11 @@ func (a *app) hintUnchanged(ctx context.Context, f *updateFlags, req *v1.UpdateT
 	}
 	if redrive || dead {
 		a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
-			a.hintDeadLetters(ctx, conn, req.GetQueue(), "task list", f.filter.words()...)
+			told = a.hintDeadLetters(ctx, conn, req.GetQueue(), "task list", f.filter.words()...)
 		})
 	}
 	switch action := req.GetAction(); {
+	case redrive && told && (dead || op.GetSkipped() == 0): // The tasks that were meant are in the dead-letter queue.
 	case redrive && op.GetSkipped() == 0 && req.GetFilter().GetErrorGroup() != "":
 		fmt.Fprintln(a.stderr, "No dead task matched. The error groups are listed by:", a.command("queue errors", req.GetQueue()))
 	case redrive:

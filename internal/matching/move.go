@@ -134,12 +134,16 @@ func movedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts,
 	}
 	maps.Copy(s.Headers, queues.HeaderMap(b.Headers))
-	s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
+	// A task does not belong to a queue that has only kept it, as a dead letter or without trying it.
+	letter := s.Headers[api.HeaderDeadLetter] == "true"
+	if kept := !deadLetter && (letter || !f.Failed()); !kept || s.Headers[api.HeaderOriginQueue] == "" || s.Headers[api.HeaderOriginID] == "" {
+		s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
+	}
 	if delete(s.Headers, api.HeaderDeadLetter); deadLetter {
 		s.Headers[api.HeaderDeadLetter] = "true"
 	}
 	// A waiting dead letter keeps the record of its death.
-	if f.State == rows.StoredDead {
+	if f.State == rows.StoredDead || f.Failed() && !letter {
 		s.Headers[api.HeaderAttempts] = strconv.Itoa(int(f.Attempt))
 		// A long error may have been cut within a character.
 		s.Headers[api.HeaderLastError] = strings.ToValidUTF8(f.LastError, "")

@@ -2,6 +2,8 @@ package matching
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 
@@ -17,14 +19,16 @@ import (
 // What keeps the workers of an ordered queue from overtaking a move out of it.
 
 // waitError says what a page waits for, or returns nil.
-func waitError(page *bulk.Page, queue string) error {
+func waitError(page *bulk.Page, id routing.Partition) error {
+	queue := id.Queue
 	switch meta := map[string]string{"queue": queue}; page.Wait {
 	case bulk.ForPause:
 		return reason.New(codes.FailedPrecondition, reason.QueueNotPaused, meta,
 			"queue %q is ordered: pause it first, or its workers would overtake the tasks that are moved", queue)
 	case bulk.ForLease:
-		return reason.New(codes.FailedPrecondition, reason.QueueNotPaused, meta,
-			"the move waits for the lease of task %s to end, so that its group stays in order", page.WaitsAt)
+		return reason.New(codes.FailedPrecondition, reason.TaskLeased, meta,
+			"the move waits for the lease of task %s to end, so that its group stays in order; if its worker is gone, end it with: %s", page.WaitsAt,
+			queues.Command(id.Namespace, "task update", []string{queue, fmt.Sprint(page.WaitsAt)}, "--release"))
 	}
 	return nil
 }
@@ -60,7 +64,7 @@ func (e *Engine) checkPaused(ctx context.Context, s *v1.StoredOperation) error {
 		if err != nil {
 			return err
 		}
-		if err := waitError(&page, id.Queue); err != nil {
+		if err := waitError(&page, id); err != nil {
 			return err
 		}
 	}
@@ -77,4 +81,21 @@ func (e *Engine) wouldBeRefused(ctx context.Context, s *v1.StoredOperation) stri
 		}
 	}
 	return ""
+}
+
+// expiryWarning says that a move takes the time to live of its queue to one with a longer one or none, or returns "".
+func (e *Engine) expiryWarning(ctx context.Context, s *v1.StoredOperation) string {
+	op := s.GetOperation()
+	to := op.GetRequest().GetToQueue()
+	if to == "" || !slices.ContainsFunc(s.GetParts(), func(p *v1.OperationPart) bool { return p.GetChanged() > 0 }) {
+		return ""
+	}
+	// An error only costs the remark.
+	source, _ := e.GetRow(ctx, op.GetNamespace(), op.GetQueue())
+	destination, err := e.GetRow(ctx, op.GetNamespace(), to)
+	here, there := source.GetConfig().GetTimeToLive().AsDuration(), destination.GetConfig().GetTimeToLive().AsDuration()
+	if err != nil || here == 0 || there != 0 && there <= here {
+		return ""
+	}
+	return fmt.Sprintf("tasks that have never started keep the time to live of queue %q: in queue %q they still expire %v after they were added to the former", op.GetQueue(), to, here)
 }

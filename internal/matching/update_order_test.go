@@ -131,6 +131,8 @@ func TestUpdateTasks_movesGroupsOnlyWhileNoWorkerCanHaveThem(t *testing.T) {
 			id := f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "other", RateLimit: 1})
 			time.Sleep(20 * time.Second)
 			require.Contains(f, f.operation(id).GetProblem(), "waits for the lease of task "+head.GetId())
+			require.Contains(f, f.operation(id).GetProblem(), "switchyard task update q "+head.GetId()+" --release")
+			require.NotContains(f, f.operation(id).GetProblem(), reason.QueueNotPaused)
 			f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: head.GetLeaseToken(), NotRetryable: true})
 
 			time.Sleep(5 * time.Second)

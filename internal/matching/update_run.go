@@ -75,6 +75,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	var remark string
 	if allDone(seen.GetParts()) {
 		remark = cmp.Or(r.underWay(ctx, seen.GetOperation()), r.engine.wouldBeRefused(ctx, seen))
+		remark = strings.Trim(remark+"; "+r.engine.expiryWarning(ctx, seen), "; ")
 	}
 	if ctx.Err() != nil {
 		return false, ctx.Err()

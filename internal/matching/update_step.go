@@ -143,7 +143,7 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 				if counted = l.Part.Changed; l.stored == nil {
 					u.Forget, refusal = e.beginPart(ctx, o.id.Sibling(0), l.Part.Number, l.others)
 				}
-				if refusal = cmp.Or(refusal, waitError(&l.Page, o.id.Queue)); plan.Action == bulk.Move && refusal == nil {
+				if refusal = cmp.Or(refusal, waitError(&l.Page, o.id)); plan.Action == bulk.Move && refusal == nil {
 					u.Specs, refusal = movedSpecs(&plan, l.Tasks, o.id.Queue)
 				}
 				if refusal != nil || l.stored != nil && l.stored.Done {

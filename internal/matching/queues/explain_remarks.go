@@ -107,3 +107,8 @@ func (q *Queues) suspects(ctx context.Context, row *v1.StoredQueue) string {
 	}
 	return strings.Join(names, ", ")
 }
+
+// Command returns a command line of the program for a namespace, quoted for a shell.
+func Command(namespace, name string, args []string, flags ...string) string {
+	return newScene(&v1.StoredQueue{Namespace: namespace}).Command(name, args, flags...)
+}
