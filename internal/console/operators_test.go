@@ -139,6 +139,11 @@ func TestWorkers_thatAreSilentAreMarkedAndTheirTasksCanBeTakenBack(t *testing.T)
 	answerEntry(b, b.Get(linkTo(t, awaitText(t, b, task, "silent"), "Take back")))
 	awaitText(t, b, task, "Took back 1 task of mail")
 	require.EqualValues(t, 1, describeQueue(t, n, "mail").GetCounts().GetLeased())
+
+	// The worker starts again under its old name. Its row must offer only what the dead process holds.
+	_, err = n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "w", LeaseTime: anHour, HeartbeatSeconds: 1000})
+	require.NoError(t, err)
+	awaitText(t, b, linkTo(t, b.Get("workers?queue=mail"), "Take back"), "Take back 1 task of mail?")
 }
 
 func TestCluster_ofOneNodeShowsItsBuckets(t *testing.T) {

@@ -1,6 +1,9 @@
 package console
 
 import (
+	"maps"
+	"slices"
+
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
@@ -93,18 +96,25 @@ func purgeQueue(r *request) (*view, error) {
 }
 
 func askDelete(r *request) (*question, error) {
-	d, err := r.managedQueue()
+	name := r.Query.Get("queue")
+	if err := r.need("manage", name); err != nil {
+		return nil, err
+	}
+	d, err := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeOutgoing: true})
 	if err != nil {
 		return nil, err
 	}
-	name, counts := d.GetQueue().GetName(), d.GetCounts()
+	counts := d.GetCounts()
+	facts, n := countFacts(counts), waiting(counts)+counts.GetLeased()+counts.GetDead()
+	// Tasks that another queue has not taken yet are in no count, but they are stored here and would be lost too.
+	for _, to := range slices.Sorted(maps.Keys(d.GetOutgoing())) {
+		facts, n = append(facts, fact{"On their way to " + to, show.Count(d.GetOutgoing()[to])}), n+d.GetOutgoing()[to]
+	}
 	button := "Delete the queue"
-	n := waiting(counts) + counts.GetLeased() + counts.GetDead()
 	if n > 0 {
 		button += " and " + show.Plural(n, "task")
 	}
 	// The console deletes with force, so the server will not object. An error only costs the remark.
-	facts := countFacts(counts)
 	running, _ := r.queues.ListOperations(r.ctx, &v1.ListOperationsRequest{Namespace: r.Namespace, RunningOnly: true})
 	for _, op := range running.GetOperations() {
 		if op.GetRequest().GetToQueue() == name && !op.GetRequest().GetDryRun() {

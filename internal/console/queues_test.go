@@ -96,6 +96,19 @@ func TestQueue_isCreatedChangedPausedAndDeleted(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, b.Get("queue?queue=mail").StatusCode)
 }
 
+func TestQueue_deletionCountsTheTasksOnTheirWayToAFullQueue(t *testing.T) {
+	n := consoletest.Start(t)
+	_, err := n.Queues.CreateQueue(t.Context(), &v1.CreateQueueRequest{Queue: "full", Config: &v1.QueueConfig{MaxLength: 1}})
+	require.NoError(t, err)
+	fill(t, n, "full", 1)
+	fill(t, n, "mail", 3)
+	_, err = n.Queues.UpdateTasks(t.Context(), &v1.UpdateTasksRequest{Queue: "mail", All: true, Action: v1.TaskAction_TASK_ACTION_MOVE, ToQueue: "full"})
+	require.NoError(t, err)
+
+	p := awaitText(t, n.Browser(), "queue/delete?queue=mail", "On their way to full 3")
+	require.Contains(t, p.Text(), "Delete the queue and 3 tasks")
+}
+
 func TestQueues_areFoundSortedAndPaged(t *testing.T) {
 	n := consoletest.Start(t)
 	for i := range 53 {

@@ -307,7 +307,7 @@ func (q *Queues) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*
 	if left > 0 { // The counts above had neither of these.
 		return nil, cmp.Or(mark(false), error(reason.New(codes.FailedPrecondition, reason.QueueNotEmpty, map[string]string{"queue": req.GetQueue()},
 			"queue %q still has %d tasks, which are on their way to another queue or have just been added; "+
-				"make room for them there or purge it, or delete it with force and lose them", req.GetQueue(), left)))
+				"make room for them there, or delete it with force and lose them", req.GetQueue(), left)))
 	}
 	if err := q.callQueue(ctx, FnQueueDelete, row); err != nil {
 		return nil, err
