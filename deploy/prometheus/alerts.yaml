@@ -7,7 +7,12 @@ groups:
       # The leases of silent workers do not.
       - alert: SwitchyardNoWorkers
         expr: |
-          max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 60
+          (
+            max by (job, namespace, queue) (switchyard_matching_backlog_age_seconds) > 60
+              # Nothing is ready if dead workers hold the first task of every key.
+              or max by (job, namespace, queue) (switchyard_matching_key_backlog_age_seconds) > 60
+                and on (job, namespace, queue) switchyard_matching_silent_tasks > 0
+          )
             unless on (job, namespace, queue) switchyard_matching_queue_paused == 1
             unless on (job, namespace, queue) switchyard_matching_queue_dead_letters == 1
             unless on (job, namespace, queue) switchyard_matching_waiting_polls > 0

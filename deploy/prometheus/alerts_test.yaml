@@ -46,6 +46,21 @@ tests:
           - {labels: '{alertname="SwitchyardSilentWorkers",queue="all"}', value: 1}
           - {labels: '{alertname="SwitchyardSilentWorkers",queue="some"}', value: 1}
 
+  - name: workers died at noon with the first task of every key
+    interval: 15s
+    input_series:
+      - {series: 'switchyard_matching_tasks_total{queue="groups",event="dispatched"}', values: 0+30x40 1200x60}
+      - {series: 'switchyard_matching_tasks{queue="groups",state="leased"}', values: 3x100}
+      - {series: 'switchyard_matching_silent_tasks{queue="groups"}', values: _x43 3x57}
+      - {series: 'switchyard_matching_backlog_age_seconds{queue="groups"}', values: 0x100}
+      - {series: 'switchyard_matching_key_backlog_age_seconds{queue="groups"}', values: 0x40 15+15x60}
+    promql_expr_test:
+      - {expr: *alerts, eval_time: 14m}
+      - expr: *alerts
+        eval_time: 15m # 12:05
+        exp_samples:
+          - {labels: '{alertname="SwitchyardNoWorkers",queue="groups"}', value: 1}
+
   - name: an old backlog gets the alert of its cause
     interval: 1m
     input_series:

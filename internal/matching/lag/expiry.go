@@ -31,6 +31,10 @@ func (q *queue) judgeExpiry() {
 	switch {
 	case q.stopped(), q.Ready > 0 && (q.Workers == 0 || pace == 0 && q.Age > q.TimeToLive/2):
 		q.Summary += fmt.Sprintf("; tasks expire unless they start within its time to live of %v", q.TimeToLive)
+	case q.Keyed && q.Held > q.Ready && q.Recent.Completed >= few && q.backlog()/q.CompleteRate > q.TimeToLive.Seconds():
+		// Keys decide how many run at once, so what the workers could do does not matter.
+		q.Summary += fmt.Sprintf("; at this rate the backlog takes longer than its time to live of %v, so tasks will expire", q.TimeToLive)
+		q.DoneIn = 0
 	case q.waiting && pace > 0 && float64(q.Ready)/pace > q.TimeToLive.Seconds():
 		q.Summary += fmt.Sprintf("; the backlog takes longer than its time to live of %v, so tasks will expire", q.TimeToLive)
 	}

@@ -110,7 +110,7 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	q.findGrowth()
 	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused
 	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && q.growth == 0 && s.Workers > 0 && !q.stopped() && !q.stalled {
-		q.DoneIn = time.Duration(min(max(float64(s.Ready)/gain, 1), maxSeconds)) * time.Second
+		q.DoneIn = time.Duration(min(max(q.backlog()/gain, 1), maxSeconds)) * time.Second
 	}
 	q.findSince()
 	q.findDemand()
@@ -122,6 +122,14 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 		q.Summary += "; " + s.Silent.String()
 	}
 	return q.Explanation
+}
+
+// backlog returns how many tasks have to be worked off. Of those behind a key, only the first few are ever ready.
+func (q *queue) backlog() float64 {
+	if q.Keyed {
+		return float64(q.Ready + q.Held)
+	}
+	return float64(q.Ready)
 }
 
 // stranded reports whether nothing goes on in a queue because its tasks are with silent workers.

@@ -257,3 +257,20 @@ func TestWanted_doesNotKeepTheWorkersThatAnOutageHasKilled(t *testing.T) {
 	}
 	require.LessOrEqual(t, Explain(s, minutes, Options{}).Wanted, 8)
 }
+
+func TestExplain_countsTasksBehindKeysAsBacklog(t *testing.T) {
+	s, minutes := live(phase{minutes: 5, workers: 1, add: 1, perWorker: 1})
+	s.Recent.Added, s.Keyed = 0, true
+	s.Ready, s.Held, s.Age = 1, 7199, time.Minute
+	for i := range minutes {
+		minutes[i].Added = 0
+	}
+	e := Explain(s, minutes, Options{})
+	require.Equal(t, 2*time.Hour, e.DoneIn)
+	require.Equal(t, 2, e.InHour)
+
+	s.TimeToLive = 3 * time.Hour
+	require.NotContains(t, Explain(s, minutes, Options{}).Summary, "expire")
+	s.TimeToLive, s.Ready = time.Hour, 0
+	require.Contains(t, Explain(s, minutes, Options{}).Summary, "so tasks will expire")
+}

@@ -11,7 +11,7 @@ type Demand struct {
 	PerWorker float64
 	// Pace is PerWorker, or during an outage what it was before.
 	Pace float64
-	// KeepUp workers complete as much as is added, and InHour workers also the ready tasks within an hour, if no limit
+	// KeepUp workers complete as much as is added, and InHour workers also the backlog within an hour, if no limit
 	// holds them back. Both are 0 if Pace is.
 	KeepUp, InHour int
 	// Wanted is the number for an autoscaler. It is at least 1 while a task is leased.
@@ -53,7 +53,7 @@ func (q *queue) findDemand() {
 	}
 	if q.Pace > 0 {
 		q.KeepUp = whole(q.inflow() / q.Pace)
-		q.InHour = whole((q.inflow() + float64(q.Ready)/3600) / q.Pace)
+		q.InHour = whole((q.inflow() + q.backlog()/3600) / q.Pace)
 	}
 	if q.CappedBy = q.limit(); q.CappedBy == None && q.failing {
 		q.CappedBy = Failures
