@@ -3,7 +3,11 @@ package lag
 import (
 	"fmt"
 	"strings"
+	"time"
 )
+
+// timeToAct is the least time in which somebody could start more workers.
+const timeToAct = 10 * time.Second
 
 // judgeExpiry adds to the summary that tasks have been lost to their time to live, or are about to be.
 func (q *queue) judgeExpiry() {
@@ -37,5 +41,14 @@ func (q *queue) judgeExpiry() {
 		q.DoneIn = 0
 	case q.waiting && pace > 0 && float64(q.Ready)/pace > q.TimeToLive.Seconds():
 		q.Summary += fmt.Sprintf("; the backlog takes longer than its time to live of %v, so tasks will expire", q.TimeToLive)
+		// A backlog that expires is never done, and a time for that would read as if all were well.
+		q.Expiring, q.DoneIn = true, 0
+		// No ready task has less time left than the oldest.
+		if left := q.TimeToLive - q.Age; left >= timeToAct && q.Pace > 0 && q.CappedBy == None {
+			n := whole(min(float64(q.Ready)/left.Seconds()/q.Pace, float64(q.Ready+q.Leased)))
+			if n > q.Workers {
+				q.Summary += fmt.Sprintf("; %d workers, started now, would get to the ready tasks in time", n)
+			}
+		}
 	}
 }

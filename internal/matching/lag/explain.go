@@ -66,6 +66,8 @@ type Explanation struct {
 	Futile, Mute bool
 	// DoneIn is when no task will be ready any more at these rates; 0 if there is none, or if that will never be.
 	DoneIn time.Duration
+	// Expiring says that the ready tasks take longer than the queue's time to live. DoneIn is 0 then.
+	Expiring bool
 	Demand
 }
 

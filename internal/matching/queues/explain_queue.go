@@ -350,6 +350,8 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 		return command("task list", "--state", "held")
 	}
 	switch {
+	case e.Expiring:
+		return command("work") + " -- PROGRAM"
 	case e.Cause == lag.None && s.Dead > 0:
 		return command("queue errors")
 	case e.Cause == lag.None && s.Delayed > 0:
