@@ -367,7 +367,8 @@ default, except that it stops delivery as a rate limit or concurrency.
 
 A new lease time or attempt limit also applies to existing tasks that
 have none of their own. A task that has reached the new limit becomes dead when
-its next attempt is due; "switchyard task reschedule" ends its backoff early.`,
+its next attempt is due; "switchyard task reschedule" ends its backoff early.
+A new time to live applies only to tasks that are added afterwards.`,
 		Example: "  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m",
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -390,6 +391,9 @@ its next attempt is due; "switchyard task reschedule" ends its backoff early.`,
 					Namespace: a.namespace, Queue: args[0], Config: cfg, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths},
 					MergeFairnessKeys: len(cfg.FairnessKeys) > 0, MergeKeyOverrides: len(cfg.KeyOverrides) > 0,
 				})
+				if err == nil && c.Flags().Changed("ttl") {
+					fmt.Fprintln(a.stderr, "warning: the new time to live applies only to tasks that are added from now on; those that already wait keep their deadlines, or stay without one")
+				}
 				return a.queueDone(resp.GetQueue(), err, "updated queue %s")
 			})
 		},
@@ -422,8 +426,8 @@ finish the tasks that they hold. Tasks with a time to live go on expiring.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 				resp, err := conn.queues.PauseQueue(ctx, &v1.PauseQueueRequest{Namespace: a.namespace, Queue: args[0]})
-				if ttl := resp.GetQueue().GetConfig().GetTimeToLive().AsDuration(); ttl > 0 {
-					fmt.Fprintf(a.stderr, "warning: a pause does not stop the queue's time to live: tasks that have not started %v after they were added expire\n", ttl)
+				if resp.GetQueue().GetConfig().GetTimeToLive().AsDuration() > 0 {
+					fmt.Fprintln(a.stderr, "warning: a pause does not stop the queue's time to live: tasks that have not started by their deadlines expire")
 				}
 				return a.queueDone(resp.GetQueue(), err, "paused queue %s")
 			})

@@ -3,7 +3,6 @@ package matching
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"google.golang.org/grpc/codes"
 
@@ -81,21 +80,4 @@ func (e *Engine) wouldBeRefused(ctx context.Context, s *v1.StoredOperation) stri
 		}
 	}
 	return ""
-}
-
-// expiryWarning says that a move takes the time to live of its queue to one with a longer one or none, or returns "".
-func (e *Engine) expiryWarning(ctx context.Context, s *v1.StoredOperation) string {
-	op := s.GetOperation()
-	to := op.GetRequest().GetToQueue()
-	if to == "" || !slices.ContainsFunc(s.GetParts(), func(p *v1.OperationPart) bool { return p.GetChanged() > 0 }) {
-		return ""
-	}
-	// An error only costs the remark.
-	source, _ := e.GetRow(ctx, op.GetNamespace(), op.GetQueue())
-	destination, err := e.GetRow(ctx, op.GetNamespace(), to)
-	here, there := source.GetConfig().GetTimeToLive().AsDuration(), destination.GetConfig().GetTimeToLive().AsDuration()
-	if err != nil || here == 0 || there != 0 && there <= here {
-		return ""
-	}
-	return fmt.Sprintf("tasks that have never started keep the time to live of queue %q: in queue %q they still expire %v after they were added to the former", op.GetQueue(), to, here)
 }

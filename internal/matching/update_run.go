@@ -37,6 +37,7 @@ type operationRun struct {
 	// destination is when the queue of a move was created. It tells that queue from a later one with its name.
 	destination time.Time
 	leave       func() // takes it out of the gauge of running operations; nil unless it is counted
+	deadlines   bool   // a move takes along tasks that have deadlines
 }
 
 // close runs when the operation or its job has ended. In the second case, the next owner of the root counts it.
@@ -60,6 +61,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	}
 	if r.leave == nil {
 		r.leave = r.engine.metrics.operations.enter(seen.GetOperation())
+		r.deadlines = r.deadlines || r.movesDeadlines(ctx, seen)
 	}
 	step := &v1.StepOperationRequest{Operation: seen.GetOperation(), Number: row.Number}
 	failure, problem := r.checkDestination(ctx, step)
@@ -75,7 +77,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	var remark string
 	if allDone(seen.GetParts()) {
 		remark = cmp.Or(r.underWay(ctx, seen.GetOperation()), r.engine.wouldBeRefused(ctx, seen))
-		remark = strings.Trim(remark+"; "+r.engine.expiryWarning(ctx, seen), "; ")
+		remark = strings.Trim(remark+"; "+r.expiryWarning(ctx, seen), "; ")
 	}
 	if ctx.Err() != nil {
 		return false, ctx.Err()

@@ -88,6 +88,12 @@ func ExpiredTasks(v View, uid uint64, now int64, limit int) (Expired, error) {
 
 func validExpiry(row []byte) bool { return len(row) == 1+16 && row[0] == FormatV1 }
 
+// HasExpiries reports whether a task of a partition may have a deadline. A row can outlast its task.
+func HasExpiries(v View, uid uint64) (bool, error) {
+	at, err := firstExpiry(v, uid)
+	return at != math.MaxInt64, err
+}
+
 // firstExpiry returns the time of the first row, or math.MaxInt64.
 func firstExpiry(v View, uid uint64) (at int64, err error) {
 	at = math.MaxInt64

@@ -1,0 +1,88 @@
+package matching
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// The warning that moved tasks may expire in their destination.
+
+const (
+	// deadlinePages bounds the search for a task with a deadline in one partition, and deadlineTime that in all of them.
+	deadlinePages = 4
+	deadlineTime  = 2 * time.Second
+)
+
+// movesDeadlines reports whether a move may take along a task that has a deadline. It has to be asked before the tasks have
+// left. The setting of their queue does not tell: it may have changed, and tasks can have a time to live of their own.
+func (r *operationRun) movesDeadlines(ctx context.Context, s *v1.StoredOperation) bool {
+	plan, err := planOf(s.GetOperation())
+	if err != nil || plan.Action != bulk.Move || s.GetOperation().GetState() != v1.Operation_STATE_RUNNING {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, deadlineTime)
+	defer cancel()
+	// The pages of a dry run have no tasks to look at.
+	plan.DryRun, plan.Now = false, r.engine.now()
+	return slices.ContainsFunc(s.GetParts(), func(part *v1.OperationPart) bool {
+		if part.GetStickyWorker() != "" {
+			return false
+		}
+		id := r.id.Sibling(part.GetPartition())
+		// An error only costs the remark.
+		found, _ := viewStored(ctx, r.engine, id, func(v *storage.View, uid uint64) (bool, error) {
+			if some, err := rows.HasExpiries(v, uid); err != nil || !some {
+				return false, err
+			}
+			m, err := queues.ViewMeta(v, id)
+			if err != nil || m == nil {
+				return false, err
+			}
+			plan.Before, plan.Order = part.GetBefore(), &bulk.Order{}
+			plan.Adapt(m)
+			var page bulk.Page
+			for range deadlinePages {
+				if page, err = plan.Read(v, uid, page.Part, bulk.PageTasks); err != nil || page.Part.Done {
+					return false, err
+				}
+				if slices.ContainsFunc(page.Tasks, func(f rows.Found) bool { return f.Body.ExpiresAt != 0 && !f.Started() }) {
+					return true, nil
+				}
+			}
+			// It may be among the rest, and a needless warning does less harm than a missing one.
+			return true, nil
+		})
+		return found
+	})
+}
+
+// expiryWarning says why the tasks of a move may expire in their destination, or returns "".
+func (r *operationRun) expiryWarning(ctx context.Context, s *v1.StoredOperation) string {
+	to := s.GetOperation().GetRequest().GetToQueue()
+	if to == "" || changedIn(s.GetParts()) == 0 {
+		return ""
+	}
+	var warnings []string
+	if r.deadlines {
+		warnings = append(warnings, fmt.Sprintf("tasks that have a time to live and have never started keep their deadlines, and still expire in queue %q", to))
+	}
+	// An error only costs the remark.
+	destination, _ := r.engine.GetRow(ctx, r.id.Namespace, to)
+	if live := destination.GetConfig().GetTimeToLive().AsDuration(); live > 0 {
+		text := fmt.Sprintf("queue %q has a time to live: tasks that arrive without a deadline expire unless they start within %v", to, live)
+		if destination.GetPaused() {
+			text += ", and it is paused"
+		}
+		warnings = append(warnings, text)
+	}
+	return strings.Join(warnings, "; ")
+}
