@@ -223,7 +223,7 @@ filter the tasks and limit the rate.`,
 			if !all && len(args) == 1 {
 				fmt.Fprintln(a.stderr, "No IDs were given; --all redrives all dead tasks.")
 			}
-			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
+			redriven, problem, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
 				if reason.Of(err) == reason.TaskNotFound && (to == "" || to == args[0]) {
 					a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) {
@@ -233,7 +233,9 @@ filter the tasks and limit the rate.`,
 				return err
 			}
 			// The hint is deferred so that it follows the result.
-			if all {
+			if problem != "" {
+				defer fmt.Fprintln(a.stderr, "warning:", printable(problem, unlimited))
+			} else if all {
 				defer a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) { a.hintNotRedriven(ctx, conn, args[0], to, redriven, limit) })
 			}
 			if a.json() {
@@ -267,12 +269,12 @@ func (a *app) hintNotRedriven(ctx context.Context, conn *conn, queue, to string,
 	}
 }
 
-// redrive returns the number of tasks that it has redriven.
-func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (redriven int64, err error) {
+// redrive returns the number of tasks that it has redriven, and the reason that an operation gives for leaving others.
+func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (redriven int64, problem string, err error) {
 	// The other forms promise what an operation does not: all IDs or none, the longest dead first, dead letters too.
 	if req.GetAll() && req.GetLimit() == 0 && req.GetToQueue() == "" {
 		op, err := a.runOperation(ctx, &v1.UpdateTasksRequest{Queue: req.GetQueue(), All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE}, following{impatient: true})
-		return op.GetChanged(), err
+		return op.GetChanged(), op.GetProblem(), err
 	}
 	err = a.call(ctx, func(ctx context.Context, conn *conn) error {
 		resp, err := conn.queues.RedriveDeadTasks(ctx, req)
@@ -283,5 +285,5 @@ func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (red
 	if err != nil && slices.Contains([]string{reason.DeadlineExceeded, reason.RequestCancelled}, reason.From(err).Reason()) {
 		fmt.Fprintln(a.stderr, "Some tasks may have been redriven already; see what is left:", a.command("queue describe", req.GetQueue()))
 	}
-	return redriven, err
+	return redriven, "", err
 }

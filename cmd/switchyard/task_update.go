@@ -181,6 +181,9 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 
 // hintUnchanged names the usual mistakes after which an operation leaves tasks as they were.
 func (a *app) hintUnchanged(ctx context.Context, f *updateFlags, req *v1.UpdateTasksRequest, op *v1.Operation) {
+	if op.GetSkipped() > 0 && op.GetProblem() != "" {
+		return // It has given its own reason.
+	}
 	told, dead := false, slices.Contains(req.GetFilter().GetStates(), v1.TaskState_TASK_STATE_DEAD)
 	redrive := req.GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE
 	if (redrive || req.GetAction() == v1.TaskAction_TASK_ACTION_RUN_NOW) && op.GetSkipped() > 0 {
@@ -205,11 +208,13 @@ func (a *app) hintUnchanged(ctx context.Context, f *updateFlags, req *v1.UpdateT
 	case redrive && told && (dead || op.GetSkipped() == 0): // The tasks that were meant are in the dead-letter queue.
 	case redrive && op.GetSkipped() == 0 && req.GetFilter().GetErrorGroup() != "":
 		fmt.Fprintln(a.stderr, "No dead task matched. The error groups are listed by:", a.command("queue errors", req.GetQueue()))
+	case redrive && op.GetSkipped() == 0:
+		fmt.Fprintln(a.stderr, "No dead task matched. For those that wait for a retry, use --run-now.")
 	case redrive:
 		fmt.Fprintln(a.stderr, "--redrive applies only to dead tasks. For those that wait for a retry, use --run-now.")
 	case action == v1.TaskAction_TASK_ACTION_RUN_NOW:
 		fmt.Fprintln(a.stderr, "--run-now applies only to delayed and retrying tasks. For dead ones, use --redrive.")
-	case action == v1.TaskAction_TASK_ACTION_RELEASE:
+	case action == v1.TaskAction_TASK_ACTION_RELEASE && op.GetSkipped() > 0:
 		fmt.Fprintln(a.stderr, "--release applies only to leased tasks. To see who holds which:", a.command("task list", req.GetQueue(), "--state", "leased"))
 	}
 	a.hintRetrying(req.GetFilter())
@@ -249,11 +254,11 @@ func (a *app) printOutcome(op *v1.Operation) error {
 		defer fmt.Fprintln(a.stderr, "Those that are back:", a.command("task list", op.GetQueue(), "--state", "dead", "--error", "was deleted while the task was being moved"))
 	}
 	if n := op.GetSkipped(); n > 0 {
-		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))
+		if text += "; skipped " + count(n); op.GetProblem() == "" || req.GetToQueue() != "" {
+			text += " to which this does not apply"
+		}
 		if req.GetToQueue() != "" {
 			text += " (tasks that are leased, or have dependencies or dependents, are among those that stay)"
-		} else if req.GetAction() == v1.TaskAction_TASK_ACTION_RELEASE {
-			text += " (they are not leased, or the queue is full and would drop them as its oldest; then raise its --max-length first)"
 		}
 	}
 	_, err := fmt.Fprintln(a.stdout, text)

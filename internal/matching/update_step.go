@@ -93,19 +93,13 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		plan.Filter.SilentLeases = d.SilentLeases
 	}
 	limit := int(req.GetLimit())
-	// Released tasks are the oldest of their queue, so one that drops those must have room for them.
-	if most := o.settings.Load().Bounds.DropAbove; plan.Action == bulk.Release && most > 0 && !plan.Sticky && !stopping {
-		counts, err := o.storedCounts(ctx)
+	if o.needsRoom(op) && !plan.Sticky && !stopping {
+		room, err := o.room(ctx)
 		if err != nil {
 			return part, err
 		}
-		room := most
-		for _, c := range counts {
-			room -= c.Waiting()
-		}
-		// The other partitions may be taking a step too.
-		if plan.Full = room <= 0; !plan.Full && !plan.DryRun {
-			limit = int(min(int64(limit), max(room/int64(max(len(counts), 1)), 1)))
+		if plan.Full = room == 0; !plan.Full && !plan.DryRun {
+			limit = int(min(int64(limit), room))
 		}
 	}
 	type lookup struct {
@@ -159,6 +153,22 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		})
 	}
 	return part, err
+}
+
+// needsRoom reports whether an operation makes tasks wait again in a queue that drops its oldest, which they would be.
+func (o *runner) needsRoom(op *v1.Operation) bool {
+	action := bulk.Action(op.GetRequest().GetAction())
+	return (action == bulk.Release || action == bulk.Redrive) && o.settings.Load().Bounds.DropAbove > 0
+}
+
+// room returns how many more tasks can wait in such a queue before it drops one.
+func (o *runner) room(ctx context.Context) (int64, error) {
+	counts, err := o.storedCounts(ctx)
+	room := o.settings.Load().Bounds.DropAbove
+	for _, c := range counts {
+		room -= c.Waiting()
+	}
+	return max(room, 0), err
 }
 
 // beginPart makes sure that an operation is running, and returns those of some parts whose operations have ended. The

@@ -40,7 +40,7 @@ type Plan struct {
 	Ordered   bool // the queue has groups
 	Paused    bool // it hands out no tasks
 	SkipDead  bool // its dead tasks leave their groups
-	Full      bool // it would drop a task that is released
+	Full      bool // it would drop a task that is released or redriven
 	Sticky    bool // the partition is a sticky queue
 	// Order is needed for a move. It must be the same from step to step while the partition keeps its owner.
 	Order *Order
@@ -151,7 +151,7 @@ func (p *Plan) applies(f *rows.Found) bool {
 	case Release:
 		return false
 	case Redrive:
-		return f.State == rows.StoredDead
+		return f.State == rows.StoredDead && !p.Full
 	case RunNow:
 		return p.Start(f) != 0
 	case Delay:
