@@ -62,7 +62,8 @@ type QueueExplanation struct {
 	// AddRate includes tasks that were redriven or brought forward.
 	AddRate, CompleteRate, FailRate, ReleaseRate float64
 	// DoneIn is when no task will be ready any more at these rates. It is 0 if
-	// there is none, or if their number does not fall.
+	// there is none, if their number does not fall, or if they expire first.
+	// Tasks that wait for their keys count too.
 	DoneIn  time.Duration
 	Workers WorkerDemand
 	// Silent is nil unless silent workers hold some of the leased tasks.

@@ -288,8 +288,8 @@ type QueueExplanation struct {
 	AddRate      float64 `protobuf:"fixed64,9,opt,name=add_rate,json=addRate,proto3" json:"add_rate,omitempty"`
 	CompleteRate float64 `protobuf:"fixed64,10,opt,name=complete_rate,json=completeRate,proto3" json:"complete_rate,omitempty"`
 	FailRate     float64 `protobuf:"fixed64,11,opt,name=fail_rate,json=failRate,proto3" json:"fail_rate,omitempty"`
-	// When no task will be ready any more at these rates. Unset if there is none, or if their number
-	// does not fall.
+	// When no task will be ready any more at these rates. Unset if there is none, if their number
+	// does not fall, or if they expire first. Tasks that wait for their keys count too.
 	DoneIn  *durationpb.Duration `protobuf:"bytes,12,opt,name=done_in,json=doneIn,proto3" json:"done_in,omitempty"`
 	Workers *WorkerDemand        `protobuf:"bytes,13,opt,name=workers,proto3" json:"workers,omitempty"`
 	// As in QueueCounts.
