@@ -344,7 +344,12 @@ func (t *tied) check(q *tiedQueue) (history.Report, []history.Record) {
 
 func (t *tied) judge() {
 	for _, q := range t.queues {
-		if _, err := t.asker(q).RecordDead(t.ctx); err != nil {
+		// One slow answer must not make the dead tasks look lost.
+		err := t.eventually(waitLimit, func() error {
+			_, err := t.asker(q).RecordDead(t.ctx)
+			return err
+		})
+		if err != nil {
 			t.fault("listing the dead tasks of %s: %v", q.name, err)
 		}
 		report, records := t.check(q)
