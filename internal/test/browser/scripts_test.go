@@ -112,7 +112,7 @@ tls: {cert: %[1]s/n1.pem, key: %[1]s/n1-key.pem}
 	s.See("Add the first task.")
 	s.run("add", "thumbnails", "cat.jpg")
 	s.Press("A task has arrived")
-	s.Press("select all")
+	s.Press("select the one")
 	s.Press("Cancel tasks")
 	s.Type("confirm", "thumbnails\r")
 	s.See("Cancelled 1 task")
