@@ -14,7 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// The warning that moved tasks may expire in their destination.
+// The warning that moved tasks may expire in their destination, or displace others there.
 
 const (
 	// deadlinePages bounds the search for a task with a deadline in one partition, and deadlineTime that in all of them.
@@ -65,8 +65,8 @@ func (r *operationRun) movesDeadlines(ctx context.Context, s *v1.StoredOperation
 	})
 }
 
-// expiryWarning says why the tasks of a move may expire in their destination, or returns "".
-func (r *operationRun) expiryWarning(ctx context.Context, s *v1.StoredOperation) string {
+// lossWarning says how a move may cost tasks in its destination, or returns "".
+func (r *operationRun) lossWarning(ctx context.Context, s *v1.StoredOperation) string {
 	to := s.GetOperation().GetRequest().GetToQueue()
 	if to == "" || changedIn(s.GetParts()) == 0 {
 		return ""
@@ -83,6 +83,9 @@ func (r *operationRun) expiryWarning(ctx context.Context, s *v1.StoredOperation)
 			text += ", and it is paused"
 		}
 		warnings = append(warnings, text)
+	}
+	if c := destination.GetConfig(); c.GetDropOldest() && c.GetMaxLength() > 0 {
+		warnings = append(warnings, fmt.Sprintf("queue %q drops its oldest tasks above %d, also to make room for moved ones", to, c.GetMaxLength()))
 	}
 	return strings.Join(warnings, "; ")
 }

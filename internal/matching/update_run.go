@@ -77,7 +77,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	var remark string
 	if allDone(seen.GetParts()) {
 		remark = cmp.Or(r.underWay(ctx, seen.GetOperation()), r.engine.wouldBeRefused(ctx, seen), r.lackOfRoom(ctx, seen))
-		remark = strings.Trim(remark+"; "+r.expiryWarning(ctx, seen), "; ")
+		remark = strings.Trim(remark+"; "+r.lossWarning(ctx, seen), "; ")
 	}
 	if ctx.Err() != nil {
 		return false, ctx.Err()
@@ -133,12 +133,12 @@ func (r *operationRun) lackOfRoom(ctx context.Context, s *v1.StoredOperation) st
 	const advice = "raise its max_length, or try again when workers have caught up"
 	most := r.settings.Load().Bounds.DropAbove
 	skipped := slices.ContainsFunc(s.GetParts(), func(p *v1.OperationPart) bool { return p.GetSkipped() > 0 })
-	switch room, err := r.room(ctx); {
+	switch room, err := r.room(ctx, s.GetOperation()); {
 	case err != nil: // It only costs the remark.
 	case s.GetOperation().GetRequest().GetDryRun() && changedIn(s.GetParts()) > room:
 		return fmt.Sprintf("the queue drops its oldest tasks above %d and has room for only %d more, so the others would be skipped; %s", most, room, advice)
 	case skipped && room <= most/10: // Workers may have made a little room since the last step.
-		return fmt.Sprintf("the queue is full at %d and would drop these tasks as its oldest, so those without room stay as they are; %s", most, advice)
+		return fmt.Sprintf("the queue is full at %d, or nearly, and would drop these tasks as its oldest, so those without room stay as they are; %s", most, advice)
 	}
 	return ""
 }

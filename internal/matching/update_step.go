@@ -94,7 +94,7 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 	}
 	limit := int(req.GetLimit())
 	if o.needsRoom(op) && !plan.Sticky && !stopping {
-		room, err := o.room(ctx)
+		room, err := o.room(ctx, op)
 		if err != nil {
 			return part, err
 		}
@@ -161,12 +161,17 @@ func (o *runner) needsRoom(op *v1.Operation) bool {
 	return (action == bulk.Release || action == bulk.Redrive) && o.settings.Load().Bounds.DropAbove > 0
 }
 
-// room returns how many more tasks can wait in such a queue before it drops one.
-func (o *runner) room(ctx context.Context) (int64, error) {
+// room returns how many more tasks such an operation can make wait before the queue drops one.
+func (o *runner) room(ctx context.Context, op *v1.Operation) (int64, error) {
 	counts, err := o.storedCounts(ctx)
-	room := o.settings.Load().Bounds.DropAbove
+	settings := o.settings.Load()
+	room, leased := settings.Bounds.DropAbove, int64(0)
 	for _, c := range counts {
-		room -= c.Waiting()
+		room, leased = room-c.Waiting(), leased+c.Leased
+	}
+	// If the room ran out within a group, its worker would complete the rest before the released tasks run again.
+	if settings.Ordered && bulk.Action(op.GetRequest().GetAction()) == bulk.Release && room < leased {
+		return 0, err
 	}
 	return max(room, 0), err
 }
