@@ -192,7 +192,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 
 func newQueueRedriveCommand(a *app) *cobra.Command {
 	var limit int64
-	var all bool
+	var all, yes bool
 	var to string
 	c := &cobra.Command{
 		Use:   "redrive QUEUE (ID... | --all)",
@@ -223,6 +223,11 @@ filter the tasks and limit the rate.`,
 			if !all && len(args) == 1 {
 				fmt.Fprintln(a.stderr, "No IDs were given; --all redrives all dead tasks.")
 			}
+			if to != args[0] {
+				if err := a.confirmDisplacing(c.Context(), yes, to); err != nil {
+					return err
+				}
+			}
 			redriven, problem, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
 				if reason.Of(err) == reason.TaskNotFound && (to == "" || to == args[0]) {
@@ -251,6 +256,7 @@ filter the tasks and limit the rate.`,
 	}
 	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before moving tasks to a queue that drops its oldest")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
 }

@@ -147,6 +147,11 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 			return err
 		}
 	}
+	if !f.dryRun {
+		if err := a.confirmDisplacing(c.Context(), f.yes, req.ToQueue); err != nil {
+			return err
+		}
+	}
 	if f.noWait {
 		return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 			op, err := a.startOperation(ctx, conn, req)
@@ -177,6 +182,26 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 		return &exitError{code: exitPartly, err: fmt.Errorf("found no task for %s; it may have ended", plural(missing, "ID"))}
 	}
 	return err
+}
+
+// confirmDisplacing asks before tasks are moved to a queue that makes room for them by dropping others.
+func (a *app) confirmDisplacing(ctx context.Context, yes bool, to string) error {
+	if to == "" || yes {
+		return nil
+	}
+	var config *v1.QueueConfig
+	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
+		ctx, cancel := context.WithTimeout(ctx, a.timeout)
+		defer cancel()
+		// The move itself reports a queue that is missing or out of reach.
+		d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: to})
+		config = d.GetQueue().GetConfig()
+	})
+	if !config.GetDropOldest() || config.GetMaxLength() == 0 {
+		return nil
+	}
+	fmt.Fprintf(a.stderr, "Queue %s drops its oldest tasks above %s, also to make room for moved ones. To lose none, raise its --max-length first.\n", to, count(config.GetMaxLength()))
+	return a.confirm(yes, "Move the tasks all the same?")
 }
 
 // hintUnchanged names the usual mistakes after which an operation leaves tasks as they were.

@@ -191,7 +191,9 @@ func askTaskChange(r *request) (*entry, error) {
 	}
 	if c.all {
 		e.Text += " The server does this by itself, to all tasks that match when it reaches them. You can stop it."
-		e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks a second", Hint: "Empty: as fast as possible"})
+		if c.action != v1.TaskAction_TASK_ACTION_RELEASE {
+			e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks a second", Hint: "Empty: as fast as possible"})
+		}
 		if c.Grave {
 			e.Type, e.Destroys = queues[0], []tally{count}
 		}

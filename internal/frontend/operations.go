@@ -90,6 +90,8 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 	switch {
 	case req.Priority < 0 || req.Priority > 5:
 		return invalid(reason.InvalidPriority, "priority", "priority is %d; it must be between 1 and 5", req.Priority)
+	case req.Action == v1.TaskAction_TASK_ACTION_RELEASE && req.RateLimit != 0:
+		return invalid(reason.InvalidRequest, "rate_limit", "a release cannot have a rate limit, because a worker could go on with the rest of a group meanwhile")
 	case req.ToQueue != "" && req.ToQueue == req.Queue:
 		return invalid(reason.InvalidRequest, "to_queue", "to_queue is the queue that the tasks are in; name another one")
 	}

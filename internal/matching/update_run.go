@@ -137,8 +137,10 @@ func (r *operationRun) lackOfRoom(ctx context.Context, s *v1.StoredOperation) st
 	case err != nil: // It only costs the remark.
 	case s.GetOperation().GetRequest().GetDryRun() && changedIn(s.GetParts()) > room:
 		return fmt.Sprintf("the queue drops its oldest tasks above %d and has room for only %d more, so the others would be skipped; %s", most, room, advice)
+	case skipped && room == 0 && r.settings.Load().Ordered && s.GetOperation().GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_RELEASE:
+		return fmt.Sprintf("the queue is ordered and drops its oldest tasks above %d, so a release needs room for all its leased tasks; raise its max_length", most)
 	case skipped && room <= most/10: // Workers may have made a little room since the last step.
-		return fmt.Sprintf("the queue is full at %d, or nearly, and would drop these tasks as its oldest, so those without room stay as they are; %s", most, advice)
+		return fmt.Sprintf("the queue is full at %d and would drop these tasks as its oldest, so those without room stay as they are; %s", most, advice)
 	}
 	return ""
 }
