@@ -95,6 +95,7 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 			if f.id != "" {
 				return usageOf(c, errors.New("--id is for a single task"))
 			}
+			// Batches that are in flight together can overtake each other, and for these tasks the order matters.
 			if (f.key != "" || f.unique.value != "") && !c.Flags().Changed("in-flight") {
 				f.inFlight = 1
 			}
@@ -151,6 +152,7 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 		}
 		t.RunAt = at
 	}
+	// The SDK takes a zero for "not set", so an empty variable in a script would silently get the default.
 	for _, limit := range []struct {
 		flag string
 		ok   bool

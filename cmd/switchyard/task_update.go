@@ -90,6 +90,7 @@ release tasks that neither IDs, --worker nor --silent select.`,
 	c.Flags().Var(timeFlag{&at}, "run-at", "let waiting tasks start no earlier than this `TIME` (RFC 3339)")
 	c.Flags().Int32Var(&req.Priority, "priority", 0, "give the tasks priority `N`, 1 (first) to 5")
 	c.Flags().StringVar(&req.ToQueue, "move-to", "", "move the tasks to this `QUEUE`")
+	// These two have no variables, because actionOf only asks which flag was given.
 	c.Flags().Bool("release", false, "take leased tasks back from their workers; the attempts do not count")
 	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, it spares leased ones")
 	flags.add(c)
@@ -132,6 +133,7 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 	case !named && !f.all:
 		return usageOf(c, errors.New("say which tasks: give IDs, a filter such as --state dead, or --all"))
 	}
+	// The command asks only where the change can cost tasks that the user has not named.
 	removes := req.Action == v1.TaskAction_TASK_ACTION_CANCEL || req.Action == v1.TaskAction_TASK_ACTION_DROP
 	if removes && len(req.Ids) == 0 && !f.dryRun {
 		which := "all tasks"
@@ -166,6 +168,7 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 		})
 	}
 	op, err := a.runOperation(c.Context(), req, following{progress: f.progress})
+	// An operation that was stopped or has failed comes with an error, and its counts are still worth printing.
 	if op == nil {
 		return err
 	}

@@ -68,6 +68,7 @@ func (b board) lines(list *v1.ListQueueHistoriesResponse) []string {
 		return out
 	}
 
+	// The chart gets the widest size that leaves room for the reason. On a narrow screen the reason goes below instead.
 	rows := b.numbers(queues)
 	room, spark := b.width-1-utf8.RuneCountInString(rows[0]), 20
 	if b.width > 0 {

@@ -166,6 +166,7 @@ func askTaskChange(r *request) (*entry, error) {
 		return nil, err
 	}
 	e := &entry{question: question{Text: c.effect, Grave: c.Grave, Back: r.backFromChange()}}
+	// The ticked tasks travel with the form, so that they survive when the question is asked again.
 	e.Hidden = url.Values{"task": r.Query["task"]}
 	if r.posted() {
 		e.Hidden = url.Values{"task": r.Form["task"]}

@@ -211,11 +211,13 @@ func (e *Engine) receiveTasks(ctx context.Context, o *runner, placement int64, a
 	if err != nil {
 		return nil, err
 	}
+	// A refusal that names a partition tells the source where to send the task instead.
 	for home, indices := range away {
 		for _, i := range indices {
 			refusals = append(refusals, &refusal{Number: arrivals[i].Receipt.Number, Partition: &home})
 		}
 	}
+	// A task that is TooEarly needs no refusal: it has no receipt, so the source sends it again.
 	for i := range a.Items {
 		if a.Items[i].Result == partition.Full {
 			refusals = append(refusals, &refusal{Number: arrivals[i].Receipt.Number, Error: o.queueFull()})

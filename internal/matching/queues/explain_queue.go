@@ -227,6 +227,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 			s.Held, s.Delayed, s.Dead = s.Held+counts.GetHeld(), s.Delayed+counts.GetDelayed()+counts.GetRetrying(), s.Dead+counts.GetDead()
 			s.Retrying += counts.GetRetrying()
 			s.Age = max(s.Age, d.GetStats().GetBacklogAge().AsDuration())
+			// A redriven task is as much new work as an added one.
 			s.Recent.Added += (d.GetStats().GetAddRate() + d.GetReviveRate()) * rateSeconds
 			if s.Operators = append(s.Operators, d.GetMovers()...); d.GetReviveRate() > 0 {
 				s.Operators = append(s.Operators, id.Queue)
@@ -242,6 +243,7 @@ func (q *Queues) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, e
 		})
 	})
 	trend.SetWorkers(&s, workers)
+	// The store counts every lease, but those of silent workers must not look like work in progress.
 	s.Leased -= s.Silent.Tasks
 	s.Burst = max(s.Recent.Added-float64(workers.GetAdded()), 0)
 	s.DeadLetters = use.OnlyLetters()
