@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
@@ -26,6 +27,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/transferrpc"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 const (
@@ -139,19 +141,33 @@ func (c *cluster) bootstrap(ctx context.Context) error {
 		for k, n := range members {
 			all[k] = engine.Member{ID: n.id, Address: n.id + portSuffix, Voter: true}
 		}
-		if err := members[0].run.engine.Bootstrap(ctx, all); err != nil {
+		// On a slow machine the mastership may change while the others join, and then the new master goes on.
+		founder := members[0]
+		err := await.Poll(ctx, time.Minute, 100*time.Millisecond, func() error {
+			for _, n := range members {
+				if n.run.store.Status().State == engine.Master {
+					founder = n
+				}
+			}
+			return founder.run.engine.Bootstrap(ctx, all)
+		})
+		if err != nil {
 			return fmt.Errorf("bootstrap of %s: %w", set, err)
 		}
 		last := (i + 1) * each
 		if i == len(c.names)-1 {
 			last = buckets
 		}
-		err := c.clients[0].OnMaster(ctx, set, func(ctx context.Context, s v1.StorageServiceClient) error {
-			_, err := s.BootstrapStorage(ctx, &v1.BootstrapStorageRequest{ClusterId: clusterID, BucketCount: buckets, ReplicaSet: set,
-				Buckets: []*v1.BucketRange{{First: uint32(i*each + 1), Last: uint32(last)}}})
-			return err
-		})
-		if err != nil {
+		req := &v1.BootstrapStorageRequest{ClusterId: clusterID, BucketCount: buckets, ReplicaSet: set,
+			Buckets: []*v1.BucketRange{{First: uint32(i*each + 1), Last: uint32(last)}}}
+		for err = shard.OutcomeUnknown; errors.Is(err, shard.OutcomeUnknown) && ctx.Err() == nil; {
+			err = c.clients[0].OnMaster(ctx, set, func(ctx context.Context, s v1.StorageServiceClient) error {
+				_, err := s.BootstrapStorage(ctx, req)
+				return err
+			})
+		}
+		// Only a try whose outcome was unknown can have filled the store.
+		if err != nil && !errors.Is(err, shard.NonEmpty) {
 			return fmt.Errorf("bootstrap of %s: %w", set, err)
 		}
 	}
