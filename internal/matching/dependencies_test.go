@@ -201,16 +201,29 @@ func TestAfter_deadTasksStayOutOfTheDeadLetterQueueWhileTheyAreLinked(t *testing
 	r.run("dlq", child)
 
 	// An add that is cut short after its first step leaves a watch without a dependent.
+	watchForNobody := func() {
+		id, err := queues.ParseUUID(parent.GetId())
+		require.NoError(t, err)
+		replies, err := r.ApplyNotes(r.ctx, "default", []depend.Note{
+			{Verb: depend.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}, Token: 1},
+		})
+		require.NoError(t, err)
+		require.Equal(t, depend.Accepted, replies[0].Verdict)
+	}
 	parent = spec("")
 	r.expect("", "p", parent)
-	id, err := queues.ParseUUID(parent.GetId())
-	require.NoError(t, err)
-	replies, err := r.ApplyNotes(r.ctx, "default", []depend.Note{
-		{Verb: depend.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}, Token: 1},
-	})
-	require.NoError(t, err)
-	require.Equal(t, depend.Accepted, replies[0].Verdict)
+	watchForNobody()
 	r.killNext("p")
+	r.run("dlq", parent)
+
+	// If the parent is dead by then, no report of its death is left to find that out.
+	parent, child = fail()
+	watchForNobody()
+	late := specAfter("p", parent)
+	r.expect("", "q", late)
+	r.cancel("q", child)
+	require.Equal(t, v1.TaskState_TASK_STATE_DEAD, r.get("p", parent.GetId()).GetState())
+	r.cancel("q", late)
 	r.run("dlq", parent)
 }
 

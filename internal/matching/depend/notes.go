@@ -14,7 +14,7 @@ const (
 	Join                    // From is going to be a member of the task's batch
 	Leave                   // the add that has joined did not store it
 	Close                   // the task's batch gets its size
-	Report                  // From, a parent of the task, has died or ended
+	Report                  // From, a parent of the task, has died or ended; without a fate, it only asks whether the task waits
 	Find                    // nothing; it asks whether the partition knows the id, and is never mixed with other verbs
 )
 

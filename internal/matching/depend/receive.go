@@ -81,10 +81,10 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 	return r
 }
 
-// disown answers the report of a death that nobody waits for. Its watch is left from an add that was cut short, and
-// would keep the dead task out of its dead-letter queue.
+// disown answers a report that nobody waits for, from a task that still exists. Its watch is left from an add that was
+// cut short, and would keep the dead task out of its dead-letter queue.
 func disown(e *Effect, n *Note) {
-	if n.Verb == Report && n.Fate == rows.FateDead {
+	if n.Verb == Report && !n.Fate.Gone() {
 		e.Notes = append(e.Notes, Note{Verb: Unwatch, To: n.From, Token: n.Token})
 	}
 }
@@ -98,6 +98,11 @@ func (p *planner) watch(e *Effect, n *Note) Verdict {
 	default:
 		p.put(e, w)
 		e.Watches++
+		// The task's death has been reported already, so nothing else would find out if this add never stores its task.
+		// The fate is left out: by the time the note arrives, the dependent may have been redriven.
+		if e.Task.State == rows.StoredDead {
+			e.Notes = append(e.Notes, p.reportTo(w, rows.FatePending))
+		}
 	}
 	return Accepted
 }
@@ -137,7 +142,7 @@ func (p *planner) leave(e *Effect, w *rows.Wait, n *Note) {
 
 func (p *planner) report(e *Effect, w *rows.Wait, n *Note) {
 	edge := &rows.Edge{Seq: w.Seq, Parent: n.From}
-	if !p.get(edge) || edge.Done {
+	if n.Fate == rows.FatePending || !p.get(edge) || edge.Done {
 		return
 	}
 	// Partitions are purged at their own pace, and a task must not escape by dying or starting first. One that was
