@@ -4077,9 +4077,11 @@ type QueueActivity struct {
 	// Tasks that workers released or snoozed.
 	Released int64 `protobuf:"varint,20,opt,name=released,proto3" json:"released,omitempty"`
 	// The leases of silent workers, which the other fields leave out.
-	Silent        *SilentActivity `protobuf:"bytes,21,opt,name=silent,proto3" json:"silent,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Silent *SilentActivity `protobuf:"bytes,21,opt,name=silent,proto3" json:"silent,omitempty"`
+	// The longest that a task had been ready when it was leased. Not set in DescribePartition.
+	LongestWaitSeconds float64 `protobuf:"fixed64,22,opt,name=longest_wait_seconds,json=longestWaitSeconds,proto3" json:"longest_wait_seconds,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *QueueActivity) Reset() {
@@ -4215,6 +4217,13 @@ func (x *QueueActivity) GetSilent() *SilentActivity {
 		return x.Silent
 	}
 	return nil
+}
+
+func (x *QueueActivity) GetLongestWaitSeconds() float64 {
+	if x != nil {
+		return x.LongestWaitSeconds
+	}
+	return 0
 }
 
 // SilentActivity is what some partitions contribute to SilentLeases.
@@ -6997,7 +7006,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\fdead_letters\x18\x1f \x01(\bR\vdeadLetters\x12\x16\n" +
 	"\x06worked\x18  \x01(\bR\x06worked\x12\x16\n" +
 	"\x06movers\x182 \x03(\tR\x06movers\x12#\n" +
-	"\rsilent_leases\x18< \x03(\x04R\fsilentLeases\"\x8d\x04\n" +
+	"\rsilent_leases\x18< \x03(\x04R\fsilentLeases\"\xbf\x04\n" +
 	"\rQueueActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
@@ -7014,7 +7023,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x13longest_run_seconds\x18\f \x01(\x01R\x11longestRunSeconds\x12(\n" +
 	"\rquiet_seconds\x18\r \x01(\x01H\x00R\fquietSeconds\x88\x01\x01\x12\x1a\n" +
 	"\breleased\x18\x14 \x01(\x03R\breleased\x125\n" +
-	"\x06silent\x18\x15 \x01(\v2\x1d.switchyard.v1.SilentActivityR\x06silentB\x10\n" +
+	"\x06silent\x18\x15 \x01(\v2\x1d.switchyard.v1.SilentActivityR\x06silent\x120\n" +
+	"\x14longest_wait_seconds\x18\x16 \x01(\x01R\x12longestWaitSecondsB\x10\n" +
 	"\x0e_quiet_seconds\"\xa0\x01\n" +
 	"\x0eSilentActivity\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\x12\x18\n" +

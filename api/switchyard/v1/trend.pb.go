@@ -56,7 +56,7 @@ const (
 	// that is left are tasks that wait to be let into other queues.
 	QueueExplanation_CAUSE_BLOCKED QueueExplanation_Cause = 14
 	// The ready tasks have died in other queues, and no worker takes tasks from this one. It is
-	// not behind, and wants no workers.
+	// not behind. The workers wanted are for an autoscaler that is meant to consume them.
 	QueueExplanation_CAUSE_DEAD_LETTERS QueueExplanation_Cause = 15
 	// No other cause applies, but tasks have lately expired before they started.
 	QueueExplanation_CAUSE_EXPIRED QueueExplanation_Cause = 16
@@ -676,10 +676,10 @@ func (x *WorkerDemand) GetCappedBy() QueueExplanation_Cause {
 type QueueMinute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Start *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
-	// The waiting time of the oldest ready task, in whole seconds, and the number of ready tasks,
-	// when they were last counted.
+	// The highest age that a ready task reached in this minute, in whole seconds.
 	BacklogAge *durationpb.Duration `protobuf:"bytes,2,opt,name=backlog_age,json=backlogAge,proto3" json:"backlog_age,omitempty"`
-	Ready      int64                `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
+	// The ready tasks at its end. In the newest minute, this and the age can be 35 s old.
+	Ready int64 `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
 	// Tasks that were added and completed in this minute.
 	Added     int64 `protobuf:"varint,4,opt,name=added,proto3" json:"added,omitempty"`
 	Completed int64 `protobuf:"varint,5,opt,name=completed,proto3" json:"completed,omitempty"`
