@@ -49,7 +49,8 @@ const (
 	ActionDrop = Action(v1.TaskAction_TASK_ACTION_DROP)
 	// ActionRelease takes leased tasks from their workers, whose results are
 	// refused from then on. The tasks return to their places, and the attempts
-	// do not count. A worker that is alive may still be running them.
+	// do not count. A worker that is alive may still be running them. In an
+	// ordered queue, all leased tasks of a group are taken if one is selected.
 	ActionRelease = Action(v1.TaskAction_TASK_ACTION_RELEASE)
 )
 

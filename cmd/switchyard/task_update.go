@@ -62,7 +62,8 @@ progress; Ctrl-C stops it. "switchyard operation" shows it from elsewhere.
 
 Only --cancel and --release apply to leased tasks. To cancel or drop tasks without
 naming them, the command asks for confirmation; scripts need --yes. So it does to
-release tasks that neither IDs, --worker nor --silent select.`,
+release tasks that neither IDs, --worker nor --silent select. In an ordered queue,
+--release takes back all leased tasks of a group if it selects one.`,
 		Example: `  switchyard task update mail --state dead --error timeout --redrive --dry-run
   switchyard task update mail --state dead --error timeout --redrive --rate 200
   switchyard task update mail --kind newsletter --delay 2h

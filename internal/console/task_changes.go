@@ -60,7 +60,7 @@ var taskActions = []taskAction{
 		effect: "Waiting and dead tasks get another priority. Ready ones go to its end, and a group keeps its order.",
 		skips:  "leased tasks, and those that have this priority already", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_RELEASE, Key: "release", Label: "Take back", Grave: true, verb: "Take back", doing: "Taking back", did: "Took back",
-		effect: "Leased tasks become ready again, and their attempts do not count. A worker that is alive may still be running them.",
+		effect: "Leased tasks become ready again, and their attempts do not count. In an ordered queue, the other leased tasks of their groups are taken back too. A worker that is alive may still be running them.",
 		skips:  "tasks that are not leased", applies: taskState.Leased},
 	{action: v1.TaskAction_TASK_ACTION_CANCEL, Key: "cancel", Label: "Cancel tasks", Grave: true, verb: "Cancel", doing: "Cancelling", did: "Cancelled",
 		effect:  "The tasks are removed, also those that workers hold. " + dependentsFail + " This cannot be undone.",

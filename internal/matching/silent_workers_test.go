@@ -235,7 +235,7 @@ func TestExplain_offersToCancelTheHeadOfAGroupOnlyIfNoReleaseWouldDo(t *testing.
 		e := f.explain(specs[1].Id, nil).String()
 		require.Contains(f, e, "--release")
 		require.NotContains(f, e, "task cancel")
-		require.Contains(f, f.explain(specs[0].Id, nil).String(), "--key k --release --silent", "the whole group is taken back")
+		require.Contains(f, f.explain(specs[0].Id, nil).String(), specs[0].Id+" --release")
 	})
 }
 

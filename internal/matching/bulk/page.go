@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// PageTasks is the most tasks that a page has, and pageBytes the size at which it takes no more. It becomes one write.
+	// PageTasks is the most tasks that a page has, and PageBytes the size at which it takes no more. It becomes one write.
 	PageTasks = 1000
-	pageBytes = 1 << 20
+	PageBytes = 1 << 20
 	// pageRows and readBytes bound what is read for a page, however few tasks match.
 	pageRows  = 8000
 	readBytes = 16 << 20
@@ -73,10 +73,13 @@ type reader struct {
 	links             depend.Links
 	limit             int
 	rows, read, bytes int // so far
+	// A dry run of a release fills these when it needs them: the leased tasks of each group, and the tasks that IDs lead to.
+	runs  map[string][]routing.TaskID
+	named map[routing.TaskID]bool
 }
 
 func (r *reader) full() bool {
-	return r.Wait != NoWait || len(r.Tasks) >= r.limit || r.bytes >= pageBytes || r.rows >= pageRows || r.read >= readBytes
+	return r.Wait != NoWait || len(r.Tasks) >= r.limit || r.bytes >= PageBytes || r.rows >= pageRows || r.read >= readBytes
 }
 
 // chunk returns how many rows to fetch next. It grows while few of them match.
@@ -111,27 +114,32 @@ func (r *reader) indexOrZero() rows.Index {
 	return 0
 }
 
-// resolve makes the named tasks of this partition pending, in the order in which they were added.
+// resolve makes the named tasks of this partition pending.
 func (r *reader) resolve() error {
-	var all []added
+	all, err := r.namedTasks()
+	var pending []byte
+	for _, t := range all {
+		pending = append(pending, t.id[:]...)
+	}
+	r.Part.Pending = string(pending)
+	return err
+}
+
+// namedTasks returns the named tasks of this partition, in the order in which they were added.
+func (r *reader) namedTasks() (all []added, _ error) {
 	v := rows.ReadAhead(r.v, len(r.IDs), func(v rows.View, i int) { _, _, _, _ = rows.ResolveID(v, r.uid, r.IDs[i]) })
 	for _, id := range r.IDs {
 		id, row, ok, err := rows.ResolveID(v, r.uid, id)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if ok {
 			all = append(all, added{row.Seq, id})
 		}
 	}
 	slices.SortFunc(all, bySeq)
-	var pending []byte
 	// An id can be named twice, and the ids of merged adds lead to the same task.
-	for _, t := range slices.Compact(all) {
-		pending = append(pending, t.id[:]...)
-	}
-	r.Part.Pending = string(pending)
-	return nil
+	return slices.Compact(all), nil
 }
 
 // pending looks at the first pending tasks.
@@ -239,7 +247,11 @@ func (r *reader) judge(f *rows.Found) error {
 	case r.Part.Phase == phaseAhead:
 		return nil
 	case changes:
-		r.Part.Changed++
+		n, err := r.wouldChange(f)
+		if err != nil {
+			return err
+		}
+		r.Part.Changed += n
 	case matches:
 		r.Part.Skipped++
 	}

@@ -25,10 +25,6 @@ type Silence struct{ Text, Command string }
 func (sc *Scene) StuckTask() Reason {
 	t := sc.task
 	release := sc.Command("task update", []string{sc.Queue, t.ID}, "--release")
-	if t.Key != "" {
-		// The worker may hold later tasks of the key, which would keep this one waiting or overtake it.
-		release = sc.Command("task update", []string{sc.Queue}, "--key", t.Key, "--release", "--silent")
-	}
 	return Reason{Cause: SilentWorkers, Text: "its worker is silent, and holds it for another " + span(t.Stuck), Remedies: []Remedy{{
 		"take it back from a worker that has died", release, Estimate{AtLeast: true},
 	}}}

@@ -136,7 +136,10 @@ func (c *Partition) countLease(ties *rows.Ties) {
 
 func (c *Partition) endKeyLease(b *Batch, ties *rows.Ties) {
 	if k := c.keyOf(ties); k != nil {
-		k.Lane(ties.Lane).Leased--
+		lane := k.Lane(ties.Lane)
+		if lane.Leased--; lane.Leased == 0 {
+			delete(c.leases.extendedAt, k.Name)
+		}
 		c.freeKeySlot(b, ties)
 	}
 }

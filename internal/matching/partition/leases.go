@@ -43,6 +43,8 @@ func (c *Partition) ranFor(l *heldLease) int64 { return max(c.time()-l.StartedAt
 type leaseTable struct {
 	bySeq map[uint64]*heldLease
 	heap  leaseHeap
+	// extendedAt has the groups whose worker got several leases and still has some, with the time of its last extension.
+	extendedAt map[string]int64
 }
 
 func (t *leaseTable) init() { t.bySeq = map[uint64]*heldLease{} }

@@ -200,14 +200,6 @@ func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 	return c.putBack(b, l)
 }
 
-// takeBack releases a task for an operator. It does not count as a release, which would say that workers put tasks back.
-func (c *Partition) takeBack(b *Batch, l *heldLease) {
-	// The worker may be frozen, and its waiting polls would get the task again.
-	c.endStalePolls(l.Identity, c.now)
-	c.endLease(b, l)
-	c.putBack(b, l)
-}
-
 // putBack returns a task whose lease has just ended to its old place.
 func (c *Partition) putBack(b *Batch, l *heldLease) *upcomingTask {
 	// The old place is a time on the wall clock. If that has jumped since, converting it can lead far away: below 1 it
@@ -225,6 +217,7 @@ func (c *Partition) extend(l *heldLease, it *settleItem) {
 	l.Deadline = c.time() + l.Duration
 	l.ends = l.Deadline
 	c.leases.moved(l)
+	c.noteExtension(l)
 	c.open().PutRow(rows.SpaceLeases, c.m.UID, l.seq, &l.Lease)
 	it.At = c.now + l.Duration
 }

@@ -25,11 +25,31 @@ type Silence struct {
 	For, Left time.Duration
 }
 
-// silenceOf returns for how long the worker of a lease has been silent, or 0 if it counts as working.
-func (c *Partition) silenceOf(l *heldLease) time.Duration {
+// noteExtension lets an extension count for all leases of a group. They are taken back together, so none may be silent
+// while the worker is at work on another.
+func (c *Partition) noteExtension(l *heldLease) {
+	if k := c.runOf(l); k != nil {
+		if c.leases.extendedAt == nil {
+			c.leases.extendedAt = map[string]int64{}
+		}
+		c.leases.extendedAt[k.Name] = c.now
+	}
+}
+
+// sinceRenewal returns the nanoseconds since a lease was granted, or it or another one of its group was extended.
+func (c *Partition) sinceRenewal(l *heldLease) int64 {
 	// A deadline counts from the grant or the last extension. Before the partition was loaded, the worker may have had
 	// nobody to reach.
-	silence := min(c.time()-(l.Deadline-l.Duration), c.now-c.stats.started)
+	since := min(c.time()-(l.Deadline-l.Duration), c.now-c.stats.started)
+	if at, ok := c.leases.extendedAt[l.Ties.GetKey()]; ok {
+		return min(since, c.now-at)
+	}
+	return since
+}
+
+// silenceOf returns for how long the worker of a lease has been silent, or 0 if it counts as working.
+func (c *Partition) silenceOf(l *heldLease) time.Duration {
+	silence := c.sinceRenewal(l)
 	if l.Heartbeat > 0 {
 		if silence <= missedHeartbeats*int64(l.Heartbeat)*int64(time.Second) {
 			return 0

@@ -87,6 +87,7 @@ func (c *Partition) updateTasks(u *UpdateTasks) {
 
 func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 	var again []byte
+	var taken takenBack
 	behind := map[string]bool{}
 	for i := range u.Tasks {
 		t := &u.Tasks[i]
@@ -94,7 +95,7 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		linked := u.Plan.Action == bulk.Move && c.watches.bySeq[t.Seq] > 0
 		changed := c.changedSince(u.Look, t.Seq) && (u.Plan.Action != bulk.Move || !c.followAdmission(u.Look, &t.StoredTask))
 		// Ending the page at a task that has changed would be simpler, but behind busy workers it would never get on.
-		if key := t.Ties.GetKey(); changed || linked || behind[key] {
+		if key := t.Ties.GetKey(); changed || linked || behind[key] || taken.full() {
 			// The later tasks of its key must not arrive in another queue before it. But they wait only for a task that may
 			// still be moved: a fast worker takes the first task of a key during every lookup.
 			if u.Plan.Action == bulk.Move && key != "" && !behind[key] {
@@ -112,11 +113,12 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 			u.Part.Examined++
 			continue
 		}
+		tasks := int64(1)
 		switch u.Plan.Action {
 		case bulk.Cancel, bulk.Drop:
 			c.endStoredIn(b, &t.StoredTask, rows.EndingSelected)
 		case bulk.Release:
-			c.takeBack(b, c.leases.bySeq[t.Seq])
+			tasks = c.takeBack(b, c.leases.bySeq[t.Seq], &taken)
 		case bulk.Redrive:
 			c.revive(b, &t.StoredTask)
 		case bulk.RunNow, bulk.Delay:
@@ -127,10 +129,11 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 			c.moveOut(b, &t.StoredTask, u.Queue, u.Specs[i])
 		}
 		u.Part.Examined++
-		u.Part.Changed++
+		u.Part.Changed += tasks
 	}
 	// They were found before the tasks that are still pending.
 	u.Part.Pending = string(again) + u.Part.Pending
+	u.Passed(taken.ids)
 }
 
 // admission says where a held task has gone when it got a slot of its key.

@@ -82,3 +82,18 @@ func (x Index) Task(v View, uid uint64, s *IndexRow) (f Found, ok bool, err erro
 	}
 	return f, ok && !f.Gone, err
 }
+
+// LeasedByKey returns the ids of the leased tasks of each key, as they were added. It reads all leases of the partition,
+// which are no more than its owner keeps in memory.
+func LeasedByKey(v View, uid uint64) (map[string][]routing.TaskID, error) {
+	ids := map[string][]routing.TaskID{}
+	var bad error
+	err := v.Scan(SpaceLeases, binary.BigEndian.AppendUint64(nil, uid), UIDEnd(uid), false, func(_, value []byte) bool {
+		var l Lease
+		if bad = l.decode(value); bad == nil && l.Ties.GetKey() != "" {
+			ids[l.Ties.Key] = append(ids[l.Ties.Key], l.ID)
+		}
+		return bad == nil
+	})
+	return ids, cmp.Or(err, bad)
+}
