@@ -34,7 +34,9 @@ const (
 type inbox struct {
 	sync.Mutex
 	receiver delivery.Receiver
-	// mover is the queue that has last moved tasks here, at movedAt on the monotonic clock.
+	// mover is the queue that has last moved tasks here, at movedAt on the monotonic clock. It tells an explanation whose
+	// operations to read. The move sources in the queue's row cannot: they never expire, so every call of an autoscaler would
+	// read the operations of up to 100 queues.
 	mover   string
 	movedAt int64
 }

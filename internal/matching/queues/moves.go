@@ -49,7 +49,8 @@ func (q *Queues) checkNoMoveFrom(ctx context.Context, root routing.Partition) er
 }
 
 // NoteMoveSource records in the row of a destination that a move to it is about to start. Otherwise its deletion would have
-// to ask every queue of the namespace.
+// to ask every queue of the namespace. What a partition remembers of its last mover would not do: a deletion must also know
+// of a move that has delivered nothing yet, and after a restart.
 func (q *Queues) NoteMoveSource(ctx context.Context, source routing.Partition, to string) error {
 	row, err := q.GetRow(ctx, source.Namespace, to)
 	if err != nil || slices.Contains(row.GetMoveSources(), source.Queue) {
