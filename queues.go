@@ -334,9 +334,6 @@ type Redrive struct {
 //
 // A request with a limit is not retried, because two attempts together could
 // exceed the limit.
-//
-// If the queue drops its oldest tasks and has no room for all of these, none is
-// redriven, and the error is ErrQueueFull.
 func (q Queues) RedriveDead(ctx context.Context, name string, which Redrive) (int64, error) {
 	var redriven int64
 	const op = "redrive the dead tasks of queue"

@@ -192,7 +192,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 
 func newQueueRedriveCommand(a *app) *cobra.Command {
 	var limit int64
-	var all, yes bool
+	var all bool
 	var to string
 	c := &cobra.Command{
 		Use:   "redrive QUEUE (ID... | --all)",
@@ -223,12 +223,7 @@ filter the tasks and limit the rate.`,
 			if !all && len(args) == 1 {
 				fmt.Fprintln(a.stderr, "No IDs were given; --all redrives all dead tasks.")
 			}
-			if to != args[0] {
-				if err := a.confirmDisplacing(c.Context(), yes, to); err != nil {
-					return err
-				}
-			}
-			redriven, problem, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
+			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
 				if reason.Of(err) == reason.TaskNotFound && (to == "" || to == args[0]) {
 					a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) {
@@ -238,9 +233,7 @@ filter the tasks and limit the rate.`,
 				return err
 			}
 			// The hint is deferred so that it follows the result.
-			if problem != "" {
-				defer fmt.Fprintln(a.stderr, "warning:", printable(problem, unlimited))
-			} else if all {
+			if all {
 				defer a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) { a.hintNotRedriven(ctx, conn, args[0], to, redriven, limit) })
 			}
 			if a.json() {
@@ -256,7 +249,6 @@ filter the tasks and limit the rate.`,
 	}
 	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before moving tasks to a queue that drops its oldest")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
 }
@@ -275,12 +267,12 @@ func (a *app) hintNotRedriven(ctx context.Context, conn *conn, queue, to string,
 	}
 }
 
-// redrive returns the number of tasks that it has redriven, and the reason that an operation gives for leaving others.
-func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (redriven int64, problem string, err error) {
+// redrive returns the number of tasks that it has redriven.
+func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (redriven int64, err error) {
 	// The other forms promise what an operation does not: all IDs or none, the longest dead first, dead letters too.
 	if req.GetAll() && req.GetLimit() == 0 && req.GetToQueue() == "" {
 		op, err := a.runOperation(ctx, &v1.UpdateTasksRequest{Queue: req.GetQueue(), All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE}, following{impatient: true})
-		return op.GetChanged(), op.GetProblem(), err
+		return op.GetChanged(), err
 	}
 	err = a.call(ctx, func(ctx context.Context, conn *conn) error {
 		resp, err := conn.queues.RedriveDeadTasks(ctx, req)
@@ -291,5 +283,5 @@ func (a *app) redrive(ctx context.Context, req *v1.RedriveDeadTasksRequest) (red
 	if err != nil && slices.Contains([]string{reason.DeadlineExceeded, reason.RequestCancelled}, reason.From(err).Reason()) {
 		fmt.Fprintln(a.stderr, "Some tasks may have been redriven already; see what is left:", a.command("queue describe", req.GetQueue()))
 	}
-	return redriven, "", err
+	return redriven, err
 }

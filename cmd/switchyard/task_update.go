@@ -150,11 +150,6 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 			return err
 		}
 	}
-	if !f.dryRun {
-		if err := a.confirmDisplacing(c.Context(), f.yes, req.ToQueue); err != nil {
-			return err
-		}
-	}
 	if f.noWait {
 		return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 			op, err := a.startOperation(ctx, conn, req)
@@ -188,31 +183,8 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 	return err
 }
 
-// confirmDisplacing asks before tasks are moved to a queue that makes room for them by dropping others.
-func (a *app) confirmDisplacing(ctx context.Context, yes bool, to string) error {
-	if to == "" || yes {
-		return nil
-	}
-	var config *v1.QueueConfig
-	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
-		ctx, cancel := context.WithTimeout(ctx, a.timeout)
-		defer cancel()
-		// The move itself reports a queue that is missing or out of reach.
-		d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: to})
-		config = d.GetQueue().GetConfig()
-	})
-	if !config.GetDropOldest() || config.GetMaxLength() == 0 {
-		return nil
-	}
-	fmt.Fprintf(a.stderr, "Queue %s drops its oldest tasks above %s, also to make room for moved ones. To lose none, raise its --max-length first.\n", to, count(config.GetMaxLength()))
-	return a.confirm(yes, "Move the tasks all the same?")
-}
-
 // hintUnchanged names the usual mistakes after which an operation leaves tasks as they were.
 func (a *app) hintUnchanged(ctx context.Context, f *updateFlags, req *v1.UpdateTasksRequest, op *v1.Operation) {
-	if op.GetSkipped() > 0 && op.GetProblem() != "" {
-		return // It has given its own reason.
-	}
 	told, dead := false, slices.Contains(req.GetFilter().GetStates(), v1.TaskState_TASK_STATE_DEAD)
 	redrive := req.GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE
 	if (redrive || req.GetAction() == v1.TaskAction_TASK_ACTION_RUN_NOW) && op.GetSkipped() > 0 {
@@ -283,9 +255,7 @@ func (a *app) printOutcome(op *v1.Operation) error {
 		defer fmt.Fprintln(a.stderr, "Those that are back:", a.command("task list", op.GetQueue(), "--state", "dead", "--error", "was deleted while the task was being moved"))
 	}
 	if n := op.GetSkipped(); n > 0 {
-		if text += "; skipped " + count(n); op.GetProblem() == "" || req.GetToQueue() != "" {
-			text += " to which this does not apply"
-		}
+		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))
 		if req.GetToQueue() != "" {
 			text += " (tasks that are leased, or have dependencies or dependents, are among those that stay)"
 		}

@@ -169,16 +169,11 @@ func (o operation) Verb() string {
 }
 
 // Skips names the tasks that its action leaves alone, or returns "" if there is nothing to say.
-func (o operation) Skips() string {
-	if a := o.GetRequest().GetAction(); (o.Redrove() || a == v1.TaskAction_TASK_ACTION_RELEASE) && o.GetState() == v1.Operation_STATE_DONE && o.GetProblem() != "" {
-		return "tasks because " + o.GetProblem() // The queue had no room for them.
-	}
-	return o.action().skips
-}
+func (o operation) Skips() string { return o.action().skips }
 
-// LeftLetters reports whether it is a redrive that has met dead letters. Without IDs, it skips nothing else, unless it reports a problem.
+// LeftLetters reports whether it is a redrive that has met dead letters. Without IDs, it skips nothing else.
 func (o operation) LeftLetters() bool {
-	return o.Redrove() && o.GetIdCount() == 0 && o.GetSkipped() > 0 && o.GetProblem() == ""
+	return o.Redrove() && o.GetIdCount() == 0 && o.GetSkipped() > 0
 }
 
 // Redrove reports whether it is a redrive.

@@ -51,7 +51,7 @@ func (l *length) locked(ctx context.Context, fn func() error) error {
 
 // census is one reading of the counts. It never changes.
 type census struct {
-	counts                  map[int32]rows.Counts
+	counts                  map[int32]rows.Meta
 	limit, others, withheld int64
 	expires                 int64 // monotonic clock
 }
@@ -62,7 +62,10 @@ func (c *census) mayGrow() bool { return c != nil && c.withheld > 0 }
 // reserve tells an add how much room belongs to other partitions, by a census other than spent. It returns nil if
 // they do not matter.
 func (o *runner) reserve(ctx context.Context, a *partition.Add, spent *census) (c *census, err error) {
-	limit := o.settings.Load().Bounds.RefuseAt
+	bounds, limit := o.settings.Load().Bounds, int64(0)
+	for i := 0; i < len(a.Items) && limit == 0 && max(bounds.RefuseAt, bounds.DropAbove) > 0; i++ {
+		limit = bounds.RefusesAt(&a.Items[i])
+	}
 	if a.Reserved = 0; limit == 0 || o.id.Sticky != "" || o.partitionCounts().GetRead() <= 1 {
 		return nil, nil
 	}
@@ -86,22 +89,22 @@ func (o *runner) takeCensus(limit int64, last *census) *census {
 			counts[n] = last.counts[n]
 		}
 		if n != o.id.Number {
-			c.others += counts[n].Waiting()
+			c.others += counts[n].Counts.Waiting()
 		}
 	}
 	if err == nil {
-		c.withheld = bound.Withheld(limit-c.others-counts[o.id.Number].Waiting(), o.partitionCounts().GetWrite())
+		c.withheld = bound.Withheld(limit-c.others-counts[o.id.Number].Counts.Waiting(), o.partitionCounts().GetWrite())
 	} else {
 		c.expires += int64(partialLife)
 	}
 	return c
 }
 
-// storedCounts returns the counts of the queue's partitions. With an error, some are missing.
-func (o *runner) storedCounts(ctx context.Context) (map[int32]rows.Counts, error) {
+// storedCounts returns the meta rows of the queue's partitions. With an error, some are missing.
+func (o *runner) storedCounts(ctx context.Context) (map[int32]rows.Meta, error) {
 	ctx, cancel := context.WithTimeout(ctx, censusTime)
 	defer cancel()
-	all, counts := map[int32]routing.Partition{}, map[int32]rows.Counts{}
+	all, counts := map[int32]routing.Partition{}, map[int32]rows.Meta{}
 	for n := range o.partitionCounts().GetRead() {
 		all[n] = o.id.Sibling(n)
 	}
@@ -111,12 +114,13 @@ func (o *runner) storedCounts(ctx context.Context) (map[int32]rows.Counts, error
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil {
-			counts[n] = m.Counts
+			counts[n] = m
 		}
 		return err
 	})
 }
 
 func (o *runner) queueFull() *v1.ItemError {
-	return reason.Item(queues.QueueFull(o.id.Queue, o.settings.Load().Bounds.RefuseAt))
+	b := o.settings.Load().Bounds
+	return reason.Item(queues.QueueFull(o.id.Queue, max(b.RefuseAt, b.DropAbove)))
 }

@@ -34,11 +34,11 @@ type trimmer struct {
 	scanned time.Duration // since the last pause
 }
 
-func (t *trimmer) count(c rows.Counts) int64 {
+func (t *trimmer) count(m rows.Meta) int64 {
 	if t.dead {
-		return c.Dead
+		return m.Counts.Dead
 	}
-	return c.Waiting()
+	return m.Droppable()
 }
 
 // rest ends a round after which there is nothing left to do.
@@ -94,13 +94,13 @@ func (t *trimmer) byCount(ctx context.Context, _ *uint64) (idle bool, err error)
 }
 
 // cutAll compares the oldest tasks of some partitions, and has their owners remove those above the limit.
-func (t *trimmer) cutAll(ctx context.Context, of map[int32]rows.Counts, limit int64, page int) error {
+func (t *trimmer) cutAll(ctx context.Context, of map[int32]rows.Meta, limit int64, page int) error {
 	e, last := t.engine, int32(0)
 	for n := range of {
 		last = max(last, n)
 	}
 	stocks, began := make([]bound.Stock, last+1), e.monotonic()
-	err := eachOf(e, of, func(n int32, _ rows.Counts) (err error) {
+	err := eachOf(e, of, func(n int32, _ rows.Meta) (err error) {
 		id := t.id.Sibling(n)
 		stocks[n], err = viewStored(ctx, e, id, func(v *storage.View, _ uint64) (bound.Stock, error) { return t.stock(v, id, page) })
 		return err
@@ -126,7 +126,7 @@ func (t *trimmer) stock(v rows.View, id routing.Partition, page int) (s bound.St
 	if err != nil || m == nil {
 		return s, err
 	}
-	if s.Tasks = t.count(m.Counts); t.dead {
+	if s.Tasks = t.count(*m); t.dead {
 		dead, err := rows.LongestDead(v, m.UID, page)
 		for _, d := range dead {
 			s.Oldest = append(s.Oldest, d.At)
@@ -172,11 +172,11 @@ func (t *trimmer) cutWaiting(ctx context.Context, cut bound.Cut) error {
 		r := &partition.Trim{Keep: cut.Keep, InOrder: try < orderedTries}
 		err := t.remove(ctx, r, func(v *storage.View) ([]rows.StoredTask, error) {
 			m, err := queues.ViewMeta(v, t.id)
-			if err != nil || m == nil || m.Counts.Waiting() <= cut.Keep {
+			if err != nil || m == nil || m.Droppable() <= cut.Keep {
 				return nil, err
 			}
 			// Workers compete for the oldest tasks, so each try looks further.
-			excess = m.Counts.Waiting() - cut.Keep
+			excess = m.Droppable() - cut.Keep
 			tasks, err := rows.OldestWaiting(v, m, int(min(excess+int64(try*firstChunk), purgeChunk)))
 			return slices.DeleteFunc(tasks, func(t rows.StoredTask) bool { return t.AddedAt > cut.Until }), err
 		})

@@ -105,31 +105,3 @@ func TestPurge_doesNotLoadPartitionsThatWereNeverUsed(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, f.inMemory())
 }
-
-func TestRedrive_leaves_dead_what_a_full_queue_would_drop(t *testing.T) {
-	for _, partitions := range []int32{1, 4} {
-		toExplain(t, &v1.QueueConfig{Partitions: partitions, MaxLength: 10, DropOldest: true}, func(f *fixture) {
-			ids := f.kill("q", 8)
-			f.addSome("q", 7)
-			for _, req := range []*v1.RedriveDeadTasksRequest{{Ids: ids[:4]}, {All: true}, {All: true, Limit: 4}} {
-				_, err := f.redrive(req)
-				require.Equal(f, reason.QueueFull, reason.Of(err), req)
-			}
-			for _, req := range []*v1.RedriveDeadTasksRequest{{Ids: ids, Limit: 1}, {All: true, Limit: 1}} {
-				n, err := f.redrive(req)
-				require.NoError(f, err)
-				require.EqualValues(f, 1, n)
-			}
-
-			redrive := v1.TaskAction_TASK_ACTION_REDRIVE
-			require.Contains(f, f.endOf(f.startUpdate(&taskUpdate{Action: redrive, All: true, DryRun: true})).GetProblem(), "room for only 1 more")
-			op := f.endOf(f.startUpdate(&taskUpdate{Action: redrive, All: true}))
-			require.Equal(f, []int64{1, 5}, []int64{op.GetChanged(), op.GetSkipped()})
-			require.Contains(f, op.GetProblem(), "full at 10")
-			time.Sleep(5 * time.Second)
-			for _, id := range ids {
-				require.NotEqual(f, v1.TaskState_TASK_STATE_CANCELLED, f.get("q", id).GetState())
-			}
-		})
-	}
-}

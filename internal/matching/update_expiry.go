@@ -14,7 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// The warning that moved tasks may expire in their destination, or displace others there.
+// The warning that moved tasks may expire in their destination.
 
 const (
 	// deadlinePages bounds the search for a task with a deadline in one partition, and deadlineTime that in all of them.
@@ -83,9 +83,6 @@ func (r *operationRun) lossWarning(ctx context.Context, s *v1.StoredOperation) s
 			text += ", and it is paused"
 		}
 		warnings = append(warnings, text)
-	}
-	if c := destination.GetConfig(); c.GetDropOldest() && c.GetMaxLength() > 0 {
-		warnings = append(warnings, fmt.Sprintf("queue %q drops its oldest tasks above %d, also to make room for moved ones", to, c.GetMaxLength()))
 	}
 	return strings.Join(warnings, "; ")
 }

@@ -76,7 +76,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	}
 	var remark string
 	if allDone(seen.GetParts()) {
-		remark = cmp.Or(r.underWay(ctx, seen.GetOperation()), r.engine.wouldBeRefused(ctx, seen), r.lackOfRoom(ctx, seen))
+		remark = cmp.Or(r.underWay(ctx, seen.GetOperation()), r.engine.wouldBeRefused(ctx, seen))
 		remark = strings.Trim(remark+"; "+r.lossWarning(ctx, seen), "; ")
 	}
 	if ctx.Err() != nil {
@@ -125,26 +125,6 @@ func (r *operationRun) underWay(ctx context.Context, op *v1.Operation) string {
 	return fmt.Sprintf("when it ended, queue %q had not accepted %d of the tasks; they arrive when it can take them, and are in neither queue until then", to, n)
 }
 
-// lackOfRoom says that an operation has skipped tasks that the queue would have dropped, or that it would, or returns "".
-func (r *operationRun) lackOfRoom(ctx context.Context, s *v1.StoredOperation) string {
-	if !r.needsRoom(s.GetOperation()) {
-		return ""
-	}
-	const advice = "raise its max_length, or try again when workers have caught up"
-	most := r.settings.Load().Bounds.DropAbove
-	skipped := slices.ContainsFunc(s.GetParts(), func(p *v1.OperationPart) bool { return p.GetSkipped() > 0 })
-	switch room, err := r.room(ctx, s.GetOperation()); {
-	case err != nil: // It only costs the remark.
-	case s.GetOperation().GetRequest().GetDryRun() && changedIn(s.GetParts()) > room:
-		return fmt.Sprintf("the queue drops its oldest tasks above %d and has room for only %d more, so the others would be skipped; %s", most, room, advice)
-	case skipped && room == 0 && r.settings.Load().Ordered && s.GetOperation().GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_RELEASE:
-		return fmt.Sprintf("the queue is ordered and drops its oldest tasks above %d, so a release needs room for all its leased tasks; raise its max_length", most)
-	case skipped && room <= most/10: // Workers may have made a little room since the last step.
-		return fmt.Sprintf("the queue is full at %d and would drop these tasks as its oldest, so those without room stay as they are; %s", most, advice)
-	}
-	return ""
-}
-
 // checkDestination completes the request for the steps of a move. failure says why the operation cannot go on at all.
 func (r *operationRun) checkDestination(ctx context.Context, step *v1.StepOperationRequest) (failure string, err error) {
 	op := step.GetOperation()
@@ -173,9 +153,6 @@ func (r *operationRun) advance(ctx context.Context, step *v1.StepOperationReques
 	} else if rate > 0 {
 		step.Limit = int32(min(max(rate/stepsPerSecond, 1), bulk.PageTasks))
 		atOnce = int(min(max(rate/stepsPerSecond/bulk.PageTasks, 1), stepsAtOnce))
-	}
-	if r.needsRoom(op) {
-		atOnce = 1 // Otherwise several partitions would take the same room.
 	}
 	failed := make([]error, len(parts))
 	for end := e.monotonic() + int64(operationRound); e.monotonic() < end; {

@@ -92,16 +92,6 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		}
 		plan.Filter.SilentLeases = d.SilentLeases
 	}
-	limit := int(req.GetLimit())
-	if o.needsRoom(op) && !plan.Sticky && !stopping {
-		room, err := o.room(ctx, op)
-		if err != nil {
-			return part, err
-		}
-		if plan.Full = room == 0; !plan.Full && !plan.DryRun {
-			limit = int(min(int64(limit), room))
-		}
-	}
 	type lookup struct {
 		bulk.Page
 		stored *rows.OperationPart   // nil before the first step
@@ -124,7 +114,7 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		l.Part.Done = l.Part.Done || stopping
 		plan.Now, plan.Paused = e.now(), o.settings.Load().Paused
 		plan.Drift = partition.Drift(plan.Now, e.monotonic()+o.ahead)
-		l.Page, err = plan.Read(v, o.uid, l.Part, limit)
+		l.Page, err = plan.Read(v, o.uid, l.Part, int(req.GetLimit()))
 		return l, err
 	}
 	for stale := true; stale && err == nil; {
@@ -153,27 +143,6 @@ func (o *runner) step(ctx context.Context, req *v1.StepOperationRequest, plan bu
 		})
 	}
 	return part, err
-}
-
-// needsRoom reports whether an operation makes tasks wait again in a queue that drops its oldest, which they would be.
-func (o *runner) needsRoom(op *v1.Operation) bool {
-	action := bulk.Action(op.GetRequest().GetAction())
-	return (action == bulk.Release || action == bulk.Redrive) && o.settings.Load().Bounds.DropAbove > 0
-}
-
-// room returns how many more tasks such an operation can make wait before the queue drops one.
-func (o *runner) room(ctx context.Context, op *v1.Operation) (int64, error) {
-	counts, err := o.storedCounts(ctx)
-	settings := o.settings.Load()
-	room, leased := settings.Bounds.DropAbove, int64(0)
-	for _, c := range counts {
-		room, leased = room-c.Waiting(), leased+c.Leased
-	}
-	// If the room ran out within a group, its worker would complete the rest before the released tasks run again.
-	if settings.Ordered && bulk.Action(op.GetRequest().GetAction()) == bulk.Release && room < leased {
-		return 0, err
-	}
-	return max(room, 0), err
 }
 
 // beginPart makes sure that an operation is running, and returns those of some parts whose operations have ended. The

@@ -12,7 +12,7 @@ func Withheld(room int64, partitions int32) int64 {
 // Stock is what one partition has at one moment.
 type Stock struct {
 	Tasks  int64
-	Oldest []int64 // the times of some of them, from the oldest on
+	Oldest []int64 // the times of some of them, in the order in which they are removed
 }
 
 // Cut tells a partition to remove its oldest tasks. Carrying it out twice removes no more than once.
@@ -42,7 +42,7 @@ func Cuts(stocks []Stock, limit int64) map[int32]Cut {
 		}
 		s := stocks[first]
 		taken[first]++
-		cuts[int32(first)] = Cut{Keep: s.Tasks - int64(taken[first]), Until: s.Oldest[taken[first]-1]}
+		cuts[int32(first)] = Cut{Keep: s.Tasks - int64(taken[first]), Until: max(cuts[int32(first)].Until, s.Oldest[taken[first]-1])}
 	}
 	return cuts
 }

@@ -40,7 +40,6 @@ type Plan struct {
 	Ordered   bool // the queue has groups
 	Paused    bool // it hands out no tasks
 	SkipDead  bool // its dead tasks leave their groups
-	Full      bool // it would drop a task that is released or redriven
 	Sticky    bool // the partition is a sticky queue
 	// Order is needed for a move. It must be the same from step to step while the partition keeps its owner.
 	Order *Order
@@ -145,13 +144,13 @@ func (p *Plan) wait(f *rows.Found) Wait {
 // applies reports whether the action can be carried out on a task, and would change it.
 func (p *Plan) applies(f *rows.Found) bool {
 	if f.State == rows.StoredLeased {
-		return p.Action == Cancel || p.Action == Release && !p.Full
+		return p.Action == Cancel || p.Action == Release
 	}
 	switch p.Action {
 	case Release:
 		return false
 	case Redrive:
-		return f.State == rows.StoredDead && !p.Full
+		return f.State == rows.StoredDead
 	case RunNow:
 		return p.Start(f) != 0
 	case Delay:

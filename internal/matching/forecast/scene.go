@@ -89,8 +89,6 @@ type Scene struct {
 	Silence *Silence
 	// TakeBack is set if no task ends, and it is not known whether the workers that hold them are alive. It is a command.
 	TakeBack string
-	// FullAt is the length of a queue that is full and would drop a redriven task as its oldest, or 0.
-	FullAt int64
 	// Letter is set if the task is a dead letter.
 	Letter *Letter
 

@@ -63,12 +63,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		r.Text = fmt.Sprintf("its group %q has %s before it; the first, %s, %s", t.Key, l.size(), l.Head, states[min(l.HeadState, HeadHeld)])
 		switch head := []string{sc.Queue, l.Head}; l.HeadState {
 		case HeadDead:
-			if sc.FullAt > 0 {
-				// Waiting for room would be in vain if this group is what fills the queue.
-				offer("give the full queue room and then redrive that task", update("--max-length", fmt.Sprint(2*sc.FullAt)), change{headReady: true})
-			} else {
-				offer("redrive that task", sc.Command("queue redrive", head), change{headReady: true})
-			}
+			offer("redrive that task", sc.Command("queue redrive", head), change{headReady: true})
 		case HeadTimed:
 			offer("make that task due now", sc.Command("task reschedule", head), change{headReady: true})
 		}

@@ -14,7 +14,7 @@ type Add struct {
 	One   [1]AddItem // memory for Items, since most calls have one
 	// Placement is the version of the placement by which the caller found this partition to be the home of the items.
 	Placement int64
-	// Reserved is the part of Bounds.RefuseAt that other partitions have used, or may use.
+	// Reserved is the part of Bounds.RefusesAt that other partitions have used, or may use.
 	Reserved int64
 	// Results: an item is Full; the partition has more tasks than Bounds.DropAbove.
 	Refused, Overflowed bool
@@ -158,7 +158,7 @@ func (c *Partition) add(a *Add) {
 		n++
 	}
 	c.stats.count(c.now, StatAdded, n)
-	a.Overflowed = c.bounds.DropAbove > 0 && c.m.Counts.Waiting() > c.bounds.DropAbove
+	a.Overflowed = c.bounds.DropAbove > 0 && c.m.Droppable() > c.bounds.DropAbove
 	// Even if nothing was added: "already added" may rest on an earlier add that is not durable yet, and the producer
 	// would not send the task again.
 	c.answerOnceDurable(a)

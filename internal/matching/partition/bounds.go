@@ -16,7 +16,7 @@ type Bounds struct {
 
 type bounds struct {
 	Bounds
-	seen rows.Counts // at the end of the last turn
+	seen struct{ droppable, dead int64 } // at the end of the last turn
 	// oldestDeath is no later than any death that ExpireDead is not about to look at; wall clock.
 	oldestDeath int64
 }
@@ -28,10 +28,32 @@ func (c *Partition) setBounds(b Bounds) {
 	}
 }
 
+// RefusesAt returns the length at which a task finds no room, or 0. A task that an operator moves never displaces another.
+func (b Bounds) RefusesAt(it *AddItem) int64 {
+	if b.DropAbove > 0 && it.movedByOperator() {
+		return b.DropAbove
+	}
+	return b.RefuseAt
+}
+
+// spareReturned keeps a task that an operator has made wait again from being dropped, and from displacing another.
+func (c *Partition) spareReturned(seq uint64) {
+	if c.bounds.DropAbove > 0 {
+		c.m.Spared.Return(seq)
+	}
+}
+
+// spareMoved does the same for a new task. It has found room, but other partitions may have taken the same room.
+func (c *Partition) spareMoved(it *AddItem) {
+	if c.bounds.DropAbove > 0 && it.movedByOperator() {
+		c.m.Spared.Moved++
+	}
+}
+
 // refuses marks a new task as Full if there is no room for it. The rest of its call is then refused too, so that none
 // overtakes it.
 func (c *Partition) refuses(a *Add, it *AddItem) bool {
-	limit := c.bounds.RefuseAt
+	limit := c.bounds.RefusesAt(it)
 	// A task that comes back dead adds nothing to the length, and has nowhere else to go.
 	if !a.Refused && (limit == 0 || c.m.Counts.Waiting() < limit-a.Reserved) || it.arrivesDead() {
 		return false
@@ -57,10 +79,10 @@ func (c *Partition) checkBounds() {
 		return
 	}
 	// The limits apply to the whole queue, so any growth may exceed them, however few tasks this partition has.
-	if b.DropAbove > 0 && now.Waiting() > b.seen.Waiting() {
+	if b.DropAbove > 0 && c.m.Droppable() > b.seen.droppable {
 		c.needJob(Job{Kind: TrimWaiting}, 0)
 	}
-	if b.DeadCount > 0 && now.Dead > b.seen.Dead {
+	if b.DeadCount > 0 && now.Dead > b.seen.dead {
 		c.needJob(Job{Kind: TrimDead}, 0)
 	}
 	if c.deadDueAt() <= c.early() {
@@ -69,7 +91,7 @@ func (c *Partition) checkBounds() {
 		b.oldestDeath = rows.Never
 		c.needJob(Job{Kind: ExpireDead}, 0)
 	}
-	b.seen = *now
+	b.seen.droppable, b.seen.dead = c.m.Droppable(), now.Dead
 }
 
 // OldestDeath reports when the oldest task died that ExpireDead has left, in unix nanoseconds.
@@ -99,16 +121,18 @@ type Trim struct {
 func (c *Partition) trim(r *Trim) {
 	for i := range r.Tasks {
 		t := &r.Tasks[i]
-		left, seen, what := c.m.Counts.Waiting(), &c.bounds.seen.Fresh, StatDropped
+		left, seen, what := c.m.Droppable(), &c.bounds.seen.droppable, StatDropped
 		if t.State == rows.StoredDead {
-			left, seen, what = c.m.Counts.Dead, &c.bounds.seen.Dead, StatDeadRemoved
+			left, seen, what = c.m.Counts.Dead, &c.bounds.seen.dead, StatDeadRemoved
 		}
 		if t.Changed = c.changedSince(r.Look, t.Seq); left <= r.Keep || t.Changed && r.InOrder {
 			break
 		}
 		if !t.Changed {
 			// To its dependents and to anyone who asks for it, a dropped task is the same as a cancelled one.
+			spared := c.m.Spared
 			c.endStored(t, rows.EndingCancelled)
+			c.m.Spared = spared // Otherwise the drop would make no room.
 			c.stats.count(c.now, what, 1)
 			r.Removed++
 			*seen-- // This must not hide a task that arrives in the same turn.

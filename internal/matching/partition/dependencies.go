@@ -163,6 +163,7 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 		} else if e.Purge {
 			c.endStoredIn(b, t, rows.EndingPurged)
 		} else if e.Failure != "" {
+			c.m.Spared.Leave(t.Seq)
 			c.leaveState(b, t)
 			c.forgetFailures(b, t)
 			c.countBytes(-t.ErrorSize)

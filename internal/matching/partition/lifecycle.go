@@ -31,6 +31,7 @@ func (t *task) ref() taskRef {
 func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 	c.claimValue(b, t, it)
 	c.storeDependencies(b, t, it)
+	c.spareMoved(it)
 }
 
 // onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
@@ -38,6 +39,7 @@ func (c *Partition) onLeased(b *Batch, l *heldLease) {
 	c.startClaim(b, l)
 	c.countLease(l.Ties)
 	c.supersedeLate(b, l)
+	c.m.Spared.Leave(l.seq)
 }
 
 // onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.
@@ -58,6 +60,7 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 // onRedriven runs when a dead task has been scheduled or held again.
 func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64) {
 	c.stats.count(c.now, StatRedriven, 1)
+	c.spareReturned(t.seq)
 	c.moveClaim(b, t, rows.ClaimLive, addedAt)
 	c.joinGroup(b, t)
 	// Its parents may all have ended while it was dead, and then no further note would release it.

@@ -57,6 +57,10 @@ type Arrival struct {
 
 func (it *AddItem) moved() bool { return it.Arrival != nil && it.Arrival.Moved }
 
+func (it *AddItem) movedByOperator() bool {
+	return it.moved() && !it.Arrival.DeadLetter && !it.arrivesDead()
+}
+
 func (it *AddItem) arrivesDead() bool { return it.Arrival != nil && it.Arrival.Dead != nil }
 
 // receipt returns what has to be stored with any effect of the item, or nil.

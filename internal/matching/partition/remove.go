@@ -120,6 +120,9 @@ func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) { c.endStored
 
 // endStoredIn is endStored as a part of a larger change.
 func (c *Partition) endStoredIn(b *Batch, t *rows.StoredTask, how rows.Ending) {
+	if t.State != rows.StoredLeased && t.State != rows.StoredDead {
+		c.m.Spared.Leave(t.Seq)
+	}
 	c.leaveState(b, t)
 	c.forgetFailures(b, t)
 	c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)

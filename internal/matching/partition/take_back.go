@@ -47,6 +47,7 @@ func (c *Partition) takeBack(b *Batch, l *heldLease, taken *takenBack) int64 {
 	for _, l := range run {
 		c.endLease(b, l)
 		c.putBack(b, l)
+		c.spareReturned(l.seq)
 		taken.ids[l.ID], taken.bytes = true, taken.bytes+int(l.Size)
 	}
 	return int64(len(run))

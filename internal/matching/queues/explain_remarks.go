@@ -23,9 +23,6 @@ func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.Sta
 			effect := "refuses new tasks"
 			if c.GetDropOldest() {
 				effect = "drops its oldest tasks"
-				if s.Silent.Tasks > 0 {
-					effect += ", so a release skips tasks until there is room for them"
-				}
 			}
 			e.Summary += fmt.Sprintf("; it is full at %d and %s", limit, effect)
 		}

@@ -172,9 +172,6 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	verdict := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{})
 	addVerdict(sc, &verdict)
 	sc.Letter = letterOf(ctx, row, task, !state.DeadLetters)
-	if c := row.GetConfig(); c.GetDropOldest() && state.Ready+state.Held+state.Delayed >= c.GetMaxLength() {
-		sc.FullAt = c.GetMaxLength()
-	}
 	if s := state.Silent; s.Tasks > 0 {
 		sc.Silence = &forecast.Silence{Text: s.String(), Command: releaseCommand(sc)}
 	}

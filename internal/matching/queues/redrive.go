@@ -3,12 +3,8 @@ package queues
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
-
-	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -32,13 +28,6 @@ func (q *Queues) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksR
 			return nil, err
 		}
 		r.to = to
-	} else if row.GetConfig().GetDropOldest() {
-		r.dropAbove = row.GetConfig().GetMaxLength()
-	}
-	if req.GetAll() && len(req.GetIds()) == 0 {
-		if err := r.checkRoom(ctx, cmp.Or(req.GetLimit(), math.MaxInt64)); err != nil {
-			return nil, err
-		}
 	}
 	switch {
 	case len(req.GetIds()) > 0:
@@ -61,30 +50,7 @@ type redrive struct {
 	id         routing.Partition
 	partitions int32
 	to         string // another queue, or empty
-	dropAbove  int64  // the length above which the queue would drop the redriven tasks, or 0
 	done       progress
-}
-
-// checkRoom refuses to redrive up to n tasks unless there is room for all of them. They are the oldest of their queue,
-// so it would drop them at once.
-func (r *redrive) checkRoom(ctx context.Context, n int64) error {
-	if r.dropAbove == 0 {
-		return nil
-	}
-	var waiting, dead atomic.Int64
-	err := r.q.each(ctx, r.partitions, func(ctx context.Context, p int32) error {
-		m, _, err := r.q.StoredMeta(ctx, r.id.Sibling(p))
-		waiting.Add(m.Counts.Waiting())
-		dead.Add(m.Counts.Dead)
-		return err
-	})
-	n, room := min(n, dead.Load()), max(r.dropAbove-waiting.Load(), 0)
-	if err != nil || n <= room {
-		return err
-	}
-	return reason.New(codes.ResourceExhausted, reason.QueueFull, map[string]string{"queue": r.id.Queue},
-		"queue %q has room for %d more at its max_length of %d and would drop redriven tasks as its oldest, so none was redriven (%d asked for); "+
-			"retry when workers have caught up, or raise the limit", r.id.Queue, room, r.dropAbove, n)
 }
 
 // call sends a partition its part of the request. With look, nothing is redriven.
@@ -154,9 +120,6 @@ func (r *redrive) byID(ctx context.Context, ids []string, limit int64) error {
 	}
 	if limit > 0 {
 		all = earliest(all, limit)
-	}
-	if err := r.checkRoom(ctx, int64(len(all))); err != nil {
-		return err
 	}
 	here := make([][]string, r.partitions)
 	for _, d := range all {

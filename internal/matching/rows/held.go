@@ -48,9 +48,9 @@ func (h *Held) decode(b []byte) error {
 }
 
 // waitingHeld appends held tasks to tasks; see WaitingTasks.
-func waitingHeld(v View, uid, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
+func waitingHeld(v View, uid, from, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
 	var bad error
-	err := v.Scan(SpaceHeld, appendSeqKey(nil, uid, 0), appendSeqKey(nil, uid, before), false, func(key, value []byte) bool {
+	err := v.Scan(SpaceHeld, appendSeqKey(nil, uid, from), appendSeqKey(nil, uid, before), false, func(key, value []byte) bool {
 		t := StoredTask{Seq: LastSeq(key), State: StoredHeld, Loc: deferred}
 		if bad = t.Held.decode(value); bad == nil {
 			_, bad = t.readBody(v, uid)

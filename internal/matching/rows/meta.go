@@ -38,6 +38,7 @@ type Meta struct {
 	// WorkedAt is set only beside FirstLetter. It is when a worker last took a dead letter, in unix nanoseconds, or 0. Once
 	// a worker has taken any other task it is Never, which is later than any time.
 	WorkedAt int64
+	Spared   Spared
 }
 
 // lettersWorkedFor is for how long a partition counts as worked on after a worker has taken a dead letter. Somebody may just
@@ -173,7 +174,7 @@ func (m *Meta) Append(b []byte) []byte {
 		b = binary.AppendUvarint(b, l.Last)
 		b = binary.AppendUvarint(b, l.Low)
 	}
-	if m.FirstLetter != 0 {
+	if b = m.Spared.append(b); m.FirstLetter != 0 {
 		b = binary.AppendUvarint(b, m.FirstLetter)
 		if m.WorkedAt != 0 {
 			b = binary.AppendVarint(b, m.WorkedAt)
@@ -226,6 +227,9 @@ func (m *Meta) Decode(b []byte) error {
 		l := &m.Priorities[bits.TrailingZeros8(used)]
 		l.Fresh, l.Base, l.Last, l.Low = r.varint(), r.uvarint(), r.uvarint(), r.uvarint()
 		m.Counts.Fresh += l.Fresh
+	}
+	if !m.Spared.read(&r) {
+		return Corrupt("partition meta")
 	}
 	if len(r.Rest) > 0 {
 		if m.FirstLetter = r.uvarint(); m.FirstLetter == 0 {

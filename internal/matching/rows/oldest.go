@@ -6,9 +6,26 @@ import (
 	"slices"
 )
 
-// OldestWaiting returns up to limit waiting tasks, the oldest first. Of the fresh ones it considers only the front of
-// each priority, which has the oldest unless fairness or a key has reordered them. m is the meta row in the same view.
-func OldestWaiting(v View, m *Meta, limit int) (tasks []StoredTask, err error) {
+// OldestWaiting returns up to limit waiting tasks in the order in which they are dropped: the oldest first, but those that
+// may be Spared.Returned last. m is the meta row in the same view.
+func OldestWaiting(v View, m *Meta, limit int) ([]StoredTask, error) {
+	if limit = int(min(int64(limit), m.Droppable())); limit == 0 {
+		return nil, nil
+	}
+	tasks, err := oldestFrom(v, m, m.Spared.Before, limit)
+	if err != nil || len(tasks) == limit || m.Spared.Before == 0 {
+		return tasks, err
+	}
+	// Tasks that are not spared can be just as old, and the limit has to hold for them too.
+	old, err := oldestFrom(v, m, 0, limit)
+	old = slices.DeleteFunc(old, func(t StoredTask) bool { return t.State == StoredFresh || t.Seq >= m.Spared.Before })
+	tasks = append(tasks, old...)
+	return tasks[:min(len(tasks), limit)], err
+}
+
+// oldestFrom leaves out the held and scheduled tasks below a sequence number. Of the fresh ones it considers only the front
+// of each priority, which has the oldest unless fairness or a key has reordered them.
+func oldestFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, err error) {
 	// No index orders all waiting tasks by age. Any priority or state may have all of the oldest, so each is read up to
 	// the limit and the results are merged.
 	for p := range m.Priorities {
@@ -26,10 +43,10 @@ func OldestWaiting(v View, m *Meta, limit int) (tasks []StoredTask, err error) {
 	}
 	// The counts save scans of spaces that have nothing but tombstones.
 	if m.Counts.Held > 0 && err == nil {
-		tasks, err = waitingHeld(v, m.UID, m.NextSeq, len(tasks)+limit, tasks)
+		tasks, err = waitingHeld(v, m.UID, from, m.NextSeq, len(tasks)+limit, tasks)
 	}
 	if m.Counts.Scheduled > 0 && err == nil {
-		tasks, err = oldestScheduled(v, m.UID, len(tasks)+limit, tasks)
+		tasks, err = oldestScheduled(v, m.UID, from, len(tasks)+limit, tasks)
 	}
 	// Unlike times, sequence numbers have no ties and survive a step of the clock.
 	slices.SortFunc(tasks, func(a, b StoredTask) int { return cmp.Compare(a.Seq, b.Seq) })
@@ -37,10 +54,10 @@ func OldestWaiting(v View, m *Meta, limit int) (tasks []StoredTask, err error) {
 }
 
 // oldestScheduled appends scheduled tasks in the order in which they were added.
-func oldestScheduled(v View, uid uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
+func oldestScheduled(v View, uid, from uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
 	var bad error
 	// The space timers is ordered by start time. This one has the same tasks by sequence number.
-	err := v.Scan(SpaceWhen, appendSeqKey(nil, uid, 0), UIDEnd(uid), false, func(key, _ []byte) bool {
+	err := v.Scan(SpaceWhen, appendSeqKey(nil, uid, from), UIDEnd(uid), false, func(key, _ []byte) bool {
 		f := Found{StoredTask: StoredTask{Seq: LastSeq(key), Loc: deferred}}
 		if bad = f.findState(v, uid); bad == nil {
 			_, bad = f.readBody(v, uid)

@@ -182,7 +182,7 @@ func WaitingTasks(v View, m *Meta, before uint64, limit int) ([]StoredTask, erro
 	// A caller removes what it gets and calls again until there is nothing left, so it does not matter that the
 	// schedule is not reached before the backlog is empty.
 	// Held tasks come first, because removing the others would release them.
-	tasks, err := waitingHeld(v, m.UID, before, limit, nil)
+	tasks, err := waitingHeld(v, m.UID, 0, before, limit, nil)
 	if err == nil && len(tasks) < limit {
 		tasks, err = waitingFresh(v, m, before, limit, tasks)
 	}

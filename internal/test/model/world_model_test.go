@@ -34,6 +34,7 @@ type site struct {
 	paused  bool
 	purging bool      // a task that arrives now may be purged too
 	fullAt  time.Time // when it was last at its max_length
+	spared  int       // tasks that operators have put in since it was last empty; drop_oldest may count so many fewer
 }
 
 // job is a task during its stay in one queue.
@@ -49,6 +50,7 @@ type job struct {
 	expires, window  time.Time // zero: none
 
 	started, redriven bool
+	sent              bool   // an operator has moved it here
 	failed            bool   // it has been dead, or has ended without being completed
 	parents           []*job // those that it still waits for, including the members of its batch
 	members           int64  // that have joined its batch
@@ -211,10 +213,10 @@ func (w *world) retry(j *job, at time.Time) {
 }
 
 // move sends a dead job to another queue.
-func (w *world) move(j *job, to *site) {
+func (w *world) move(j *job, to *site, sent bool) {
 	w.end(j, moved)
 	spec := &v1.TaskSpec{Id: j.Id, Key: j.Key, Payload: j.Payload, MaxAttempts: j.MaxAttempts, Retry: j.Retry}
-	w.jobs = append(w.jobs, &job{TaskSpec: spec, site: to, state: onTheWay, met: j.met})
+	w.jobs = append(w.jobs, &job{TaskSpec: spec, site: to, state: onTheWay, sent: sent, met: j.met})
 }
 
 // full reports whether the queue refuses tasks.
@@ -222,7 +224,17 @@ func (w *world) full(s *site) bool {
 	return s.MaxLength > 0 && !s.DropOldest && len(w.in(s, waiting)) >= int(s.MaxLength)
 }
 
-// overLimit reports whether j is among the jobs of which a limit has to remove some.
+// holdsUpMove reports whether a queue that drops its oldest has no room for a moved task, behind which others may wait.
+func (w *world) holdsUpMove(s *site) bool {
+	return s.DropOldest && len(w.in(s, waiting)) >= int(s.MaxLength) && slices.ContainsFunc(w.in(s, onTheWay), func(j *job) bool { return j.sent })
+}
+
+// maySpare reports whether the tasks above the limit of j's queue can all be such that operators have put there.
+func (w *world) maySpare(j *job) bool {
+	return j.state == waiting && len(w.in(j.site, waiting)) <= int(j.site.MaxLength)+j.site.spared
+}
+
+// overLimit reports whether j is among the jobs of which a limit may remove some.
 func (w *world) overLimit(j *job) bool {
 	s := j.site
 	if j.state == waiting {
@@ -248,6 +260,9 @@ func (w *world) follow(j *job, seen state) bool {
 		return false
 	case j.state == onTheWay && seen != moved: // "moved" is left from an earlier stay
 		j.state, j.added, j.surplus = waiting, time.Now(), j.site.purging
+		if j.sent {
+			j.site.spared++
+		}
 	case j.abandoned:
 		w.retry(j, time.Time{})
 	case seen == expired && j.overdue(), seen == cancelled && j.stored() && (j.purged || j.surplus):
@@ -256,7 +271,7 @@ func (w *world) follow(j *job, seen state) bool {
 		w.end(j, dead)
 	case seen == moved && j.state == dead && j.site.DeadLetterQueue != "":
 		j.met["dead letter"] = true
-		w.move(j, w.sites[1])
+		w.move(j, w.sites[1], false)
 	default:
 		return false
 	}
@@ -271,7 +286,7 @@ func (w *world) linked(j *job) bool {
 // owed says what the server still has to do with a job by itself.
 func (w *world) owed(j *job) string {
 	switch {
-	case j.state == onTheWay && !w.full(j.site):
+	case j.state == onTheWay && !w.full(j.site) && !w.holdsUpMove(j.site):
 		return "arrive"
 	case j.abandoned:
 		return "lose its lease"
@@ -279,7 +294,7 @@ func (w *world) owed(j *job) string {
 		return "expire"
 	case j.doomed:
 		return "die of its parent"
-	case j.state == waiting && j.purged, w.overLimit(j):
+	case j.state == waiting && j.purged, w.overLimit(j) && !w.maySpare(j):
 		return "be removed"
 	case j.state == dead && j.site.DeadLetterQueue != "" && !w.linked(j):
 		return "move to the dead-letter queue"

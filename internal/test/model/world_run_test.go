@@ -187,7 +187,9 @@ func (t *trial) rest() {
 		j.purged, j.surplus = false, false
 	}
 	for _, s := range t.sites {
-		s.purging = false
+		if s.purging = false; len(t.in(s, waiting)) == 0 {
+			s.spared = 0
+		}
 	}
 	t.kills = t.c.fuse.kills.Load()
 	t.meetSettings()

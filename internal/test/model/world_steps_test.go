@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
-	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
@@ -290,14 +289,8 @@ func (t *trial) change(kind string, j *job) {
 		}
 		send(t, (*node).RescheduleTask, &v1.RescheduleTaskRequest{Queue: queue, Id: j.Id, Key: key, Delay: delay})
 	case "redrive":
-		full := j.site.DropOldest && len(t.in(j.site, waiting)) >= int(j.site.MaxLength)
-		_, err := ask(t, (*node).RedriveDeadTasks, &v1.RedriveDeadTasksRequest{Queue: queue, Ids: []string{j.Id}})
-		t.note("redrive %s of %s -> %v", j.Id, queue, err)
-		if reason.Of(err) == reason.QueueFull {
-			t.require(full || j.site.DropOldest && t.shaken(), "there is room to redrive %v", j)
-			return
-		}
-		t.require(err == nil && !full || t.shaken(), "redrive %v, with a full queue: %v: %v", j, full, err)
+		send(t, (*node).RedriveDeadTasks, &v1.RedriveDeadTasksRequest{Queue: queue, Ids: []string{j.Id}})
+		j.site.spared++
 		j.state, j.attempt, j.due, j.expires, j.started, j.redriven = waiting, 0, time.Time{}, time.Time{}, true, true
 	case "move":
 		to := t.sites[1-slices.Index(t.sites[:], j.site)]
@@ -308,7 +301,7 @@ func (t *trial) change(kind string, j *job) {
 			return
 		}
 		send(t, (*node).RedriveDeadTasks, req)
-		t.move(j, to)
+		t.move(j, to, true)
 	}
 }
 
