@@ -195,7 +195,7 @@ func newQueueRedriveCommand(a *app) *cobra.Command {
 	var all bool
 	var to string
 	c := &cobra.Command{
-		Use:   "redrive QUEUE (ID... | --all)",
+		Use:   "redrive QUEUE (ID... | --all | --limit N)",
 		Short: "Make dead tasks ready again",
 		Long: `Make dead tasks ready again, with a fresh set of attempts. If one of the IDs is
 not that of a dead task, none is redriven. With --limit, the tasks
@@ -205,13 +205,14 @@ With --to, the dead letters that wait in a dead-letter queue are moved too, in
 the order of their arrival. Its other waiting tasks stay, and so do tasks that
 wait for others or that others wait for.
 
-Without IDs and without --all, nothing is redriven, so a script can pass a list
-that may be empty.
+Without IDs, --all or --limit, nothing is redriven, so a script can pass a list
+that may be empty. If the queue has dead tasks or dead letters and none of them
+can be redriven, the exit code is 4.
 
 With --all alone, this is short for "task update --all --redrive", which can also
 filter the tasks and limit the rate.`,
 		Example: `  switchyard queue redrive thumbnails --all
-  switchyard queue redrive thumbnails --all --limit 10
+  switchyard queue redrive thumbnails --limit 10
   switchyard queue redrive thumbnails --all --to slow-thumbnails
   switchyard queue redrive dead-thumbnails --all --to thumbnails
   switchyard queue redrive thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
@@ -220,7 +221,7 @@ filter the tasks and limit the rate.`,
 			if all && len(args) > 1 {
 				return usageOf(c, fmt.Errorf("give IDs or --all, not both"))
 			}
-			if !all && len(args) == 1 {
+			if all = all || limit != 0 && len(args) == 1; !all && len(args) == 1 {
 				fmt.Fprintln(a.stderr, "No IDs were given; --all redrives all dead tasks.")
 			}
 			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
@@ -232,19 +233,19 @@ filter the tasks and limit the rate.`,
 				}
 				return err
 			}
-			// The hint is deferred so that it follows the result.
-			if all {
-				defer a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) { a.hintNotRedriven(ctx, conn, args[0], to, redriven, limit) })
-			}
-			if a.json() {
-				return a.printJSON(map[string]int64{"redriven": redriven})
-			}
 			where := ""
 			if to != "" {
 				where = " in queue " + to
 			}
-			_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again%s\n", plural(redriven, "dead task"), args[0], where)
-			return err
+			if a.json() {
+				err = a.printJSON(map[string]int64{"redriven": redriven})
+			} else {
+				_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again%s\n", plural(redriven, "dead task"), args[0], where)
+			}
+			if err != nil || !all {
+				return err
+			}
+			return a.reportNotRedriven(c.Context(), args[0], to, redriven, limit)
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
@@ -253,18 +254,26 @@ filter the tasks and limit the rate.`,
 	return c
 }
 
-// hintNotRedriven says what "queue redrive --all" has left.
-func (a *app) hintNotRedriven(ctx context.Context, conn *conn, queue, to string, redriven, limit int64) {
-	if to == "" || to == queue {
-		if !a.hintWayBack(ctx, conn, selection{queue: queue}) && redriven == 0 && !a.hintDeadLetters(ctx, conn, queue, "task list") {
-			fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not dead; to run them now:", a.command("task update", queue, "--state", "retrying", "--run-now"))
+// reportNotRedriven says what "queue redrive --all" has left. It is an error if that is all there was.
+func (a *app) reportNotRedriven(ctx context.Context, queue, to string, redriven, limit int64) error {
+	var left bool
+	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
+		if to == "" || to == queue {
+			if left = a.hintWayBack(ctx, conn, selection{queue: queue}); !left && redriven == 0 && !a.hintDeadLetters(ctx, conn, queue, "task list") {
+				fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not dead; to run them now:", a.command("task update", queue, "--state", "retrying", "--run-now"))
+			}
+			return
 		}
-		return
+		d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
+		n := d.GetCounts().GetDead()
+		if left = n > 0 && (limit == 0 || redriven < limit); left {
+			fmt.Fprintf(a.stderr, "Queue %s still has %s. Those that wait for others, or that others wait for, can only be redriven without --to.\n", queue, plural(n, "dead task"))
+		}
+	})
+	if left && redriven == 0 {
+		return &exitError{code: exitRefused, err: fmt.Errorf("no dead task of queue %q could be redriven", queue)}
 	}
-	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
-	if n := d.GetCounts().GetDead(); n > 0 && (limit == 0 || redriven < limit) {
-		fmt.Fprintf(a.stderr, "Queue %s still has %s. Those that wait for others, or that others wait for, can only be redriven without --to.\n", queue, plural(n, "dead task"))
-	}
+	return nil
 }
 
 // redrive returns the number of tasks that it has redriven.
