@@ -51,6 +51,17 @@ func TestExplainQueue_neverCallsAGrowingBacklogCatchingUp(t *testing.T) {
 	}
 }
 
+func TestExplainQueue_countsTheDeadLettersBehindTheFirstOfAKey(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.createWith("letters", &v1.QueueConfig{Ordered: true})
+		f.update("q", &v1.QueueConfig{DeadLetterQueue: "letters"}, "dead_letter_queue")
+		f.addSpecs(3, func(_ int, s *v1.TaskSpec) { s.Key = "k" })
+		f.killReady(map[string]int{})
+		time.Sleep(2 * time.Minute)
+		require.Equal(f, "holds 3 dead letters", f.explainQueue("letters").GetSummary())
+	})
+}
+
 func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()

@@ -41,8 +41,10 @@ func (q *queue) keepsLetters() bool {
 // explainLetters is the verdict on such a queue. However long its tasks wait, it is not behind and wants no worker.
 func (q *queue) explainLetters() Explanation {
 	q.findRates()
-	q.Cause, q.CappedBy, q.Summary = DeadLetters, None, fmt.Sprintf("holds %d dead letters", q.Ready)
-	if q.Ready == 1 {
+	// In an ordered queue, only the first letter of each key is ready.
+	letters := q.Ready + q.Held + q.Delayed
+	q.Cause, q.CappedBy, q.Summary = DeadLetters, None, fmt.Sprintf("holds %d dead letters", letters)
+	if letters == 1 {
 		q.Summary = "holds 1 dead letter"
 	}
 	q.judgeExpiry()
