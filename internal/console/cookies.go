@@ -14,6 +14,8 @@ const (
 
 	noticeCookie = "switchyard-notice"
 	themeCookie  = "switchyard-theme"
+	// dismissedCookie has the marks of the operations that the user does not want to see any more, the latest first.
+	dismissedCookie = "switchyard-dismissed"
 	// zoneCookie has the browser's minutes east of UTC. The script sets it.
 	zoneCookie = "switchyard-zone"
 )

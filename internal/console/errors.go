@@ -100,10 +100,23 @@ func rejected(form *view, err error) (*view, error) {
 	}
 	switch e := reason.From(err); e.Code() {
 	case codes.InvalidArgument, codes.AlreadyExists, codes.FailedPrecondition, codes.OutOfRange:
-		form.Problem, form.status, form.still = e.Message(), http.StatusUnprocessableEntity, true
+		form.Problem, form.status, form.still = inWords(e.Message(), e.Meta()["field"]), http.StatusUnprocessableEntity, true
 		return form, nil
 	}
 	return nil, err
+}
+
+// inWords replaces the API's name of a field in a message about it, since no form shows that name.
+func inWords(message, field string) string {
+	name := field[strings.LastIndex(field, ".")+1:]
+	words := strings.ReplaceAll(name, "_", " ")
+	if name == "to_queue" {
+		words = "the destination"
+	}
+	if strings.Contains(message, field) {
+		name = field
+	}
+	return strings.Replace(message, name, words, 1)
 }
 
 // conflict returns the error for a form that would overwrite what somebody else has changed. Each of now says what a field has become.

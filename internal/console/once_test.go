@@ -34,6 +34,6 @@ func TestSentForms_refuseAFormThatMayHaveBeenForgotten(t *testing.T) {
 
 func TestRoutes_onlyThoseOfTheSessionMayBePostedTwice(t *testing.T) {
 	for path, r := range routes() {
-		require.Equal(t, path == "login" || path == "logout" || path == "theme", r.setCookies != nil, path)
+		require.Equal(t, path == "login" || path == "logout" || path == "theme" || path == "dismiss", r.setCookies != nil, path)
 	}
 }

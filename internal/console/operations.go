@@ -3,7 +3,10 @@ package console
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,6 +23,8 @@ const (
 	// An operation that has ended is shown for resultTime, or for failureTime if it has failed.
 	resultTime  = time.Minute
 	failureTime = 15 * time.Minute
+	// dismissedBytes limits the marks of dismissed operations that a browser keeps.
+	dismissedBytes = 1000
 )
 
 // operation is a change of many tasks, as a line above a page.
@@ -96,7 +101,7 @@ func (r *request) operations(ctx context.Context) []operation {
 			keep = failureTime
 		}
 		twice := slices.ContainsFunc(shown, func(other operation) bool { return other.Queue == op.Queue && other.Id == op.Id })
-		if twice || op.GetRequest().GetDryRun() || !o.Running() && r.Now.Sub(op.GetEndedAt().AsTime()) > keep {
+		if twice || !o.Running() && strings.Contains(r.cookie(dismissedCookie), o.Mark()) || op.GetRequest().GetDryRun() || !o.Running() && r.Now.Sub(op.GetEndedAt().AsTime()) > keep {
 			continue
 		}
 		if op.GetIdCount() == 0 && (op.GetState() != v1.Operation_STATE_DONE || op.GetSkipped() > 0) && r.maySearchLike(op) {
@@ -166,6 +171,29 @@ func (o operation) Verb() string {
 		return "Tried to move" // Its tasks have come back, or were deleted with their destination.
 	}
 	return a.did
+}
+
+// Counted says what has become of the tasks that it has changed so far. Those of a move may not have arrived.
+func (o operation) Counted() string {
+	if o.GetRequest().GetToQueue() != "" {
+		return "sent"
+	}
+	return "done"
+}
+
+// Mark stands for it in the cookie of dismissed operations.
+func (o operation) Mark() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %d", o.GetNamespace(), o.GetQueue(), o.GetId(), o.GetStartedAt().AsTime().UnixNano()))
+	return fmt.Sprintf("%x.", sum[:6])
+}
+
+// dismissOperation hides the line of an operation that has ended, in this browser.
+func dismissOperation(r *request) (*view, error) {
+	if mark := r.Form.Get("mark"); strings.Trim(mark, "0123456789abcdef.") == "" {
+		marks := mark + r.cookie(dismissedCookie)
+		r.setCookie(dismissedCookie, marks[:min(len(marks), dismissedBytes)], int(failureTime.Seconds()))
+	}
+	return redirect(ownPage(r.Form.Get("next"))), nil
 }
 
 // Skips names the tasks that its action leaves alone, or returns "" if there is nothing to say.

@@ -35,6 +35,23 @@ func TestMove_outOfAnOrderedQueueAsksForAPauseBeforehand(t *testing.T) {
 	b, move := n.Browser(), "tasks/change?action=move&select=all&queue=ledger"
 	require.Contains(t, b.Get(move).Text(), "must be paused")
 	require.NotContains(t, b.Get(move+"&state=dead").Text(), "must be paused")
-	b.Submit(linkTo(t, b.Get(move), "Pause ledger first"))
+
+	_, err = n.Queues.CreateQueue(t.Context(), &v1.CreateQueueRequest{Queue: "spare", Config: &v1.QueueConfig{Partitions: 1, MaxLength: 1}})
+	require.NoError(t, err)
+	_, err = n.Tasks.AddTasks(t.Context(), &v1.AddTasksRequest{Queue: "ledger", Tasks: []*v1.TaskSpec{{Kind: "book", Key: "k"}, {Kind: "book", Key: "k"}}})
+	require.NoError(t, err)
+	text := b.Submit(move, "to", "ledger", "pause", "on").Text()
+	require.Contains(t, text, "The destination is the queue that the tasks are in")
+	require.Contains(t, b.Submit(move, "to", "nowhere", "pause", "on").Text(), "Pause ledger first")
+	require.Contains(t, b.Get(move).Text(), "must be paused", "a mistake pauses nothing")
+	require.Contains(t, b.Submit(move, "to", "spare", "pause", "on").Text(), "Paused ledger")
 	require.NotContains(t, b.Get(move).Text(), "must be paused")
+
+	awaitText(t, b, "queues", "2 sent")
+	_, err = n.Queues.PurgeQueue(t.Context(), &v1.PurgeQueueRequest{Queue: "spare"})
+	require.NoError(t, err)
+	mark := awaitText(t, b, "queues", "Moved 2 tasks").Find(`name="mark" value="([^"]*)"`)
+	b.Submit("dismiss", "mark", mark)
+	require.NotContains(t, b.Get("queues").Text(), "Moved 2 tasks")
+	awaitText(t, n.Browser(), "queues", "Moved 2 tasks")
 }

@@ -25,6 +25,7 @@ func routes() map[string]route {
 		"login/oidc":     {get: beginOIDC, public: true},
 		"login/callback": {get: finishOIDC, public: true},
 		"logout":         {setCookies: signOut},
+		"dismiss":        {setCookies: dismissOperation},
 		"theme":          {setCookies: setTheme},
 
 		"":               {get: overviewPage},

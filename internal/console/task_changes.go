@@ -210,11 +210,19 @@ func askTaskChange(r *request) (*entry, error) {
 	return e, nil
 }
 
-// adviseOnPause says before a move that the server will refuse it, and links to the pause that it needs.
+// adviseOnPause says before a move that the server will refuse it, and offers the pause that it needs.
 func (r *request) adviseOnPause(c taskChange, queues []string, e *entry) {
+	if names := r.toPause(c, queues); len(names) > 0 {
+		e.Text = "An ordered queue must be paused before waiting tasks with a key can be moved. " + e.Text
+		e.Inputs = append(e.Inputs, input{Label: "Pause " + listed(names) + " first", Boxes: []fact{{"pause", "Workers get no tasks until you resume it."}}})
+	}
+}
+
+// toPause returns the queues that have to be paused for a move.
+func (r *request) toPause(c taskChange, queues []string) (names []string) {
 	// Dead tasks belong to no group, so they move without a pause.
 	if len(statesWhere(func(s taskState) bool { return s.Waiting() && c.touches(s) })) == 0 {
-		return
+		return nil
 	}
 	ctx, cancel := r.briefly()
 	defer cancel()
@@ -222,11 +230,10 @@ func (r *request) adviseOnPause(c taskChange, queues []string, e *entry) {
 		// An error only costs the advice.
 		d, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: name})
 		if q := d.GetQueue(); q.GetConfig().GetOrdered() && !q.GetPaused() {
-			e.Text = "The queue " + name + " is ordered, so it must be paused before waiting tasks with a key can be moved. " + e.Text
-			e.Instead = &link{Name: "Pause " + name + " first", URL: r.URL("queue/pause", "queue", name)}
-			return
+			names = append(names, name)
 		}
 	}
+	return names
 }
 
 // selectTasks returns how many tasks a change is for, and their queues. It puts the tasks of a trial into the entry, so that
@@ -330,6 +337,10 @@ func changeTasks(r *request, e *entry) (*view, error) {
 	for _, queue := range slices.Sorted(maps.Keys(selected)) {
 		starts = append(starts, changeStart{queue: queue})
 	}
+	var pause []string
+	if r.Form.Has("pause") && c.action == v1.TaskAction_TASK_ACTION_MOVE {
+		pause = r.toPause(c, slices.Sorted(maps.Keys(selected)))
+	}
 	// Each queue gets an operation with the form's ID. So if one fails, the others go on, and the form can be sent again.
 	each(starts, func(s *changeStart) {
 		req := &v1.UpdateTasksRequest{
@@ -343,6 +354,12 @@ func changeTasks(r *request, e *entry) (*view, error) {
 			req.All = c.all
 		}
 		_, s.err = r.queues.UpdateTasks(r.ctx, req)
+		// The move is tried first, so that a mistake in the form pauses nothing. Repeating one that has started does no harm.
+		if slices.Contains(pause, s.queue) && (s.err == nil || reason.Of(s.err) == reason.QueueNotPaused) {
+			if _, s.err = r.queues.PauseQueue(r.ctx, &v1.PauseQueueRequest{Namespace: r.Namespace, Queue: s.queue}); s.err == nil {
+				_, s.err = r.queues.UpdateTasks(r.ctx, req)
+			}
+		}
 		// A mistyped destination can be mended in the form, which still has the ticked tasks.
 		if s.err != nil && req.ToQueue != "" && reason.From(s.err).Code() == codes.NotFound {
 			s.err = invalid("%s", reason.From(s.err).Message())
@@ -350,6 +367,9 @@ func changeTasks(r *request, e *entry) (*view, error) {
 	})
 	if err := failureOf(starts); err != nil {
 		return nil, err
+	}
+	if len(pause) > 0 {
+		return r.done(e.Back, "Paused %s. Resume when the move has ended.", listed(pause)), nil
 	}
 	return redirect(e.Back), nil
 }
