@@ -73,16 +73,16 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 		return invalidEnum(reason.InvalidRequest, "action", req.Action)
 	}
 	for _, arg := range []struct {
-		field  string
-		set    bool
-		action v1.TaskAction
+		field, needs string
+		set          bool
+		action       v1.TaskAction
 	}{
-		{"delay", req.RunAt != nil || req.Delay.AsDuration() != 0, v1.TaskAction_TASK_ACTION_DELAY},
-		{"priority", req.Priority != 0, v1.TaskAction_TASK_ACTION_SET_PRIORITY},
-		{"to_queue", req.ToQueue != "", v1.TaskAction_TASK_ACTION_MOVE},
+		{"delay", "a delay of more than 0, or a time", req.RunAt != nil || req.Delay.AsDuration() != 0, v1.TaskAction_TASK_ACTION_DELAY},
+		{"priority", "a priority between 1 and 5", req.Priority != 0, v1.TaskAction_TASK_ACTION_SET_PRIORITY},
+		{"to_queue", "a queue to move the tasks to", req.ToQueue != "", v1.TaskAction_TASK_ACTION_MOVE},
 	} {
 		if needed := req.Action == arg.action; needed && !arg.set {
-			return invalid(reason.InvalidRequest, arg.field, "the action %v needs %s", req.Action, arg.field)
+			return invalid(reason.InvalidRequest, arg.field, "the action %v needs %s", req.Action, arg.needs)
 		} else if arg.set && !needed {
 			return invalid(reason.InvalidRequest, arg.field, "%s is only for the action %v", arg.field, arg.action)
 		}

@@ -70,13 +70,19 @@ func (e *Engine) startOperation(ctx context.Context, req *v1.UpdateTasksRequest,
 // newOperation fixes which tasks an operation can select: in each partition, those that are stored now.
 func (e *Engine) newOperation(ctx context.Context, root routing.Partition, req *v1.UpdateTasksRequest) (*v1.StoredOperation, error) {
 	op := &v1.Operation{
-		Id: req.GetOperationId(), Namespace: root.Namespace, Queue: root.Queue, Request: req, IdCount: int32(len(req.GetIds())),
+		Id: req.GetOperationId(), Namespace: root.Namespace, Queue: root.Queue, Request: req,
 		State: v1.Operation_STATE_RUNNING, StartedAt: queues.Timestamp(e.now()),
 	}
 	plan, err := planOf(op)
 	if err != nil {
 		return nil, err
 	}
+	// An ID that is given twice must not count as one for which no task was found.
+	named := map[routing.TaskID]bool{}
+	for _, id := range plan.IDs {
+		named[id] = true
+	}
+	op.IdCount = int32(len(named))
 	ids, err := e.partitionsToUpdate(ctx, root, req)
 	if err != nil {
 		return nil, err

@@ -220,6 +220,8 @@ func closingQuote(open rune) rune {
 		return open
 	case '“':
 		return '”'
+	case '„':
+		return '“'
 	case '‘':
 		return '’'
 	case '«':

@@ -99,6 +99,7 @@ var examples = []struct{ text, pattern string }{
 	{"failed to connect: user=alice database=shop: too many clients", "failed to connect: user=<name> database=<name>: too many clients"},
 	// Other scripts
 	{"用户123不存在", "用户<number>不存在"},
+	{"Kunde „ann“ fehlt", "Kunde <name> fehlt"},
 	{"fichier «été.txt» introuvable", "fichier <name> introuvable"},
 }
 
