@@ -73,6 +73,26 @@ func TestUpdateTasks_selectsNoTaskThatItHasReleasedItself(t *testing.T) {
 	}
 }
 
+func TestUpdateTasks_removesNoContentThatWasAddedAfterItsStart(t *testing.T) {
+	for _, mode := range []v1.Unique_Mode{v1.Unique_MODE_REPLACE, v1.Unique_MODE_RUN_AGAIN} {
+		withUpdates(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+			add := func(n int) {
+				f.addSpecs(n, func(i int, s *v1.TaskSpec) { s.Unique = &v1.Unique{Value: fmt.Sprint(i), Mode: mode} })
+			}
+			// The operation is still busy with these when the others are replaced again.
+			f.addSpecs(10, nil)
+			add(20)
+			add(20)
+			started := f.startUpdate(&taskUpdate{Action: doCancel, RateLimit: 1})
+			add(5)
+			require.EqualValues(f, 25, f.endOf(started).GetChanged())
+			require.EqualValues(f, 5, f.describe("q").GetCounts().GetReady())
+			require.EqualValues(f, 5, f.endOf(f.startUpdate(&taskUpdate{Action: doCancel})).GetChanged())
+			f.requireSound("q")
+		})
+	}
+}
+
 func TestUpdateTasks_aMoveLeavesNoTaskOfAGroupBehindThatItHasReleased(t *testing.T) {
 	withUpdates(t, &v1.QueueConfig{Partitions: 1, Ordered: true}, func(f *fixture) {
 		f.addSpecs(4, func(_ int, s *v1.TaskSpec) { s.Key = "k" })

@@ -75,6 +75,10 @@ func (p *Plan) selects(f *rows.Found) (bool, error) {
 			return false, nil
 		}
 	}
+	// An add that was merged into an older task is as new as any other, and would be lost with it.
+	if (p.Action == Cancel || p.Action == Drop) && len(p.IDs) == 0 && f.Body.Ties != nil && f.Body.Ties.Replaced >= p.Before {
+		return false, nil
+	}
 	// A lease that is younger than a release may be of a task that the operation has freed a key for. And its worker is alive.
 	if p.Action == Release && f.State == rows.StoredLeased && f.StartedAt+p.Drift > p.StartedAt {
 		return false, nil

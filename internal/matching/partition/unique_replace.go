@@ -22,6 +22,9 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	}
 	// The kind goes with the payload, which another handler might not understand.
 	t.Body.Kind, t.Body.Payload, t.Body.Format, t.Body.Headers = newer.Kind, newer.Payload, newer.Format, newer.Headers
+	// An operation that is removing tasks has to tell that the content is newer than itself.
+	ties := *t.Body.Ties
+	ties.Replaced, t.Body.Ties = c.m.NextSeq, &ties
 	body := t.Body.Append(make([]byte, 0, len(it.Body)))
 	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, body)
 	c.countBytes(len(body) - t.Size)

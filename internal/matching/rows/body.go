@@ -202,10 +202,7 @@ func BodyKind(b []byte) []byte {
 		r.Bytes(int(r.Byte()))
 	}
 	if b[0] == formatV3 {
-		r.Bytes(8 + 1)
-		r.Bytes(int(r.Byte()))
-		r.strBytes()
-		r.uvarint()
+		skipTies(&r)
 	}
 	if b[1]&BodyMaxAttempts != 0 {
 		r.uvarint()

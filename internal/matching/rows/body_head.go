@@ -24,10 +24,7 @@ func (h *Head) read(b []byte) error {
 		h.FairKey = r.Bytes(int(r.Byte()))
 	}
 	if version == formatV3 {
-		r.Bytes(8 + 1) // sequence number and lane
-		h.Key = r.Bytes(int(r.Byte()))
-		r.strBytes() // unique value
-		r.uvarint()  // flags
+		h.Key = skipTies(&r)
 	}
 	if flags&BodyMaxAttempts != 0 {
 		r.uvarint()

@@ -22,6 +22,7 @@ func TestRows_come_back_as_they_were_written(t *testing.T) {
 		func(b *Body) { b.Retry, b.MaxAttempts, b.LeaseTime = nil, 0, 0 }, func(b *Body) { b.Payload = []byte{} },
 		func(b *Body) { b.Priority, b.Weight, b.FairKey = 5, 0.5, "tenant" }, func(b *Body) { b.FairKey, b.RunAt = "x", 0 },
 		func(b *Body) { b.Ties = &Ties{Key: "key", Unique: "value", Flags: TieWaits, Sequence: 3} },
+		func(b *Body) { b.Ties = &Ties{Unique: "value", Replaced: 300} },
 	} {
 		want, got := b, Body{}
 		change(&want)

@@ -15,10 +15,15 @@ type Ties struct {
 	Sequence uint64
 	// Lane is the task's lane within its key: its priority, or GroupLane in an ordered queue. The partition sets it too.
 	Lane uint8
+	// Replaced is the partition's sequence number of the last add that has given the task its content, or 0 if it has its own.
+	Replaced uint64
 }
 
 // TieFlags are options of a task's ties. Their bits are on disk.
 type TieFlags uint32
+
+// tieReplaced is set only in the stored form, where it says that Ties.Replaced follows.
+const tieReplaced TieFlags = 1 << 0
 
 // GetKey returns the key, or "" for a plain task.
 func (t *Ties) GetKey() string {
@@ -53,8 +58,10 @@ func (t *Ties) Append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, t.Sequence)
 	b = append(append(b, t.Lane, byte(len(t.Key))), t.Key...)
 	b = appendString(b, t.Unique)
-	b = binary.AppendUvarint(b, uint64(t.Flags))
-	return b
+	if t.Replaced == 0 {
+		return binary.AppendUvarint(b, uint64(t.Flags))
+	}
+	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(t.Flags|tieReplaced)), t.Replaced)
 }
 
 func readTies(r *Reader) *Ties {
@@ -62,8 +69,21 @@ func readTies(r *Reader) *Ties {
 	t := &Ties{Sequence: r.U64(), Lane: min(r.Byte(), MaxPriority)}
 	t.Key = string(r.Bytes(int(r.Byte())))
 	t.Unique = r.str()
-	t.Flags = TieFlags(r.uvarint())
+	if t.Flags = TieFlags(r.uvarint()); t.Has(tieReplaced) {
+		t.Flags, t.Replaced = t.Flags&^tieReplaced, r.uvarint()
+	}
 	return t
+}
+
+// skipTies is readTies without allocating. It returns only the key.
+func skipTies(r *Reader) (key []byte) {
+	r.Bytes(8 + 1) // sequence number and lane
+	key = r.Bytes(int(r.Byte()))
+	r.strBytes() // unique value
+	if TieFlags(r.uvarint())&tieReplaced != 0 {
+		r.uvarint()
+	}
+	return key
 }
 
 // atTies returns a reader at the ties of a body that has some.
