@@ -29,13 +29,17 @@ func ExampleClient_Explain() {
 		log.Fatal(err)
 	}
 	for _, reason := range why.Reasons {
-		fmt.Printf("%s: %s\n", reason.Cause, reason.Remedies[0].Text)
+		fmt.Println("it waits for:", reason.Cause)
+		for _, remedy := range reason.Remedies {
+			fmt.Println("you could", remedy.Text)
+		}
 	}
 	fmt.Println("it never starts because of:", why.Start.Never)
 	fmt.Println("with a worker it starts in", why.WhatIfStart.Wait.Round(time.Hour))
 	// Output:
-	// no_worker: start a worker
-	// time: make it due now
+	// it waits for: no_worker
+	// you could start a worker
+	// it waits for: time
 	// it never starts because of: no_worker
 	// with a worker it starts in 24h0m0s
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
@@ -87,7 +88,45 @@ func TestExplain_looksBehindTheFirstCause(t *testing.T) {
 	require.Equal(t, Paused, e.Start.Never)
 	require.Equal(t, []Cause{Paused, RateLimit, Backlog}, []Cause{e.Reasons[0].Cause, e.Reasons[1].Cause, e.Reasons[2].Cause})
 	require.InEpsilon(t, 100, e.Reasons[0].Remedies[0].Start.Wait, 0.05)
-	require.Equal(t, Paused, e.Reasons[1].Remedies[0].Start.Never, "a remedy is tried alone")
+	require.Empty(t, e.Reasons[1].Remedies, "a higher limit does nothing for a paused queue")
+}
+
+func TestExplain_offersOnlyWhatBringsTheStartForward(t *testing.T) {
+	commands := func(sc *Scene) (all []string) {
+		for _, r := range sc.Explain().Reasons {
+			for _, m := range r.Remedies {
+				if m.Command != "" {
+					all = append(all, strings.TrimPrefix(m.Command, "switchyard "))
+				}
+			}
+		}
+		return all
+	}
+	keyed := func(limits Limits, line Line, ahead float64) *Scene {
+		return busy(10, limits, &Task{Key: "k", Line: &line}, stream(3, "", Run{Count: ahead}))
+	}
+	require.Equal(t, []string{"queue update q --key-override k=101"}, commands(keyed(Limits{}, Line{Slots: 1, Before: 100}, 0)))
+	require.Empty(t, commands(keyed(Limits{}, Line{Slots: 1, Before: 1}, 10_000)), "the backlog takes far longer than the key")
+
+	overtaken := keyed(Limits{Ordered: true}, Line{Slots: 1, Before: 2}, 0)
+	require.Empty(t, commands(overtaken), "no limit lets the tasks of a group overlap")
+	require.Equal(t, Group, overtaken.Explain().Reasons[0].Cause)
+	require.Equal(t, []string{"queue update q --key-override k=1"}, commands(keyed(Limits{Ordered: true}, Line{Before: 5, Head: "h"}, 0)))
+
+	full := Limits{KeyOverrides: map[string]int32{}}
+	for i := range api.MaxKeyOverrides {
+		full.KeyOverrides[number(float64(i))] = 1
+	}
+	require.Empty(t, commands(keyed(full, Line{Slots: 1, Before: 100}, 0)), "the server would refuse another override")
+
+	child := busy(10, Limits{}, &Task{ID: "child", Due: 3600, Open: 1}, stream(3, ""))
+	child.Parents = []*Scene{busy(10, Limits{}, &Task{ID: "parent", Due: 60}, stream(3, ""))}
+	require.Equal(t, []string{"task reschedule q child"}, commands(child))
+	child.task.Due = 0
+	require.Equal(t, []string{"task reschedule q parent"}, commands(child))
+
+	// Neither helps alone, but there is no way around either.
+	require.Equal(t, []string{"queue resume q", "queue update q --rate-limit none"}, commands(busy(10, Limits{Paused: true, Rate: new(0.0)}, &Task{Ready: true}, stream(3, "", behind(0)[1:]...))))
 }
 
 func TestExplain_aTaskThatExpiresFirstNeverStarts(t *testing.T) {

@@ -125,7 +125,7 @@ func (sc *Scene) obstacle(queue string) (r Reason, ok bool) {
 	if len(causes) == 0 {
 		return r, false
 	}
-	r = sc.reason(causes[0], Estimate{})
+	r = sc.reason(causes[0], sc.estimate(change{}))
 	if sc.Queue != queue {
 		r.Text = strings.Replace(r.Text, "the queue", "that queue", 1)
 	}
@@ -152,7 +152,7 @@ func (sc *Scene) addObstacle(r *Reason, other *Scene, lead string) bool {
 }
 
 // dependencyReason says what the task depends on, and what holds that.
-func (sc *Scene) dependencyReason() Reason {
+func (sc *Scene) dependencyReason(start Estimate) Reason {
 	r := Reason{Cause: Dependency}
 	r.Text, r.TaskID = sc.dependencies()
 	if p := sc.Blocked; p != nil {
@@ -186,6 +186,10 @@ func (sc *Scene) dependencyReason() Reason {
 		sc.addObstacle(&r, last, ", which waits because ")
 	} else if last != nil {
 		sc.addObstacle(&r, last, "; "+last.task.ID+" waits because ")
+	}
+	// Hurrying the other task is in vain if this one has to wait as long for something else.
+	if sc.Removed == nil && !sc.estimate(change{without: causeSet(0).with(Dependency)}).before(start) {
+		r.Remedies = nil
 	}
 	return r
 }

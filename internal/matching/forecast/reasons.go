@@ -108,9 +108,14 @@ func (sc *Scene) gates() (all []Cause) {
 	if t.Due > 0 {
 		all = append(all, Time)
 	}
-	if l := t.Line; l != nil && sc.Limits.Ordered && l.Head != "" {
-		all = append(all, Group)
-	} else if l != nil && l.Admitted+l.Before >= int64(l.Slots) {
+	switch l := t.Line; {
+	case l == nil:
+	case sc.Limits.Ordered:
+		// The limit of a group's key matters only if it is 0, and blocks has that.
+		if l.Head != "" || l.Admitted+l.Before > 0 {
+			all = append(all, Group)
+		}
+	case l.Admitted+l.Before >= int64(l.Slots):
 		all = append(all, KeyConcurrency)
 	}
 	if t.Ready && t.Ahead >= 1 {

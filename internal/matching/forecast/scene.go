@@ -51,6 +51,11 @@ type Estimate struct {
 	Never Cause
 }
 
+// before reports whether e is noticeably sooner than another estimate, or no later than its lower bound.
+func (e Estimate) before(other Estimate) bool {
+	return e.Never == NoCause && (other.Never != NoCause || e.Wait < other.Wait*(1-noticeable) || other.AtLeast && !e.AtLeast && e.Wait <= other.Wait)
+}
+
 // WhatIf is a change that a forecast assumes.
 type WhatIf struct {
 	Workers     *int
@@ -290,6 +295,18 @@ func (w *world) streamRate(s *Stream) float64 {
 
 func (sc *Scene) mine() *Stream { return &sc.surveys[0].Streams[sc.task.Stream] }
 
+// slots returns how many tasks with the key of the task may run at a time. The task must have a line.
+func (w *world) slots() int64 {
+	switch l := w.task.Line; {
+	case !w.without.has(KeyConcurrency):
+		return int64(l.Slots)
+	case w.Limits.Ordered:
+		return 1 // No limit lets the tasks of a group overlap.
+	default:
+		return min(l.Admitted+l.Before+1, math.MaxInt32)
+	}
+}
+
 // standsFor returns how many partitions like it a survey represents.
 func (sc *Scene) standsFor(survey int) float64 {
 	others, rest := sc.surveys, sc.waiting
@@ -413,7 +430,7 @@ func (w *world) due() (due Estimate) {
 		due.Wait = t.Due
 	}
 	due.AtLeast = t.RunAgain && !w.without.has(RunAgain)
-	if l := t.Line; l != nil && !w.without.has(Group) && !w.without.has(KeyConcurrency) {
+	if l := t.Line; l != nil && !w.without.has(Group) && (w.Limits.Ordered || !w.without.has(KeyConcurrency)) {
 		turn := w.turn(l)
 		if turn.Never != NoCause {
 			return turn

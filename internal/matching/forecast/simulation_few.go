@@ -47,8 +47,8 @@ func (s *simulation) fillFew(p *part, few *Few, home bool) (running []lease) {
 		s.single = &single{gate: own, flow: s.mine, seq: math.MaxUint64, lane: s.laneOf(p.flows[w.task.Stream]), task: true}
 	}
 	if own != nil {
-		if own.own = true; w.without.has(KeyConcurrency) && !w.Limits.Ordered {
-			own.slots = math.MaxInt32
+		if own.own = true; w.task.Line != nil {
+			own.slots = int(w.slots())
 		}
 		if w.without.has(Group) {
 			s.single.gate = nil

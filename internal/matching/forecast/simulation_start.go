@@ -87,16 +87,10 @@ func (s *simulation) placeTask(p *part, due float64) {
 		s.due = due
 	}
 	if l := t.Line; l != nil && !w.without.has(Group) {
-		s.slots, s.line = float64(l.Slots), float64(l.Before)
+		s.slots, s.line = float64(w.slots()), float64(l.Before)
 		for place := 0; place < keptLine && !w.without.has(Backlog); place++ {
 			if i := slices.IndexFunc(w.surveys[0].Streams, func(st Stream) bool { return slices.Contains(st.InLine, place) }); i >= 0 {
 				s.pattern = append(s.pattern, p.flows[i])
-			}
-		}
-		if w.without.has(KeyConcurrency) {
-			s.slots = float64(l.Admitted + l.Before + 1)
-			if w.Limits.Ordered {
-				s.slots = 1
 			}
 		}
 	}

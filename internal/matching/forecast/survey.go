@@ -1,9 +1,11 @@
 package forecast
 
 import (
+	"maps"
 	"math"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -43,6 +45,14 @@ func (l *Limits) fairnessRate(key string, weight float64) *float64 {
 	// The upper bound keeps sums of rates finite, which JSON requires.
 	rate = min(rate/float64(max(l.Partitions, 1)), math.MaxInt32)
 	return &rate
+}
+
+// hasRoomFor reports whether the server would accept a setting for a fairness key.
+func (l *Limits) hasRoomFor(key string) bool {
+	keys := map[string]float64{key: 0}
+	maps.Copy(keys, l.FairnessRates)
+	maps.Copy(keys, l.Weights)
+	return len(keys) <= api.MaxFairnessKeys
 }
 
 // slots returns how many tasks of a key may run at a time. ok is false if there is no limit.

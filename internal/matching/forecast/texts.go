@@ -3,20 +3,22 @@ package forecast
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/api"
 )
 
 // reason puts a cause into words, and tries out its remedies. start is when the task starts without them.
 func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	t, b, r := sc.task, sc.Basis(), Reason{Cause: cause}
-	// offer adds a remedy for the cause itself, and try one that is mentioned only if it helps.
+	// A remedy has to bring the start forward, unless nothing else can before this cause is gone. The tasks of silent
+	// workers are worth taking back in any case, and nobody can tell for how long a running task will hold up its group.
+	needed := cause == SilentWorkers || cause == Group && t.Line.HeadState == HeadLeased && start.AtLeast || slices.Contains(sc.under(change{}).blocks(), cause)
 	offer := func(text, command string, c change) {
-		r.Remedies = append(r.Remedies, Remedy{text, command, sc.estimate(c)})
-	}
-	try := func(text, command string, c change) {
-		if e := sc.estimate(c); e.Never == NoCause && (start.Never != NoCause || e.Wait < start.Wait*(1-noticeable)) {
+		if e := sc.estimate(c); e.before(start) || needed && e.Never != cause {
 			r.Remedies = append(r.Remedies, Remedy{text, command, e})
 		}
 	}
@@ -48,16 +50,24 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		}
 		// A single key cannot be exempted from the limit, only given a higher one.
 		raised := max(math.Ceil(10*rate), 10)
-		offer(fmt.Sprintf("raise that limit to %s/s", number(raised)), update("--fairness-limit", mine.Key+"="+number(raised)), change{fairnessRate: &raised})
+		if sc.Limits.hasRoomFor(mine.Key) {
+			offer(fmt.Sprintf("raise that limit to %s/s", number(raised)), update("--fairness-limit", mine.Key+"="+number(raised)), change{fairnessRate: &raised})
+		}
 	case Concurrency:
 		r.Text = fmt.Sprintf("the queue may run %s at a time", amount(float64(*sc.Limits.Concurrency), "task"))
 		offer("remove the concurrency limit", update("--concurrency", "none"), removed)
 	case KeyConcurrency:
-		before := t.Line.Admitted + t.Line.Before
 		r.Text = fmt.Sprintf("its key %q may run %s at a time, and has %s before it", t.Key, amount(float64(t.Line.Slots), "task"), t.Line.size())
-		offer("raise the limit of the key", update("--key-override", fmt.Sprintf("%s=%d", t.Key, before+1)), removed)
+		if _, has := sc.Limits.KeyOverrides[t.Key]; has || len(sc.Limits.KeyOverrides) < api.MaxKeyOverrides {
+			offer("raise the limit of the key", update("--key-override", fmt.Sprintf("%s=%d", t.Key, sc.under(removed).slots())), removed)
+		}
 	case Group:
 		l := t.Line
+		if l.Head == "" {
+			// The task is the first of its group, but a worker still has later ones that it took together with it.
+			r.Text, r.Remedies = fmt.Sprintf("its group %q waits for %s that a worker has", t.Key, l.size()), sc.takeBack()
+			break
+		}
 		states := [...]string{HeadReady: "waits for a worker", HeadLeased: "is running", HeadTimed: "waits for its time", HeadDead: "is dead", HeadHeld: "waits for other tasks"}
 		r.TaskID = l.Head
 		r.Text = fmt.Sprintf("its group %q has %s before it; the first, %s, %s", t.Key, l.size(), l.Head, states[min(l.HeadState, HeadHeld)])
@@ -73,7 +83,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		if len(l.Delayed) > 0 {
 			d := l.Delayed[0]
 			r.Text += fmt.Sprintf("; of the others, %s is delayed for another %s", d.ID, span(d.In))
-			try("make task "+d.ID+" due now", sc.Command("task reschedule", []string{sc.Queue, d.ID}), change{memberDue: true})
+			offer("make task "+d.ID+" due now", sc.Command("task reschedule", []string{sc.Queue, d.ID}), change{memberDue: true})
 		}
 		// A release frees the group as well, and loses no task.
 		releasable := l.HeadState == HeadLeased && (sc.Silence != nil || sc.TakeBack != "")
@@ -81,7 +91,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 			offer("cancel the first task of the group, which deletes that task for good", sc.Command("task cancel", []string{sc.Queue, l.Head}), removed)
 		}
 	case Dependency:
-		return sc.dependencyReason()
+		return sc.dependencyReason(start)
 	case Failures:
 		return sc.troubleReason()
 	case SilentWorkers:
@@ -92,14 +102,14 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	case Backlog:
 		r.Text = sc.tasksAhead(start)
 		if t.Line == nil && sc.mine().Priority > 1 {
-			try("give it priority 1", sc.Command("task update", []string{sc.Queue, t.ID}, "--priority", "1"), change{urgent: true})
+			offer("give it priority 1", sc.Command("task update", []string{sc.Queue, t.ID}, "--priority", "1"), change{urgent: true})
 		}
 	case WorkersBusy:
 		r.Text = fmt.Sprintf("%s can run %s at a time", amount(float64(b.Workers), "worker"), amount(b.Capacity, "task"))
 		if b.Measured {
 			r.Text += ", and a task takes " + span(b.RunTime)
 		}
-		try("start "+amount(float64(b.Workers), "more worker"), "", change{WhatIf: WhatIf{MoreWorkers: b.Workers}})
+		offer("start "+amount(float64(b.Workers), "more worker"), "", change{WhatIf: WhatIf{MoreWorkers: b.Workers}})
 	case NoWorker:
 		if sc.Letter != nil {
 			return sc.letterReason()
