@@ -308,6 +308,9 @@ func (q *queue) findCause() (Cause, string) {
 		return Held, tasks(q.Held) + " held by keys or by other tasks" + q.andDead()
 	case q.Silent.Tasks > 0 && q.Recent.Completed == 0:
 		return None, "no task has been completed lately" + q.andDead()
+	case q.Leased+q.Ready > 0 && q.CompleteRate == 0 && q.seen.Completed == 0:
+		// A server that has just started has measured nothing, and neither has one whose queue is new.
+		return None, "no rates yet: no completed task has been seen" + q.andDead()
 	case q.Leased > 0 || q.CompleteRate > 0 || q.Ready > 0:
 		return None, "keeps up" + q.andDead()
 	case q.Delayed > 0:

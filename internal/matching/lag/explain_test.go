@@ -215,7 +215,7 @@ func TestExplain_takesNeitherLongTasksNorRareOnesForAStall(t *testing.T) {
 func TestExplain_callsOnlyAnEmptyQueueIdle(t *testing.T) {
 	for summary, s := range map[string]State{
 		"idle": {}, "410 tasks are delayed or retrying": {Delayed: 410}, "1 task is dead": {Dead: 1},
-		"keeps up; 2 tasks are dead": {Leased: 1, Workers: 1, Dead: 2}, "3 tasks are held by keys or by other tasks": {Held: 3},
+		"no rates yet: no completed task has been seen; 2 tasks are dead": {Leased: 1, Workers: 1, Dead: 2}, "3 tasks are held by keys or by other tasks": {Held: 3},
 	} {
 		s.RateLimit, s.Concurrency = NoLimit, NoLimit
 		require.Equal(t, summary, Explain(s, nil, Options{}).Summary)

@@ -7,6 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestExplain_doesNotSayThatAQueueKeepsUpBeforeItHasRates(t *testing.T) {
+	s := State{Now: noon, Leased: 2, Workers: 1, RateLimit: NoLimit, Concurrency: NoLimit, Recent: Work{Seconds: 30}}
+	require.Equal(t, "no rates yet: no completed task has been seen", Explain(s, nil, Options{}).Summary)
+	s.Recent.Completed = 3
+	require.Equal(t, "keeps up", Explain(s, nil, Options{}).Summary)
+}
+
 func TestExplain_anIdleQueueIsNotFailing(t *testing.T) {
 	explain := func(s State, failed ...float64) Explanation {
 		var minutes []Minute
