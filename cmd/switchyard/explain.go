@@ -155,7 +155,7 @@ func (a *app) explainTask(ctx context.Context, req *v1.ExplainTaskRequest) error
 			t.field("What if", "with "+whatIfText(req.GetWhatIf())+": "+estimateText(e.GetWhatIfStart()))
 		}
 		t.field("Based on", basisText(e.GetBasis()))
-		return errors.Join(t.flush(), a.printWaitReasons(e.GetReasons()))
+		return errors.Join(t.flush(), a.printWaitReasons(e))
 	})
 }
 
@@ -178,11 +178,11 @@ func leaseTexts(task *v1.Task, now time.Time) (worker, lease string) {
 	return worker, fmt.Sprintf("expires at %s (in %s) unless the worker extends it; %s", viewTimeText(&end), max(end.Sub(now), 0).Round(time.Second), then)
 }
 
-func (a *app) printWaitReasons(reasons []*v1.WaitReason) error {
+func (a *app) printWaitReasons(e *v1.ExplainTaskResponse) error {
 	var out strings.Builder
-	for i, r := range reasons {
+	for i, r := range e.GetReasons() {
 		lead := "Also, "
-		if i == 0 && r.GetCause() == v1.WaitCause_WAIT_CAUSE_DEAD {
+		if i == 0 && (e.GetState() == v1.TaskState_TASK_STATE_DEAD || e.GetState() == v1.TaskState_TASK_STATE_EXPIRED) {
 			lead = "It will not run because "
 		} else if i == 0 {
 			lead = "It waits because "

@@ -211,13 +211,17 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	} else if e.GetBehind() {
 		t.field("Done", "never at these rates")
 	}
+	needed := fmt.Sprintf("%s to keep up, %s to be done in an hour", count(w.GetToKeepUp()), count(w.GetToFinishInHour()))
+	if lag.ForeseesExpiry(e.GetSummary()) {
+		needed += " and before tasks expire"
+	}
 	// In an outage there is no present pace, but the server may still know the need from before it.
 	if w.GetRatePerWorker() > 0 {
 		t.field("Workers", fmt.Sprintf("%s; a busy one completes %s", count(w.GetPresent()), perSecond(w.GetRatePerWorker())))
-		t.field("Needed", fmt.Sprintf("%s to keep up, %s to be done in an hour", count(w.GetToKeepUp()), count(w.GetToFinishInHour())))
+		t.field("Needed", needed)
 	} else if w.ToKeepUp != nil {
 		t.field("Workers", count(w.GetPresent()))
-		t.field("Needed", fmt.Sprintf("%s to keep up, %s to be done in an hour, at the pace from before the outage", count(w.GetToKeepUp()), count(w.GetToFinishInHour())))
+		t.field("Needed", needed+", at the pace from before the outage")
 	} else if e.GetCause() == v1.QueueExplanation_CAUSE_DEAD_LETTERS {
 		t.field("Workers", "none has taken a task from it in the last hour")
 	} else {

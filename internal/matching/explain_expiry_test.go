@@ -38,3 +38,33 @@ func TestExplainQueue_foreseesAndCountsExpiredTasks(t *testing.T) {
 		require.Equal(f, "idle", f.explainQueue("q").GetSummary())
 	})
 }
+
+func TestExplainQueue_foreseesTheTimeToLiveOfSingleTasks(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		// At a task a second, 25 of them are in time, and so are the 40 that have a day.
+		live := func(d time.Duration) func(int, *v1.TaskSpec) {
+			return func(_ int, s *v1.TaskSpec) { s.TimeToLive = durationpb.New(d) }
+		}
+		f.addSpecs(40, nil)
+		mortal := f.addSpecs(50, live(65*time.Second+time.Second/2))
+		f.addSpecs(40, live(24*time.Hour))
+		require.Contains(f, f.explainQueue("q").GetSummary(), "a time to live runs for 90 of its ready tasks, and the first ends in 1m5s")
+		for range 35 {
+			tasks := f.poll("q", 1, time.Second, time.Minute)
+			time.Sleep(time.Second)
+			f.complete("q", tasks...)
+		}
+		e := f.explainQueue("q")
+		require.Regexp(f, `up to 2\d of its tasks will expire before their turn, the first in 30s; 2 workers, started now`, e.GetSummary())
+		require.Nil(f, e.GetDoneIn())
+		require.EqualValues(f, 2, e.GetWorkers().GetToFinishInHour())
+
+		for range 4 {
+			f.poll("q", 1, time.Second, time.Minute)
+			time.Sleep(10 * time.Second)
+		}
+		reason := f.explain(mortal[49].Id, nil).GetReasons()[0]
+		require.Equal(f, v1.WaitCause_WAIT_CAUSE_EXPIRES, reason.GetCause())
+		require.Regexp(f, `within its time to live; it was dropped \d.*s ago, 1m\ds after it was added`, reason.GetText())
+	})
+}

@@ -61,6 +61,8 @@ type reader struct {
 	marked  bool  // it has its place in its stream
 	own     int64 // tasks with its key that were found to have a slot
 
+	fresh float64 // tasks of the backlog so far
+
 	// listing says that all tasks so far are in listed; see read_few.go.
 	listing bool
 	listed  []listed
@@ -84,8 +86,9 @@ type builder struct {
 func Read(src Source) (*Survey, error) {
 	r := &reader{Source: src, streams: map[streamID]*builder{}, leased: make(map[uint64]bool, len(src.Activity.Leases))}
 	r.survey = Survey{Activity: src.Activity, Waiting: src.Meta.Counts.Waiting(), Leased: src.Meta.Counts.Leased}
-	if src.Rows == 0 {
-		return &r.survey, nil
+	var err error
+	if r.survey.Mortal, err = rows.HasExpiries(src.View, src.Meta.UID); err != nil || src.Rows == 0 {
+		return &r.survey, err
 	}
 	r.listing = r.wantsList()
 	// The task comes first, since all later steps look out for it and for the tasks of its key.
@@ -97,6 +100,7 @@ func Read(src Source) (*Survey, error) {
 	r.placeTask()
 	r.addArrivals()
 	r.keepStreams()
+	r.keepDeadlines()
 	return &r.survey, nil
 }
 

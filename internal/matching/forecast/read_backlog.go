@@ -23,6 +23,7 @@ type sampled struct {
 	at        rows.Position
 	stream    *builder
 	addedAt   int64
+	expiresAt int64
 	followers float64
 	own       bool
 	key       string // only if the tasks are being listed
@@ -73,7 +74,7 @@ func (r *reader) sample(from, to rows.Position, budget int) (tasks []sampled, mo
 			key := rows.BodyKey(body)
 			// Outside of groups, a ready task keeps no slot from one of a higher priority.
 			own := r.isOwn(key) && (r.Limits.Ordered || p.Priority <= r.mine.Priority)
-			tasks = append(tasks, sampled{p, r.stream(p.Priority, fairnessKey, weight), rows.BodyAddedAt(body), r.followersOf(key), own, ""})
+			tasks = append(tasks, sampled{p, r.stream(p.Priority, fairnessKey, weight), rows.BodyAddedAt(body), rows.BodyExpiresAt(body), r.followersOf(key), own, ""})
 			if r.listing {
 				tasks[len(tasks)-1].key = string(key)
 			}
@@ -170,6 +171,9 @@ func (r *reader) lead(p rows.Position) float64 {
 // addFresh adds a task of the backlog, which stands for so many. The tasks of a priority come in their order.
 func (r *reader) addFresh(s sampled, count float64) {
 	b, t := s.stream, r.survey.Task
+	if r.fresh += count; s.expiresAt > r.Now {
+		r.survey.Deadlines = append(r.survey.Deadlines, Deadline{count, r.fresh, r.seconds(s.expiresAt)})
+	}
 	if !b.seen {
 		b.seen, b.Lead = true, r.lead(s.at)
 	}

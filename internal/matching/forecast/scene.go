@@ -96,6 +96,9 @@ type Scene struct {
 	TakeBack string
 	// Letter is set if the task is a dead letter.
 	Letter *Letter
+	// Lifetime and ExpiredFor are for a task that has expired: after how long it did, and how long ago. Both are 0 if that
+	// is not known.
+	Lifetime, ExpiredFor float64
 
 	surveys []*Survey
 	task    *Task // of the first survey

@@ -81,6 +81,9 @@ type Survey struct {
 	Unplaced float64 `json:",omitempty"`
 	// Lined tasks wait for keys that have so many LineSlots together. Both are 0 if there are too many keys to tell.
 	Lined, LineSlots float64 `json:",omitempty"`
+	// Mortal says that tasks may have deadlines. Deadlines has those of the backlog, if that was read.
+	Mortal    bool       `json:",omitempty"`
+	Deadlines []Deadline `json:",omitempty"`
 	// Few is set if tasks wait for their keys, and there are so few that all can be listed.
 	Few *Few `json:",omitempty"`
 	// Task is the one that was asked about, if it is waiting or leased.

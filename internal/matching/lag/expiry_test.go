@@ -22,6 +22,7 @@ func TestExplain_givesWorkersAndNoEndForABacklogThatWillExpire(t *testing.T) {
 	require.True(t, e.Expiring)
 	require.Zero(t, e.DoneIn)
 	require.Contains(t, e.Summary, "so tasks will expire; 100 workers, started now, would get to the ready tasks in time")
+	require.Equal(t, 100, e.InHour)
 
 	s.Age = s.TimeToLive - time.Second
 	require.NotContains(t, Explain(s, nil, Options{}).Summary, "started now")

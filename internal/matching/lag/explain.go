@@ -66,7 +66,7 @@ type Explanation struct {
 	Futile, Mute bool
 	// DoneIn is when no task will be ready any more at these rates; 0 if there is none, or if that will never be.
 	DoneIn time.Duration
-	// Expiring says that the ready tasks take longer than the queue's time to live. DoneIn is 0 then.
+	// Expiring says that ready tasks will reach the end of their time to live before their turn. DoneIn is 0 then.
 	Expiring bool
 	Demand
 }
@@ -107,7 +107,7 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	if q.keepsLetters() {
 		return q.explainLetters()
 	}
-	q.waiting = s.Ready > 0 && (s.Age >= time.Second || s.Workers == 0)
+	q.waiting = s.Waiting()
 	q.findRates()
 	q.findGrowth()
 	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused

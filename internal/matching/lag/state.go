@@ -33,6 +33,8 @@ type State struct {
 	// Expired tasks have reached the end of their time to live in the last minutes. TimeToLive is that of the queue, or 0.
 	Expired    int64
 	TimeToLive time.Duration
+	// Deadlines are those that ready tasks really have, as far as they are known.
+	Deadlines []Deadline
 	// LongestRun is for how long the oldest lease has been held. Quiet is the time since the last completion, or 0 if
 	// the partitions know of none.
 	LongestRun, Quiet time.Duration
@@ -50,6 +52,13 @@ type State struct {
 	// In the same seconds, workers have put back Released tasks, and Burst of the adds were no part of a steady flow.
 	Released, Burst float64
 }
+
+// Waiting reports whether tasks wait for more than the moment that any task takes to reach a poll.
+func (s *State) Waiting() bool { return s.Ready > 0 && (s.Age >= time.Second || s.Workers == 0) }
+
+// Deadline stands for Count ready tasks whose time to live ends In so many seconds. They have this Place in the order in
+// which tasks start, from 1 on.
+type Deadline struct{ Count, Place, In float64 }
 
 // SuspectAfter is the time without an extension after which a lease in a stalled queue may be that of a dead worker.
 const SuspectAfter = time.Minute

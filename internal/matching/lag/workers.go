@@ -11,8 +11,8 @@ type Demand struct {
 	PerWorker float64
 	// Pace is PerWorker, or during an outage what it was before.
 	Pace float64
-	// KeepUp workers complete as much as is added, and InHour workers also the backlog within an hour, if no limit
-	// holds them back. Both are 0 if Pace is.
+	// KeepUp workers complete as much as is added, and InHour workers also the backlog within an hour and before
+	// it expires, if no limit holds them back. Both are 0 if Pace is.
 	KeepUp, InHour int
 	// Wanted is the number for an autoscaler. It is at least 1 while a task is leased.
 	Wanted int
@@ -53,7 +53,7 @@ func (q *queue) findDemand() {
 	}
 	if q.Pace > 0 {
 		q.KeepUp = whole(q.inflow() / q.Pace)
-		q.InHour = whole((q.inflow() + q.backlog()/3600) / q.Pace)
+		q.InHour = max(whole((q.inflow()+q.backlog()/3600)/q.Pace), q.inTime())
 	}
 	if q.CappedBy = q.limit(); q.CappedBy == None && q.failing {
 		q.CappedBy = Failures

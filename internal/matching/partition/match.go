@@ -241,6 +241,10 @@ func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location,
 	}
 	// An id without a body stands for a completed task, so the most frequent ending needs no write here.
 	if how != rows.EndingNone {
-		b.PutID(c.m.UID, id, &rows.IDRow{Seq: seq, AddedAt: addedAt, Loc: loc, Ending: how, Sequence: t.ties.GetSequence()})
+		row := rows.IDRow{Seq: seq, AddedAt: addedAt, Loc: loc, Ending: how, Sequence: t.ties.GetSequence()}
+		if how == rows.EndingExpired {
+			row.ExpiredAt = c.wall
+		}
+		b.PutID(c.m.UID, id, &row)
 	}
 }

@@ -50,10 +50,11 @@ func (q *Queues) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) 
 	if err != nil {
 		return nil, err
 	}
+	state.Deadlines = q.deadlinesOf(ctx, row, &state)
 	e := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
 	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(row, &state, &e)}
 	q.addRemarks(ctx, row, &state, resp.Explanation)
-	// Autoscalers ask every few seconds, so the backlog is read only for those who want a forecast.
+	// Autoscalers ask every few seconds, so the backlog is simulated only for those who want a forecast.
 	if req.GetWhatIf() != nil {
 		if resp.Forecast, err = q.forecastQueue(ctx, row, req.GetWhatIf(), &e); err != nil {
 			return nil, err
@@ -102,6 +103,7 @@ func (q *Queues) ListQueueHistories(ctx context.Context, req *v1.ListQueueHistor
 		// A queue that cannot be reached needs attention too.
 		rank := lag.Rank{Name: names[i], Behind: true}
 		if err == nil {
+			state.Deadlines = q.deadlinesOf(ctx, row, &state)
 			e := lag.Explain(state, minutes, lag.Options{LateAfter: req.GetLateAfter().AsDuration()})
 			entry.Explanation = explanationProto(row, &state, &e)
 			q.addRemarks(ctx, row, &state, entry.Explanation)

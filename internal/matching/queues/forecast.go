@@ -7,6 +7,8 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -57,6 +59,9 @@ func (q *Queues) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*
 	if state == v1.TaskState_TASK_STATE_DEAD {
 		resp.Start, resp.Reasons = estimateProto(forecast.Estimate{Never: forecast.Dead}), reasonsProto(sc.DeadTask(req.GetId()))
 	}
+	if state == v1.TaskState_TASK_STATE_EXPIRED {
+		resp.Reasons = reasonsProto(sc.ExpiredTask())
+	}
 	if t != nil && t.Stuck > 0 {
 		resp.Reasons = reasonsProto(sc.StuckTask())
 	}
@@ -101,6 +106,43 @@ func (q *Queues) forecastQueue(ctx context.Context, row *v1.StoredQueue, change 
 	return &v1.QueueForecast{Present: outcome(forecast.WhatIf{}), Changed: outcome(whatIfOf(change)), Basis: basisProto(sc.Basis())}, nil
 }
 
+// deadlinesOf returns the deadlines of the tasks that wait for workers. The setting of the queue does not tell them: it may
+// have changed, and tasks can have a time to live of their own. An error only costs the warning.
+func (q *Queues) deadlinesOf(ctx context.Context, row *v1.StoredQueue, s *lag.State) (all []lag.Deadline) {
+	if !s.Waiting() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyWait)
+	defer cancel()
+	// Autoscalers ask all the time, so no backlog is read unless it has a deadline.
+	var some atomic.Bool
+	_ = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+		return q.callRemaining(ctx, routing.Root(row.GetNamespace(), row.GetName()).Sibling(n), func(peer v1.MatchingServiceServer) error {
+			survey, err := askSurvey(ctx, peer, &v1.SurveyPartitionRequest{Namespace: row.GetNamespace(), Queue: row.GetName(), Partition: n})
+			if err == nil && survey.Mortal {
+				some.Store(true)
+			}
+			return err
+		})
+	})
+	if !some.Load() {
+		return nil
+	}
+	leave, err := takePlace(ctx, q.forecasts)
+	if err != nil {
+		return nil
+	}
+	defer leave()
+	sc := newScene(row)
+	if q.surveyOthers(ctx, row, sc, -1) != nil {
+		return nil
+	}
+	for _, d := range sc.Deadlines() {
+		all = append(all, lag.Deadline(d))
+	}
+	return all
+}
+
 // addVerdict tells a scene what is known about the whole queue, so that the two never contradict each other.
 func addVerdict(sc *forecast.Scene, e *lag.Explanation) {
 	sc.Growing = e.AddRate > e.CompleteRate
@@ -134,6 +176,9 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	get := &v1.GetTaskRequest{Namespace: row.GetNamespace(), Queue: row.GetName(), Id: id, Key: key}
 	got, err := q.GetTask(ctx, get)
 	task := got.GetTask()
+	if at := task.GetExpiresAt(); at != nil {
+		sc.Lifetime, sc.ExpiredFor = at.AsTime().Sub(task.GetAddedAt().AsTime()).Seconds(), time.Unix(0, q.now()).Sub(at.AsTime()).Seconds()
+	}
 	// Only a task that is still there has a kind.
 	if err != nil || task.GetKind() == "" || task.GetState() == v1.TaskState_TASK_STATE_DEAD {
 		return sc, task.GetState(), err

@@ -9,7 +9,11 @@ import (
 
 // EndedTask is a task as users see it after its end. For others, the state and more have to be added.
 func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
-	return &v1.Task{Id: f.ID.String(), Namespace: id.Namespace, Queue: id.Queue, AddedAt: Timestamp(f.AddedAt), State: v1.TaskState(search.StateOf(f, search.Clock{}))}
+	t := &v1.Task{Id: f.ID.String(), Namespace: id.Namespace, Queue: id.Queue, AddedAt: Timestamp(f.AddedAt), State: v1.TaskState(search.StateOf(f, search.Clock{}))}
+	if f.ExpiredAt != 0 {
+		t.ExpiresAt = Timestamp(f.ExpiredAt)
+	}
+	return t
 }
 
 // TaskProto is a task as users see it. maxAttempts is the setting of its queue.

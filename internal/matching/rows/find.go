@@ -64,8 +64,8 @@ type Found struct {
 	RenewedAt int64 // when the lease was granted or last extended, on the same clock
 	Identity  string
 	DeadAt    int64 // unix nanoseconds
-	// AdmittedAt is as in IDRow. It is set only if the task was found through its id.
-	AdmittedAt int64
+	// AdmittedAt and ExpiredAt are as in IDRow. They are set only if the task was found through its id.
+	AdmittedAt, ExpiredAt int64
 }
 
 // GetID reads the row of a task's id. ok is false if there is none.
@@ -103,7 +103,7 @@ func ResolveID(v View, uid uint64, id routing.TaskID) (_ routing.TaskID, row IDR
 // findByRow reads the task that the row of an id leads to.
 func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bool, err error) {
 	f.StoredTask = StoredTask{Seq: row.Seq, ID: id, AddedAt: row.AddedAt, Loc: row.Loc}
-	f.AdmittedAt = row.AdmittedAt
+	f.AdmittedAt, f.ExpiredAt = row.AdmittedAt, row.ExpiredAt
 	// Cancelling or expiring a task rewrites this row, so there is no body to look for.
 	if row.Ending != EndingNone {
 		f.Gone, f.Ended = true, row.Ending

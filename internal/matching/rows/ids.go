@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"cmp"
 	"encoding/binary"
 	"time"
 
@@ -47,6 +48,8 @@ type IDRow struct {
 	Into     routing.TaskID // for EndingMerged
 	// AdmittedAt is when the task last stopped waiting for its key and entered the backlog, in unix nanoseconds, or 0.
 	AdmittedAt int64
+	// ExpiredAt is for EndingExpired: when the task was dropped, or 0 in an older row. It is stored in the place of AdmittedAt.
+	ExpiredAt int64
 }
 
 // Append appends the stored form of i.
@@ -66,11 +69,12 @@ func (i *IDRow) Append(b []byte) []byte {
 	if i.Ending == EndingMerged {
 		b = append(b, i.Into[:]...)
 	}
-	if i.Sequence != 0 || i.AdmittedAt != 0 {
+	at := cmp.Or(i.ExpiredAt, i.AdmittedAt)
+	if i.Sequence != 0 || at != 0 {
 		b = binary.BigEndian.AppendUint64(b, i.Sequence)
 	}
-	if i.AdmittedAt != 0 {
-		b = binary.BigEndian.AppendUint64(b, uint64(i.AdmittedAt))
+	if at != 0 {
+		b = binary.BigEndian.AppendUint64(b, uint64(at))
 	}
 	return b
 }
@@ -93,7 +97,9 @@ func (i *IDRow) Decode(b []byte) error {
 	if len(r.Rest) > 0 {
 		i.Sequence = r.U64()
 	}
-	if len(r.Rest) > 0 {
+	if len(r.Rest) > 0 && i.Ending == EndingExpired {
+		i.ExpiredAt = int64(r.U64())
+	} else if len(r.Rest) > 0 {
 		i.AdmittedAt = int64(r.U64())
 	}
 	return r.end("task id")

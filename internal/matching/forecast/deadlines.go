@@ -1,0 +1,55 @@
+package forecast
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Deadline stands for Count ready tasks whose time to live ends In so many seconds. They have this Place in the order in
+// which tasks start, from 1 on.
+type Deadline struct{ Count, Place, In float64 }
+
+// keepDeadlines merges the deadlines into groups that need a similar pace. The most pressing one stands for each.
+func (r *reader) keepDeadlines() {
+	all := r.survey.Deadlines
+	slices.SortFunc(all, func(a, b Deadline) int { return cmp.Compare(b.Place/b.In, a.Place/a.In) })
+	r.survey.Deadlines = nil
+	for group := range slices.Chunk(all, len(all)/keptGroups+1) {
+		d := group[0]
+		for _, other := range group[1:] {
+			d.Count += other.Count
+		}
+		r.survey.Deadlines = append(r.survey.Deadlines, d)
+	}
+}
+
+// Deadlines returns the deadlines of all partitions, with places in the whole queue. The scene must have no task.
+func (sc *Scene) Deadlines() (all []Deadline) {
+	ready := make([]float64, len(sc.surveys))
+	for n, s := range sc.surveys {
+		for i := range s.Streams {
+			ready[n] += s.Streams[i].count()
+		}
+	}
+	for n, s := range sc.surveys {
+		scale := sc.standsFor(n)
+		for _, d := range s.Deadlines {
+			// Polls visit the partitions in turn, so each hands out as many tasks until then, if it has them.
+			var place float64
+			for _, has := range ready {
+				place += min(has, d.Place)
+			}
+			all = append(all, Deadline{d.Count * scale, place * scale, d.In})
+		}
+	}
+	return all
+}
+
+// ExpiredTask returns the reason of a task that has expired. It needs no surveys.
+func (sc *Scene) ExpiredTask() Reason {
+	r := Reason{Cause: Expires, Text: "no worker started it within its time to live"}
+	if sc.Lifetime > 0 {
+		r.Text += "; it was dropped " + span(sc.ExpiredFor) + " ago, " + span(sc.Lifetime) + " after it was added"
+	}
+	return r
+}
