@@ -155,7 +155,8 @@ type QueueMinute struct {
 	Start time.Time
 	// Recorded is the part of the minute that the counts cover. Divide by it to get rates.
 	Recorded time.Duration
-	// BacklogAge and Ready are as they were last counted in this minute.
+	// BacklogAge is the highest age that a ready task reached in this minute, and Ready the number of ready tasks at
+	// its end. In the newest minute both can be 35 s old.
 	BacklogAge time.Duration
 	Ready      int64
 	// Added and Completed count tasks. Failed counts attempts that failed or whose lease expired.

@@ -270,6 +270,10 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	if err := t.flush(); err != nil || len(minutes) == 0 {
 		return err
 	}
+	// The newest minute lacks the last seconds, and its line must not contradict the numbers above it.
+	newest := minutes[len(minutes)-1]
+	newest.BacklogAge = &durationpb.Duration{Seconds: max(ageSeconds(newest), e.GetBacklogAge().GetSeconds())}
+	newest.Ready = max(newest.GetReady(), e.GetReady())
 	return a.printLastHour(minutes, now)
 }
 

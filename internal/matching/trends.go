@@ -78,7 +78,9 @@ func (o *runner) report(c *partition.Partition, leaving bool) {
 	if !leaving {
 		r = workersProto(c.Workers())
 	}
-	events := c.Observe().Events
+	seen := c.Observe()
+	r.LongestWaitSeconds, seen.Measures.LongestWait = time.Duration(seen.Measures.LongestWait).Seconds(), 0
+	events := seen.Events
 	added, completed, failed := events[partition.StatAdded], events[partition.StatCompleted], events[partition.StatFailed]+events[partition.StatLeaseExpired]
 	// To the workers, a task that is ready again is as much work as a new one.
 	added += events[partition.StatRedriven] + events[partition.StatBroughtForward]

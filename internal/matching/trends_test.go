@@ -36,6 +36,8 @@ func (f *fixture) history(queue string, value func(*v1.QueueMinute) int64) (all 
 	return all
 }
 
+func ageSeconds(m *v1.QueueMinute) int64 { return m.GetBacklogAge().GetSeconds() }
+
 func (f *fixture) addSome(queue string, n int) {
 	f.Helper()
 	tasks := make([]*v1.TaskSpec, n)
@@ -106,7 +108,7 @@ func TestHistory_goesOnWhenTheWorkersAreGoneAndNothingIsLoaded(t *testing.T) {
 		require.Equal(t, []int64{12, 0, 0, 0}, f.history("q", (*v1.QueueMinute).GetCompleted))
 		require.Equal(t, []int64{0, 5, 5, 5}, f.history("q", (*v1.QueueMinute).GetReady))
 		require.Equal(t, []int64{3, 0, 0, 0}, f.history("q", func(m *v1.QueueMinute) int64 { return int64(m.GetWorkers()) }))
-		require.InDeltaSlice(t, []int64{0, 40, 100, 115}, f.history("q", func(m *v1.QueueMinute) int64 { return m.GetBacklogAge().GetSeconds() }), 20)
+		require.Equal(t, []int64{3, 50, 110}, f.history("q", ageSeconds)[:3])
 		require.Equal(t, []int64{0, 0, 0, 0}, f.history("idle", (*v1.QueueMinute).GetAdded))
 		require.Equal(t, []int64{60, 60, 60, 15}, f.history("q", func(m *v1.QueueMinute) int64 { return m.GetRecorded().GetSeconds() }))
 
@@ -124,6 +126,26 @@ func TestHistory_goesOnWhenTheWorkersAreGoneAndNothingIsLoaded(t *testing.T) {
 		f.makeQueue("q", 1)
 		require.Equal(t, []int64{0}, f.history("q", (*v1.QueueMinute).GetAdded), "a namesake starts afresh")
 	})
+}
+
+func TestHistory_hasTheHighestAgeOfEachMinuteWheneverTheNodeStarted(t *testing.T) {
+	for _, start := range []time.Duration{0, 7 * time.Second, 19 * time.Second} {
+		inBubble(t, func(t *testing.T) {
+			time.Sleep(start)
+			f := timelessFixture(t, Options{Router: newStore(t, ""), Partitions: 2, IdleTime: 20 * time.Second})
+			f.makeQueue("q", 2)
+			time.Sleep(70*time.Second - start)
+			f.addSome("q", 5)
+			// The backlog is gone at 2:29, just before a count could have seen its age.
+			time.Sleep(79 * time.Second)
+			workers := &crew{f: f, queue: "q"}
+			workers.resize(5)
+			time.Sleep(2 * time.Minute)
+			workers.stop()
+			require.InDeltaSlice(t, []int64{0, 50, 79, 0, 0}, f.history("q", ageSeconds), 1, start)
+			require.Equal(t, []int64{0, 5, 0, 0, 0}, f.history("q", (*v1.QueueMinute).GetReady), start)
+		})
+	}
 }
 
 func TestHistory_outlivesMovesOfPartitionsAndTheLossOfItsKeeper(t *testing.T) {

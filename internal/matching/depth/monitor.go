@@ -29,7 +29,7 @@ type Options struct {
 	Counted func(time.Time, iter.Seq[Count])
 	// Queues is how many queues with tasks are shown by name. The others, those with the fewest tasks, are summed up.
 	Queues int
-	// Pause is the time between two measurements, shorter at first. Default 30 seconds.
+	// Pause is about the time between two measurements, shorter at first. Default 30 seconds.
 	Pause time.Duration
 	// Logger; default slog.Default().
 	Logger *slog.Logger
@@ -103,12 +103,22 @@ func (m *Monitor) Run(ctx context.Context) {
 			// The missing buckets may come back from a backup, which should be noticed soon.
 			pause.Reset()
 		}
-		for end := time.Now().Add(pause.Next()); m.o.Chosen(); {
+		for end := m.endOf(pause.Next()); m.o.Chosen(); {
 			if left := time.Until(end); left <= 0 || !pace.Sleep(ctx, min(left, lookAgain)) {
 				break
 			}
 		}
 	}
+}
+
+// endOf returns the end of a pause that begins now. A full pause ends at the nearest multiple of its length on the wall
+// clock, so that a measurement begins as each minute ends, and the history of queues has their state at that moment.
+func (m *Monitor) endOf(pause time.Duration) time.Time {
+	now := time.Now()
+	if pause == m.o.Pause {
+		pause = now.Add(pause).Round(pause).Sub(now)
+	}
+	return now.Add(pause)
 }
 
 // measure reads all buckets.

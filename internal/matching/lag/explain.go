@@ -205,7 +205,7 @@ func (q *queue) findSince() {
 	for q.keptUp = len(q.minutes) - 1; q.keptUp >= 0; q.keptUp-- {
 		// A minute in which nothing was added to a backlog does not count. Hence the conditions on the age.
 		m := &q.minutes[q.keptUp]
-		if m.Start.Before(oldest) && m.Age <= q.LateAfter && (m.Completed >= m.Added || m.Age < time.Second) {
+		if m.Start.Before(oldest) && (m.Ready == 0 || m.Age <= q.LateAfter && (m.Completed >= m.Added || m.Age < time.Second)) {
 			break
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// countAge is the usual age of a count of the ready tasks at the end of the minute that keeps it.
-const countAge = 20 * time.Second
+// growthTime is the least time from which the growth of a backlog is taken.
+const growthTime = 15 * time.Second
 
 // findGrowth finds a backlog that grows without adds. Tasks also become ready when their time comes or their parents
 // end, which no rate shows. The counts of the last two minutes do, whatever the reason.
@@ -21,7 +21,7 @@ func (q *queue) findGrowth() {
 	grown := float64(q.Ready-before.Ready) - burst
 	// Workers that take their tasks in batches make the number go up and down by that much.
 	if q.Ready > last.Ready && last.Ready >= before.Ready && grown >= float64(enough+q.Leased+q.Free) && q.Now.Sub(before.Start) < memory {
-		q.growth = grown / max(q.Now.Sub(before.Start.Add(time.Minute))+countAge, countAge).Seconds()
+		q.growth = grown / max(q.Now.Sub(before.Start.Add(time.Minute)), growthTime).Seconds()
 	}
 }
 

@@ -97,7 +97,7 @@ type Work struct {
 type Minute struct {
 	Start time.Time
 	Work
-	// Ready and Age are like those of State, when they were last counted.
+	// Ready is like that of State at the end of the minute, and Age is the highest that it has had in it.
 	Ready int64
 	Age   time.Duration
 	// Workers is the most that were present at once.

@@ -144,6 +144,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 		c.stats.countPriority(c.now, t.queue.priority, StatSyncMatched, 1)
 	}
 	c.measures.Wait.observe(c.wall - t.readyAt)
+	c.measures.LongestWait = max(c.measures.LongestWait, c.wall-t.readyAt)
 	id, _ := rows.BodyID(t.body) // checked when the body was read or written
 	l := &heldLease{seq: t.seq, kind: internKind(t.body), Lease: rows.Lease{
 		Attempt: min(t.attempt, math.MaxInt32-1) + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,

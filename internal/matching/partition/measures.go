@@ -47,6 +47,8 @@ func (h *Histogram) MoveTo(to *Histogram) {
 type Measures struct {
 	// Wait is from when a task became ready to its lease, and Run from there to its completion or failure.
 	Wait, Run Histogram
+	// LongestWait is the longest of those waits, in nanoseconds.
+	LongestWait int64
 	// Failures counts failed attempts and expired leases by the kind of the task. The kind is empty if it is not known.
 	Failures map[string]int64
 }

@@ -60,6 +60,11 @@ type slot struct {
 	workers                                    uint16
 }
 
+func (s *slot) count(c *Count) {
+	s.ready = pack(c.Ready)
+	s.age.raise(int64(c.Age / time.Second))
+}
+
 func (s *slot) raiseWorkers(n int64) {
 	s.workers = uint16(min(max(int64(s.workers), n), math.MaxUint16))
 }
@@ -216,8 +221,13 @@ func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)
 		if c.hasWork() {
 			r = b.open(name, now)
 		}
-		if r != nil {
-			r.count = c
+		if r == nil {
+			continue
+		}
+		r.count = c
+		// With many queues, the count that begins as a minute ends arrives after the last tick of that minute.
+		if s := r.at(minuteOf(began.Add(-enterAfter))); s != nil {
+			s.count(&c)
 		}
 	}
 	for name, r := range b.rings {
@@ -250,7 +260,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		if c.hasWork() {
 			r.active = max(r.active, now)
 		}
-		s.ready, s.age = pack(c.Ready), pack(int64(c.Age/time.Second))
+		s.count(c)
 		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: int64(c.Leased), Age: c.Age}
 		state.Held, state.Delayed, state.Dead = one(c.Held), one(c.Delayed), one(c.Dead)
 		state.Retrying = state.Delayed // A count does not tell them apart.
@@ -268,6 +278,8 @@ func (b *book) enter(end time.Time, reports activities) {
 			SetWorkers(&state, a)
 			// A report is newer than the count, but lacks the partitions that have no owner at the moment.
 			state.Leased = max(a.GetLeased(), int64(min(c.Leased, 1))-state.Silent.Tasks)
+			// A backlog is oldest just before workers get to it, which is rarely the moment of a count.
+			s.age.raise(int64(a.GetLongestWaitSeconds()))
 			s.added.add(a.GetAdded())
 			s.completed.add(a.GetCompleted())
 			s.failed.add(a.GetFailed())

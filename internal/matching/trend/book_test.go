@@ -123,6 +123,14 @@ func TestBook_dropsADeletedQueueButNotOneThatIsNewerThanTheCount(t *testing.T) {
 	require.ElementsMatch(t, []string{"waiting", "kept", "new"}, names)
 }
 
+func TestBook_entersASlowCountIntoTheMinuteAtWhoseEndItBegan(t *testing.T) {
+	b, end := newBook(10), noon.Add(time.Minute)
+	b.enter(end, adding(7, "q"))
+	b.setCounts(end, maps.All(map[Name]Count{{"default", "q"}: {Ready: 7, Age: 9 * time.Second}}))
+	m := b.read("q", end)[0]
+	require.Equal(t, []any{noon.Unix(), int64(7), 9 * time.Second}, []any{m.Start.Unix(), m.Ready, m.Age})
+}
+
 func TestBook_ranksAgainOnlyAfterAChange(t *testing.T) {
 	b := newBook(10)
 	ranking := func() []string { return b.ranking("default", time.Minute) }

@@ -2,8 +2,8 @@
 //
 // The history belongs to no partition, so it is complete whichever of them are loaded, and wherever they are. One node,
 // the keeper, writes it. That is the node on which package depth counts the tasks of all queues in the store, which
-// gives it the number of ready tasks and their age. What only the owners of partitions know, they report to it. Every
-// 15 seconds:
+// gives it the number of ready tasks and their age. A count begins at each half and full minute. What only the owners of
+// partitions know, they report to it. Every 15 seconds:
 //
 //	0 s   each node asks its partitions what was added, completed and failed, and which workers they have
 //	1 s   it sends the sums for each queue to the keeper

@@ -24,6 +24,7 @@ func Merge(sum, a *v1.QueueActivity) {
 	sum.Leased += a.GetLeased()
 	sum.Free += a.GetFree()
 	sum.LongestRunSeconds = max(sum.LongestRunSeconds, a.GetLongestRunSeconds())
+	sum.LongestWaitSeconds = max(sum.LongestWaitSeconds, a.GetLongestWaitSeconds())
 	if a != nil && a.QuietSeconds != nil && (sum.QuietSeconds == nil || a.GetQuietSeconds() < sum.GetQuietSeconds()) {
 		sum.QuietSeconds = new(a.GetQuietSeconds())
 	}
@@ -124,7 +125,8 @@ func (s *slot) take(t *v1.QueueTrend, i int) {
 		return
 	}
 	v := t.GetValues()[i*valuesPerMinute:]
-	s.age, s.ready = pack(v[0]), pack(v[1])
+	s.age.raise(v[0])
+	s.ready = pack(v[1])
 	s.added.raise(v[2])
 	s.completed.raise(v[3])
 	s.failed.raise(v[4])
