@@ -231,6 +231,8 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 	// More workers may well help in a stall or while only some attempts fail; the number just does not ask for them.
 	wanted := count(w.GetWanted()) + " for an autoscaler"
 	switch capped := w.GetCappedBy(); {
+	case e.GetCause() == v1.QueueExplanation_CAUSE_DEAD_LETTERS:
+		wanted += ", if the letters are meant to be consumed"
 	case capped == v1.QueueExplanation_CAUSE_STALLED:
 		wanted += "; no more until a task is completed"
 	case capped == v1.QueueExplanation_CAUSE_FAILURES && !lag.Futile(e.GetCompleteRate(), e.GetFailRate()+e.GetReleaseRate()):

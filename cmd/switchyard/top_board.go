@@ -169,7 +169,8 @@ func (b board) numbers(queues []*v1.ListQueueHistoriesResponse_Entry) []string {
 		if e.GetReady() > 0 {
 			age = spanText(e.GetBacklogAge())
 		}
-		if w := e.GetWorkers(); w.GetWanted() != w.GetPresent() {
+		// Most stores of dead letters are not meant to have workers.
+		if w := e.GetWorkers(); w.GetWanted() != w.GetPresent() && e.GetCause() != v1.QueueExplanation_CAUSE_DEAD_LETTERS {
 			workers += ">" + count(w.GetWanted())
 		}
 		cells = append(cells, []string{

@@ -77,8 +77,8 @@ func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
 			require.Equal(t, "holds 3 dead letters", e.GetSummary())
 			require.Equal(t, "switchyard queue errors letters", e.GetNextStep())
 			require.False(t, e.GetBehind())
-			require.Zero(t, e.GetWorkers().GetWanted())
-			require.Zero(t, values(t, reg)["workers_wanted letters"])
+			require.EqualValues(t, 1, e.GetWorkers().GetWanted(), "an autoscaler can start the first consumer")
+			require.EqualValues(t, 1, values(t, reg)["workers_wanted letters"])
 			require.EqualValues(t, 1, values(t, reg)["queue_dead_letters letters"])
 			page, err := f.ListTasks(f.ctx, &v1.ListTasksRequest{Namespace: "default", Queue: "letters", PageSize: 1, ScanLimit: 10})
 			require.NoError(t, err)
@@ -98,7 +98,7 @@ func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
 		require.Equal(t, v1.QueueExplanation_CAUSE_NO_WORKERS, f.explainQueue("letters").GetCause())
 		time.Sleep(55 * time.Minute)
 		require.Equal(t, "holds 2 dead letters", f.explainQueue("letters").GetSummary())
-		require.Zero(t, values(t, reg)["workers_wanted letters"])
+		require.EqualValues(t, 1, values(t, reg)["workers_wanted letters"])
 		require.EqualValues(t, 1, values(t, reg)["queue_dead_letters letters"])
 
 		// Those that have taken other tasks are missed for good.

@@ -209,6 +209,21 @@ func TestHistory_outlivesMovesOfPartitionsAndTheLossOfItsKeeper(t *testing.T) {
 
 // An autoscaler without any damping of its own does what it is told, every 15 s. Tasks take 8 s, and one is added every
 // second for some minutes, so 8 workers keep up.
+func TestWorkersWanted_riseFromZeroInAQueueThatWasIdleForOverAnHour(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		reg := prometheus.NewRegistry()
+		f := timelessFixture(t, Options{Router: newStore(t, ""), Partitions: 1, Registerer: reg})
+		later := spec("x")
+		later.Delay = durationpb.New(62 * time.Minute)
+		f.add("q", later)
+		time.Sleep(61 * time.Minute)
+		require.Zero(t, f.explainQueue("q").GetWorkers().GetWanted())
+		time.Sleep(2 * time.Minute)
+		require.EqualValues(t, 1, f.explainQueue("q").GetWorkers().GetWanted())
+		require.EqualValues(t, 1, values(t, reg)["workers_wanted q"])
+	})
+}
+
 func TestWorkersWanted_steerAnAutoscalerFromZeroAndBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		config      *v1.QueueConfig

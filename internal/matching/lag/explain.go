@@ -104,10 +104,10 @@ type queue struct {
 func Explain(s State, minutes []Minute, o Options) Explanation {
 	o.LateAfter, o.DrainTime = cmp.Or(o.LateAfter, DefaultLateAfter), cmp.Or(o.DrainTime, DefaultDrainTime)
 	q := queue{State: &s, Options: o, minutes: minutes}
+	q.waiting = s.Waiting()
 	if q.keepsLetters() {
 		return q.explainLetters()
 	}
-	q.waiting = s.Waiting()
 	q.findRates()
 	q.findGrowth()
 	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused

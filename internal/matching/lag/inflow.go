@@ -33,17 +33,20 @@ func (q *queue) inflow() float64 {
 	return q.AddRate
 }
 
-// keepsLetters reports whether the ready tasks are dead letters that no worker is meant to take.
+// keepsLetters reports whether the ready tasks are dead letters that no worker has been taking.
 func (q *queue) keepsLetters() bool {
 	return q.DeadLetters && q.Ready > 0 && q.Leased == 0 && q.Workers == 0 && !q.Paused
 }
 
-// explainLetters is the verdict on such a queue. However long its tasks wait, it is not behind and wants no worker.
+// explainLetters is the verdict on such a queue. However long its tasks wait, it is not behind. But whoever has
+// pointed an autoscaler at it means them to be consumed, so workers are wanted as for any backlog.
 func (q *queue) explainLetters() Explanation {
 	q.findRates()
+	q.findSince()
+	q.findDemand()
 	// In an ordered queue, only the first letter of each key is ready.
 	letters := q.Ready + q.Held + q.Delayed
-	q.Cause, q.CappedBy, q.Summary = DeadLetters, None, fmt.Sprintf("holds %d dead letters", letters)
+	q.Cause, q.Summary = DeadLetters, fmt.Sprintf("holds %d dead letters", letters)
 	if letters == 1 {
 		q.Summary = "holds 1 dead letter"
 	}
