@@ -27,15 +27,34 @@ func (a *app) lookForHint(ctx context.Context, look func(context.Context, *conn)
 // hintDeadLetters says where the dead tasks of a queue go, and reports whether they go anywhere. The hint ends with a
 // command for them in that queue.
 func (a *app) hintDeadLetters(ctx context.Context, conn *conn, queue, command string, args ...string) bool {
+	to, line := a.lettersCommand(ctx, conn, queue, command, args...)
+	if to != "" {
+		fmt.Fprintf(a.stderr, "Dead tasks of %s move to its dead-letter queue %s; see: %s\n", queue, to, line)
+	}
+	return to != ""
+}
+
+// lettersCommand returns the dead-letter queue of a queue, or "", and a command line for the letters that it has from there.
+func (a *app) lettersCommand(ctx context.Context, conn *conn, queue, command string, args ...string) (to, line string) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
-	to := d.GetQueue().GetConfig().GetDeadLetterQueue()
-	if to != "" {
-		args = slices.Concat([]string{to}, args, []string{"--header", api.HeaderOriginQueue + "=" + queue})
-		fmt.Fprintf(a.stderr, "Dead tasks of %s move to its dead-letter queue %s; see: %s\n", queue, to, a.command(command, args...))
-	}
-	return to != ""
+	to = d.GetQueue().GetConfig().GetDeadLetterQueue()
+	return to, a.command(command, slices.Concat([]string{to}, args, []string{"--header", api.HeaderOriginQueue + "=" + queue})...)
+}
+
+// deadTasksCommand returns a command line that lists the tasks that have died in a queue, wherever they go.
+func (a *app) deadTasksCommand(ctx context.Context, queue string) string {
+	line := a.command("queue dead", queue)
+	// A worker that has been told to stop must not wait long for a server that is gone.
+	ctx, cancel := context.WithTimeout(ctx, 5*hintTime)
+	defer cancel()
+	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
+		if to, letters := a.lettersCommand(ctx, conn, queue, "task list", "--state", "dead"); to != "" {
+			line = letters
+		}
+	})
+	return line
 }
 
 // selection is the tasks that a command was asked about.

@@ -49,6 +49,5 @@ func traceEnvironment(ctx context.Context) []string {
 	}
 	fields := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, fields)
-	// An empty state is set too, or the program would inherit the worker's, which belongs to another trace.
 	return []string{"TRACEPARENT=" + fields["traceparent"], "TRACESTATE=" + fields["tracestate"]}
 }

@@ -41,6 +41,10 @@ func TestTracing_passesFromAddThroughWorkToItsCommand(t *testing.T) {
 	out, _ := shell(script)
 	require.Equal(t, parent+" a=b", out, "without a collector the context is only passed on")
 
+	out, _ = shell(`switchyard add q x >/dev/null
+		TRACEPARENT=` + parent + ` TRACESTATE=a=b switchyard work q --exit-when-empty -- sh -c 'printf "%s %s" ${TRACEPARENT-unset} ${TRACESTATE-unset}'`)
+	require.Equal(t, "unset unset", out, "a task without a trace does not join the worker's")
+
 	out, _ = shell(script, tracingVariable+"="+collector.URL)
 	sends, runs := collector.Spans("send q"), collector.Spans("process q")
 	require.Len(t, sends, 1)

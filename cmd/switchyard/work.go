@@ -207,7 +207,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 	case now.Err() != nil && parent.Err() == nil:
 		return &exitError{code: exitInterrupted}
 	case h.dead.Load() > 0:
-		return &exitError{code: exitPartly, err: fmt.Errorf("%s dead; see: %s", became(h.dead.Load()), a.command("queue dead", queue))}
+		return &exitError{code: exitPartly, err: fmt.Errorf("%s dead; see: %s", became(h.dead.Load()), a.deadTasksCommand(parent, queue))}
 	case f.exitWhenEmpty && left.GetRetrying() > 0 && h.retrying() > 0:
 		return &exitError{code: exitAttempts, err: fmt.Errorf("%s failed and will be retried; to wait for that, use --wait-for-retries", plural(h.retrying(), "task"))}
 	}

@@ -94,8 +94,12 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	tail := &tailWriter{limit: MaxErrorText, lines: r.Stderr, mu: &r.errMu}
 
 	cmd := exec.CommandContext(limited, r.Args[0], r.Args[1:]...)
-	// If this worker is itself the command of a task, that one's headers must not show as this one's.
-	outer := func(e string) bool { return strings.HasPrefix(e, "SWITCHYARD_HEADER_") }
+	// If this worker is itself the command of a task, that one's headers must not show as this one's. Nor does a task
+	// belong to the trace in which the worker was started.
+	outer := func(e string) bool {
+		name, _, _ := strings.Cut(e, "=")
+		return strings.HasPrefix(name, "SWITCHYARD_HEADER_") || name == "TRACEPARENT" || name == "TRACESTATE"
+	}
 	cmd.Env = append(slices.DeleteFunc(slices.Clone(r.Env), outer), t.environment()...)
 	cmd.Stdin = bytes.NewReader(t.Payload)
 	cmd.Stdout, cmd.Stderr = out, tail
