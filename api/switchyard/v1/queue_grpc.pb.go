@@ -71,8 +71,8 @@ type QueueServiceClient interface {
 	// ones. Tasks that workers hold are not removed.
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
 	ListDeadTasks(ctx context.Context, in *ListDeadTasksRequest, opts ...grpc.CallOption) (*ListDeadTasksResponse, error)
-	// RedriveDeadTasks makes dead tasks ready again, with all their attempts. It fails with
-	// QUEUE_FULL if a queue that drops its oldest tasks has no room for all of them.
+	// RedriveDeadTasks makes dead tasks ready again, with all their attempts. In their own
+	// queue they need no room, and displace no other task.
 	RedriveDeadTasks(ctx context.Context, in *RedriveDeadTasksRequest, opts ...grpc.CallOption) (*RedriveDeadTasksResponse, error)
 	// UpdateTasks starts an operation that changes the selected tasks of a queue, and returns once that
 	// is stored. The server carries it out by itself, also after a crash, and changes no task twice.
@@ -334,8 +334,8 @@ type QueueServiceServer interface {
 	// ones. Tasks that workers hold are not removed.
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
 	ListDeadTasks(context.Context, *ListDeadTasksRequest) (*ListDeadTasksResponse, error)
-	// RedriveDeadTasks makes dead tasks ready again, with all their attempts. It fails with
-	// QUEUE_FULL if a queue that drops its oldest tasks has no room for all of them.
+	// RedriveDeadTasks makes dead tasks ready again, with all their attempts. In their own
+	// queue they need no room, and displace no other task.
 	RedriveDeadTasks(context.Context, *RedriveDeadTasksRequest) (*RedriveDeadTasksResponse, error)
 	// UpdateTasks starts an operation that changes the selected tasks of a queue, and returns once that
 	// is stored. The server carries it out by itself, also after a crash, and changes no task twice.

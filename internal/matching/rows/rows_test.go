@@ -79,6 +79,11 @@ func TestRows_come_back_as_they_were_written(t *testing.T) {
 	var m2 Meta
 	require.NoError(t, m2.Decode(m.Append(nil)))
 	require.Equal(t, m, m2)
+	for _, letter := range []uint64{0, 3} {
+		m.Spared, m.FirstLetter = Spared{Returned: 1, Before: 2, Moved: 3}, letter
+		require.NoError(t, m2.Decode(m.Append(nil)))
+		require.Equal(t, m, m2)
+	}
 
 	tok := routing.Token{UID: 1, Seq: 2, Nonce: 3, ID: routing.TaskID{4}, Sticky: "w"}
 	tok2, ok := routing.ParseToken(tok.Append(nil))
