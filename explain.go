@@ -66,7 +66,7 @@ type Remedy struct {
 type TaskExplanation struct {
 	State TaskState
 	// Reasons has the most important one first. It is empty if nothing holds the
-	// task.
+	// task. A leased task has one if its worker is silent, or may hang or have died.
 	Reasons []WaitReason
 	// Start is nil if a worker has the task, or if it has ended.
 	Start *Estimate

@@ -184,6 +184,8 @@ func (a *app) printWaitReasons(e *v1.ExplainTaskResponse) error {
 		lead := "Also, "
 		if i == 0 && (e.GetState() == v1.TaskState_TASK_STATE_DEAD || e.GetState() == v1.TaskState_TASK_STATE_EXPIRED) {
 			lead = "It will not run because "
+		} else if i == 0 && e.GetState() == v1.TaskState_TASK_STATE_LEASED && r.GetCause() == v1.WaitCause_WAIT_CAUSE_FAILURES {
+			lead = "It may be stuck: "
 		} else if i == 0 {
 			lead = "It waits because "
 		}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 )
 
 // pageSize is how much of a list is fetched at once.
@@ -215,11 +216,20 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 		if err := t.flush(); err != nil {
 			return err
 		}
+		if slices.ContainsFunc(d.GetPollers(), mayHaveDied) {
+			fmt.Fprintln(a.stdout, "A worker that holds tasks and does not poll is busy, or has died without having promised a heartbeat. See:", a.command("explain", d.GetQueue().GetName()))
+		}
 	}
 	if len(d.GetPartitions()) > 1 {
 		return a.printPartitions(d.GetPartitions())
 	}
 	return nil
+}
+
+// mayHaveDied reports whether only leases speak for a worker that is not marked as silent.
+func mayHaveDied(p *v1.Poller) bool {
+	return p.GetLoad().GetHeld() > p.GetLoad().GetSilent() && p.GetWaiting() == 0 && p.GetLoad().GetFinishRate() == 0 &&
+		time.Since(p.GetLastPollAt().AsTime()) > forecast.LeastSilence
 }
 
 // printPriorities prints a row for each priority, unless all tasks have the usual one.

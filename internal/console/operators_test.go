@@ -146,6 +146,18 @@ func TestWorkers_thatAreSilentAreMarkedAndTheirTasksCanBeTakenBack(t *testing.T)
 	awaitText(t, b, linkTo(t, b.Get("workers?queue=mail"), "Take back"), "Take back 1 task of mail?")
 }
 
+func TestWorkers_theTasksOfASilentOneWithoutANameCanBeTakenBack(t *testing.T) {
+	n := consoletest.Start(t)
+	fill(t, n, "mail", 2)
+	_, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", LeaseTime: anHour, HeartbeatSeconds: 1})
+	require.NoError(t, err)
+	_, err = n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "alive", LeaseTime: anHour, HeartbeatSeconds: 1000})
+	require.NoError(t, err)
+	b := n.Browser()
+	const label = "Take back from all silent"
+	awaitText(t, b, linkTo(t, awaitText(t, b, "workers?queue=mail", label), label), "Take back 1 task of mail?")
+}
+
 func TestCluster_ofOneNodeShowsItsBuckets(t *testing.T) {
 	p := consoletest.Start(t).Browser().Get("cluster")
 	require.Contains(t, p.Text(), "All 16 buckets can be read and written.")

@@ -22,7 +22,7 @@ func TestExplainQueue_asksForNoMoreWorkersWhileTasksHang(t *testing.T) {
 		next    string
 	}{
 		"with a timeout": {20 * time.Second, "^100 % of the attempts fail$", "switchyard queue errors q"},
-		"without":        {time.Hour, `^no task has ended for \dm\d+s, although workers hold 2; they hang or have died$`, "switchyard task list q --state leased"},
+		"without":        {time.Hour, `^no task has ended for \dm\d+s, although workers hold 2; they hang or have died; nothing has been heard of 2 `, "switchyard task list q --state leased"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -131,7 +131,8 @@ func TestExplainQueue_callsNoQueueIdleOrCaughtUpWhoseTasksCannotStart(t *testing
 			&v1.QueueConfig{KeyConcurrency: new(int32(0))}, "k", func(*fixture) {},
 			[]int64{10, 0, 0}, "switchyard queue update q --key-concurrency 1", v1.WaitCause_WAIT_CAUSE_KEY_CONCURRENCY,
 		},
-		"9 tasks are held by keys or by other tasks": {
+		"9 tasks are held by keys or by other tasks; nothing has been heard of 1 leased task for 2m0s, " +
+			"and workers that promise no heartbeat count as working even if they have died": {
 			&v1.QueueConfig{KeyConcurrency: new(int32(1))}, "k", func(f *fixture) { f.poll("q", 1, time.Second, time.Hour) },
 			[]int64{9, 0, 0}, "switchyard task list q --state held", 0,
 		},
@@ -172,7 +173,7 @@ func TestExplain_blamesBusyWorkersThatHaveNeverEndedATask(t *testing.T) {
 		require.Equal(f, v1.WaitCause_WAIT_CAUSE_WORKERS_BUSY, reasons[0].GetCause())
 
 		e := f.explainQueue("q")
-		require.Equal(f, "no task has ended for 3m0s, although workers hold 2", e.GetSummary())
+		require.Regexp(f, "^no task has ended for 3m0s, although workers hold 2; nothing has been heard of ", e.GetSummary())
 		require.Zero(f, e.GetAddRate())
 		require.EqualValues(f, 1, e.GetWorkers().GetWanted())
 	})

@@ -2777,7 +2777,7 @@ type ExplainTaskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State TaskState              `protobuf:"varint,1,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
 	// What holds the task, the most important first. Empty if nothing does, or if it does not wait.
-	// A leased task waits only if its worker is silent.
+	// A leased task has one if its worker is silent, or with FAILURES if it may hang or have died.
 	Reasons []*WaitReason `protobuf:"bytes,2,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// When a worker will get it. Unset if one has it, or if it has ended.
 	Start *Estimate `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"hash/fnv"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -18,6 +17,8 @@ type Activity struct {
 	Asked int64
 	// Silent is the number of leases whose workers are silent.
 	Silent int64 `json:",omitempty"`
+	// Unheard has further leases, whose workers may have died.
+	Unheard Unheard `json:",omitzero"`
 	// RunTime and RunSquare are the mean and the mean square of the durations of about the last Runs attempts.
 	Runs, RunTime, RunSquare float64
 	// Finished attempts have ended within the last FinishedIn seconds. Behind says that tasks were ready all that time.
@@ -33,10 +34,11 @@ type Activity struct {
 	Leases []Lease `json:"-"`
 }
 
-// Lease is a task that a worker has had for Age seconds. Stuck is as in Running.
+// Lease is a task that a worker has had for Age seconds. Stuck is as in Running, and Unheard as in Task.
 type Lease struct {
 	Seq        uint64
 	Age, Stuck float64
+	Unheard    float64
 	Key        string
 	Priority   uint8
 }
@@ -130,8 +132,7 @@ func (m *Meter) Ran(d int64) {
 
 // Longest returns a number of nanoseconds that hardly any attempt takes. ok is false if too few have ended to tell.
 func (m *Meter) Longest() (d int64, ok bool) {
-	deviation := math.Sqrt(max(m.square-m.mean*m.mean, 0))
-	return int64(Duration(overdue * (m.mean + deviation))), m.runs >= 5
+	return int64(Duration(longest(m.mean, m.square))), m.runs >= 5
 }
 
 // Added records a new task. now is a monotonic clock in nanoseconds. key is the fairness key, and may alias a body.

@@ -21,15 +21,6 @@ type Trouble struct {
 // Silence says that silent workers hold tasks. Command takes them back.
 type Silence struct{ Text, Command string }
 
-// StuckTask returns the reason of a task that a silent worker holds.
-func (sc *Scene) StuckTask() Reason {
-	t := sc.task
-	release := sc.Command("task update", []string{sc.Queue, t.ID}, "--release")
-	return Reason{Cause: SilentWorkers, Text: "its worker is silent, and holds it for another " + span(t.Stuck), Remedies: []Remedy{{
-		"take it back from a worker that has died", release, Estimate{AtLeast: true},
-	}}}
-}
-
 // Letter says that the task has died in another queue. Origin is empty if the caller may not know which. Consumed says
 // that workers have taken tasks from the queue in which it is now.
 type Letter struct {
@@ -62,7 +53,11 @@ func (sc *Scene) takeBack() []Remedy {
 	if sc.TakeBack == "" {
 		return nil
 	}
-	return []Remedy{{"find that workers have died and take their tasks back (a live one would go on running them)", sc.TakeBack, Estimate{AtLeast: true}}}
+	return []Remedy{takeBackRemedy(sc.TakeBack)}
+}
+
+func takeBackRemedy(command string) Remedy {
+	return Remedy{"find that workers have died and take their tasks back (a live one would go on running them)", command, Estimate{AtLeast: true}}
 }
 
 // letterReason is the reason of a dead letter in a queue without workers.
@@ -118,7 +113,7 @@ func (w *world) turn(l *Line) Estimate {
 // remedies are those of the other one, which is in some queue.
 func (sc *Scene) obstacle(queue string) (r Reason, ok bool) {
 	if sc.task.Leased {
-		return sc.StuckTask(), sc.task.Stuck > 0
+		return sc.LeasedTask()
 	}
 	causes := append(sc.under(change{}).blocks(), sc.gates()...)
 	causes = slices.DeleteFunc(causes, func(c Cause) bool { return c == Backlog || c == KeyConcurrency && sc.task.Line.Slots > 0 })

@@ -208,7 +208,7 @@ func (r *reader) readLeases() error {
 			r.list(Single{Seq: l.Seq, Leased: true, Age: l.Age, Stuck: l.Stuck}, r.stream(l.Priority, nil, 1), l.Key)
 		}
 		if t := r.survey.Task; t != nil && l.Seq == r.Task.Seq {
-			t.Age, t.Stuck = l.Age, l.Stuck
+			t.Age, t.Stuck, t.Unheard = l.Age, l.Stuck, l.Unheard
 		}
 		if r.isOwn([]byte(l.Key)) {
 			own = append(own, l)

@@ -106,6 +106,7 @@ type Scene struct {
 	workers                  map[uint64]Worker
 	waiting, leased, asked   float64
 	silent                   float64 // leases of silent workers, which are not in leased
+	unheard                  Unheard
 	runs, runSum, runSquares float64
 	finished, finishRate     float64
 	behind                   bool
@@ -129,6 +130,7 @@ func (sc *Scene) Count(s *Survey) {
 	}
 	sc.waiting, sc.leased, sc.asked = sc.waiting+float64(s.Waiting), sc.leased+float64(max(s.Leased-a.Silent, 0)), sc.asked+float64(a.Asked)
 	sc.silent += float64(a.Silent)
+	sc.unheard.Add(a.Unheard)
 	sc.runs, sc.runSum, sc.runSquares = sc.runs+a.Runs, sc.runSum+a.Runs*a.RunTime, sc.runSquares+a.Runs*a.RunSquare
 	if a.FinishedIn > 0 {
 		sc.finished, sc.finishRate = sc.finished+float64(a.Finished), sc.finishRate+float64(a.Finished)/a.FinishedIn

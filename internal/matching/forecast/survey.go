@@ -164,6 +164,8 @@ type Task struct {
 	// Leased says that a worker has had it for Age seconds. Stuck is as in Running.
 	Leased     bool
 	Age, Stuck float64
+	// Unheard is for how many seconds nothing has been heard of its lease, if that counts in Activity.Unheard.
+	Unheard float64 `json:",omitempty"`
 	// Due is in how many seconds its time comes, and Attempts how many it has had.
 	Due      float64
 	Attempts int32

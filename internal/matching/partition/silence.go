@@ -3,6 +3,8 @@ package partition
 import (
 	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 )
 
 // A lease says when a task may be given to another worker, and can be an hour long. Whether its worker is still at work
@@ -13,7 +15,7 @@ const (
 	// missedHeartbeats is after how many of its promised intervals without an extension a worker is silent.
 	missedHeartbeats = 2
 	// leastSilence is the shortest time after which a worker that has promised nothing is.
-	leastSilence = int64(30 * time.Second)
+	leastSilence = int64(forecast.LeastSilence)
 )
 
 // Silence sums up the leases of silent workers.
@@ -67,6 +69,17 @@ func (c *Partition) silenceOf(l *heldLease) time.Duration {
 		return 0
 	}
 	return time.Duration(silence)
+}
+
+// unheardOf returns for how long nothing has been heard of a lease without a promise, or 0 unless that is unusually long.
+// This proves nothing: a worker need not poll while it is at work, whatever room it has, and one that shuts down closes its
+// polls but finishes its tasks.
+func (c *Partition) unheardOf(l *heldLease) time.Duration {
+	longest, _ := c.meter.Longest()
+	if since := c.sinceRenewal(l); l.Heartbeat == 0 && since > max(longest, leastSilence) {
+		return time.Duration(since)
+	}
+	return 0
 }
 
 // leftOf returns the time until a lease expires, which is more than 0.

@@ -48,6 +48,8 @@ func (c *Partition) survey(s *Survey) {
 		lease := forecast.Lease{Seq: l.seq, Age: time.Duration(c.ranFor(l)).Seconds(), Key: l.Ties.GetKey(), Priority: priority}
 		if c.silenceOf(l) > 0 {
 			lease.Stuck = c.leftOf(l).Seconds()
+		} else {
+			lease.Unheard = c.unheardOf(l).Seconds()
 		}
 		a.Leases = append(a.Leases, lease)
 	}
@@ -75,7 +77,12 @@ func (c *Partition) surveyWorkers(s *Survey) {
 	for _, l := range c.leases.heap {
 		if c.silenceOf(l) > 0 {
 			a.Silent++
-		} else if len(present) < surveyedItems {
+			continue
+		}
+		if d := c.unheardOf(l); d > 0 {
+			a.Unheard.Add(forecast.Unheard{Tasks: 1, For: d})
+		}
+		if len(present) < surveyedItems {
 			present[l.Identity] = true
 		}
 	}

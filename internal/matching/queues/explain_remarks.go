@@ -1,10 +1,12 @@
 package queues
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api"
@@ -15,8 +17,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-// addRemarks adds to a summary what is true of a queue whatever its cause is: that it is full, and that an operation feeds or drains it.
+// addRemarks adds to a summary what is true of a queue whatever its cause is: that its workers may have died, that it is full, and
+// that an operation feeds or drains it.
 func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.State, e *v1.QueueExplanation) {
+	if u := q.unheard(ctx, row, s); u.Tasks > 0 {
+		e.Summary += "; " + u.String()
+		e.NextStep = cmp.Or(e.GetNextStep(), u.Command(newScene(row), "task list"))
+	}
 	if c := row.GetConfig(); c.GetMaxLength() > 0 {
 		// Workers keep making room, which is taken again at once. So a queue is rarely seen at its very limit.
 		if limit := c.GetMaxLength(); s.Ready+s.Held+s.Delayed >= limit-limit/50 {
@@ -49,6 +56,30 @@ func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.Sta
 			return
 		}
 	}
+}
+
+// unheard returns the leases of which it is not known whether anybody works on them.
+func (q *Queues) unheard(ctx context.Context, row *v1.StoredQueue, s *lag.State) forecast.Unheard {
+	// This spares most calls a second round to the partitions.
+	if s.LongestRun <= forecast.LeastSilence {
+		return forecast.Unheard{}
+	}
+	var mu sync.Mutex
+	var sum forecast.Unheard
+	// An error only costs the remark.
+	_ = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
+		req := &v1.SurveyPartitionRequest{Namespace: row.GetNamespace(), Queue: row.GetName(), Partition: n}
+		return q.callRemaining(ctx, routing.Root(req.Namespace, req.Queue).Sibling(n), func(peer v1.MatchingServiceServer) error {
+			survey, err := askSurvey(ctx, peer, req)
+			if err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				sum.Add(survey.Activity.Unheard)
+			}
+			return err
+		})
+	})
+	return sum
 }
 
 // effectOn says how an operation of the queue source feeds or drains a queue. It returns "" if it does neither.

@@ -62,8 +62,10 @@ func (q *Queues) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*
 	if state == v1.TaskState_TASK_STATE_EXPIRED {
 		resp.Reasons = reasonsProto(sc.ExpiredTask())
 	}
-	if t != nil && t.Stuck > 0 {
-		resp.Reasons = reasonsProto(sc.StuckTask())
+	if t != nil && t.Leased {
+		if r, ok := sc.LeasedTask(); ok {
+			resp.Reasons = reasonsProto(r)
+		}
 	}
 	if t == nil || t.Leased {
 		return resp, nil
@@ -74,6 +76,7 @@ func (q *Queues) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*
 	}
 	defer done()
 	e := sc.Explain()
+	sc.DoubtWorkers(e.Reasons)
 	resp.Start, resp.Reasons, resp.Basis = estimateProto(e.Start), reasonsProto(e.Reasons...), basisProto(sc.Basis())
 	resp.TasksAhead, resp.TasksAheadEstimated = int64(math.Round(t.Ahead)), t.AheadEstimated
 	if req.GetWhatIf() != nil {
