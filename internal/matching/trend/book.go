@@ -145,6 +145,8 @@ type book struct {
 	}
 	// refused is the last minute in which a queue found no room, or lost its ring to another one.
 	refused minute
+	// entered is the end of the last tick that was entered on this node.
+	entered time.Time
 	// swept is the last minute in which quiet queues had to make room.
 	swept minute
 	// orders has the latest ranking of each namespace. Ranks change only a few times a minute, and whatever changes
@@ -212,6 +214,10 @@ func (b *book) incomplete(now minute) bool { return b.refused > now-Minutes }
 func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)) {
 	clear(b.orders)
 	now := minuteOf(began)
+	// With many queues, a count that begins as a tick ends arrives after that has been entered, and is added to it. Any
+	// other waits for its tick: package lag can tell a growing backlog only by a count that is some seconds old.
+	before := began.Add(-time.Second)
+	late := b.entered.After(before)
 	const gone = -1
 	for _, r := range b.rings {
 		r.count.Ready = gone
@@ -225,8 +231,10 @@ func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)
 			continue
 		}
 		r.count = c
-		// With many queues, the count that begins as a minute ends arrives after the last tick of that minute.
-		if s := r.at(minuteOf(began.Add(-enterAfter))); s != nil {
+		if !late {
+			continue
+		}
+		if s := r.at(minuteOf(before)); s != nil {
 			s.count(&c)
 		}
 	}
@@ -244,6 +252,7 @@ func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)
 func (b *book) enter(end time.Time, reports activities) {
 	clear(b.orders)
 	now := minuteOf(end.Add(-tick))
+	b.entered = end
 	b.setTicks(now, b.ticks(now)+1)
 	for name := range reports {
 		b.open(name, now)
