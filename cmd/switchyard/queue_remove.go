@@ -195,7 +195,7 @@ func newQueueRedriveCommand(a *app) *cobra.Command {
 	var all bool
 	var to string
 	c := &cobra.Command{
-		Use:   "redrive QUEUE (ID... | --all | --limit N)",
+		Use:   "redrive QUEUE (ID... | --all)",
 		Short: "Make dead tasks ready again",
 		Long: `Make dead tasks ready again, with a fresh set of attempts. If one of the IDs is
 not that of a dead task, none is redriven. With --limit, the tasks
@@ -205,14 +205,14 @@ With --to, the dead letters that wait in a dead-letter queue are moved too, in
 the order of their arrival. Its other waiting tasks stay, and so do tasks that
 wait for others or that others wait for.
 
-Without IDs, --all or --limit, nothing is redriven, so a script can pass a list
+Without IDs and without --all, nothing is redriven, so a script can pass a list
 that may be empty. If the queue has dead tasks or dead letters and none of them
 can be redriven, the exit code is 4.
 
 With --all alone, this is short for "task update --all --redrive", which can also
 filter the tasks and limit the rate.`,
 		Example: `  switchyard queue redrive thumbnails --all
-  switchyard queue redrive thumbnails --limit 10
+  switchyard queue redrive thumbnails --all --limit 10
   switchyard queue redrive thumbnails --all --to slow-thumbnails
   switchyard queue redrive dead-thumbnails --all --to thumbnails
   switchyard queue redrive thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
@@ -221,8 +221,8 @@ filter the tasks and limit the rate.`,
 			if all && len(args) > 1 {
 				return usageOf(c, fmt.Errorf("give IDs or --all, not both"))
 			}
-			if all = all || limit != 0 && len(args) == 1; !all && len(args) == 1 {
-				fmt.Fprintln(a.stderr, "No IDs were given; --all redrives all dead tasks.")
+			if !all && len(args) == 1 {
+				fmt.Fprintln(a.stderr, "Nothing is selected: give IDs, or --all. With --all --limit N, the N that have been dead longest are redriven.")
 			}
 			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
