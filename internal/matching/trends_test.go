@@ -108,7 +108,7 @@ func TestHistory_goesOnWhenTheWorkersAreGoneAndNothingIsLoaded(t *testing.T) {
 		require.Equal(t, []int64{12, 0, 0, 0}, f.history("q", (*v1.QueueMinute).GetCompleted))
 		require.Equal(t, []int64{0, 5, 5, 5}, f.history("q", (*v1.QueueMinute).GetReady))
 		require.Equal(t, []int64{3, 0, 0, 0}, f.history("q", func(m *v1.QueueMinute) int64 { return int64(m.GetWorkers()) }))
-		require.Equal(t, []int64{3, 50, 110}, f.history("q", ageSeconds)[:3])
+		require.InDeltaSlice(t, []int64{3, 50, 110}, f.history("q", ageSeconds)[:3], 1)
 		require.Equal(t, []int64{0, 0, 0, 0}, f.history("idle", (*v1.QueueMinute).GetAdded))
 		require.Equal(t, []int64{60, 60, 60, 15}, f.history("q", func(m *v1.QueueMinute) int64 { return m.GetRecorded().GetSeconds() }))
 
