@@ -61,6 +61,7 @@ func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionReq
 	if survey == nil {
 		return nil, queues.TaskNotFound(id.Queue, req.GetTaskId())
 	}
+	survey.Root = id.Number == 0
 	encoded, err := json.Marshal(survey)
 	return &v1.SurveyPartitionResponse{Survey: encoded}, err
 }

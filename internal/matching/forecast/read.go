@@ -134,6 +134,7 @@ func (b *builder) add(run Run) {
 		if to := &b.Ready[i]; to.Own == run.Own && math.Ilogb(to.Followers+1) == math.Ilogb(run.Followers+1) {
 			to.Followers += (run.Followers - to.Followers) * run.Count / (to.Count + run.Count)
 			to.Count += run.Count
+			to.absorb(run)
 			return
 		}
 	}
@@ -154,6 +155,7 @@ func (r *reader) readTask() error {
 	}
 	t := &Task{ID: f.ID.String(), Key: f.Ties.GetKey(), Attempts: f.Attempt, Leased: f.State == rows.StoredLeased}
 	r.survey.Task, r.mine, r.readyAt = t, r.streamOf(&f.Body), f.AddedAt
+	t.From = r.seconds(f.AddedAt)
 	switch f.State {
 	case rows.StoredLeased:
 		return nil
@@ -162,6 +164,7 @@ func (r *reader) readTask() error {
 		r.anchor = &at
 	case rows.StoredScheduled:
 		r.readyAt = rows.WallTime(f.At, r.Drift)
+		t.From = r.seconds(r.readyAt)
 	case rows.StoredHeld:
 		r.readyAt = max(rows.WallTime(f.Held.At, r.Drift), r.Now)
 		t.RunAgain = f.Held.Reasons&rows.HeldByRunAgain != 0
@@ -293,7 +296,7 @@ func (r *reader) readTimers() error {
 		for i, group := range groups {
 			seqs[i] = group[len(group)/2].seq
 		}
-		err := r.streamsOf(seqs, func(i int, b *builder) {
+		err := r.streamsOf(seqs, func(i int, b *builder, _ int64) {
 			group := groups[i]
 			r.addTimed(b, Run{Count: float64(len(group))}, r.seconds(group[len(group)/2].at), side == 0)
 		})
@@ -308,6 +311,7 @@ func (r *reader) readTimers() error {
 func (r *reader) addTimed(b *builder, run Run, in float64, early bool) {
 	// Tasks that came due have no positions, so a list could not say where they stand.
 	r.listing = r.listing && in > 0
+	run.From, run.To = in, in
 	switch {
 	case in > 0:
 		b.Timed = append(b.Timed, Timed{run, in})
@@ -326,7 +330,7 @@ func (r *reader) addTimed(b *builder, run Run, in float64, early bool) {
 func (r *reader) markTask() {
 	if r.survey.Task.Ready && !r.marked {
 		r.marked = true
-		r.mine.mark(Run{Count: 1, Task: true})
+		r.mine.mark(Run{Count: 1, Task: true, From: r.survey.Task.From, To: r.survey.Task.From})
 	}
 }
 

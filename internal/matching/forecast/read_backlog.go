@@ -44,7 +44,7 @@ func (r *reader) readBacklog() error {
 		}
 		for _, t := range front {
 			r.addFresh(t, 1)
-			r.list(Single{Seq: t.at.Seq}, t.stream, t.key)
+			r.list(Single{Seq: t.at.Seq, From: r.seconds(t.addedAt)}, t.stream, t.key)
 		}
 		r.listing = r.listing && more == nil
 		if rest := r.Meta.Priorities[priority].Fresh - int64(len(front)); more != nil && rest > 0 {
@@ -170,7 +170,7 @@ func (r *reader) lead(p rows.Position) float64 {
 
 // addFresh adds a task of the backlog, which stands for so many. The tasks of a priority come in their order.
 func (r *reader) addFresh(s sampled, count float64) {
-	b, t := s.stream, r.survey.Task
+	b, t, added := s.stream, r.survey.Task, r.seconds(s.addedAt)
 	if r.fresh += count; s.expiresAt > r.Now {
 		r.survey.Deadlines = append(r.survey.Deadlines, Deadline{count, r.fresh, r.seconds(s.expiresAt)})
 	}
@@ -187,9 +187,9 @@ func (r *reader) addFresh(s sampled, count float64) {
 		count--
 	case s.own && (isAnchor || count == 1):
 		if r.own++; r.own <= keptOwn {
-			b.mark(Run{Count: 1, Own: true})
+			b.mark(Run{Count: 1, Own: true, From: added, To: added})
 		} else {
-			b.add(Run{Count: 1, Own: true})
+			b.add(Run{Count: 1, Own: true, From: added, To: added})
 		}
 		count--
 	case b == r.mine && r.anchor == nil && s.addedAt > r.readyAt:
@@ -197,6 +197,6 @@ func (r *reader) addFresh(s sampled, count float64) {
 		r.markTask()
 	}
 	if count > 0 {
-		b.add(Run{Count: count, Followers: s.followers})
+		b.add(Run{Count: count, Followers: s.followers, From: added, To: added})
 	}
 }

@@ -78,7 +78,9 @@ func (r *reader) listLines() error {
 		r.listing = false
 		return nil
 	}
-	return r.streamsOf(seqs, func(i int, b *builder) { r.list(Single{Seq: seqs[i], Held: true}, b, keys[i]) })
+	return r.streamsOf(seqs, func(i int, b *builder, addedAt int64) {
+		r.list(Single{Seq: seqs[i], Held: true, From: r.seconds(addedAt)}, b, keys[i])
+	})
 }
 
 // keepList completes Survey.Few once the streams have their order.

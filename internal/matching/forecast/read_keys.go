@@ -74,7 +74,7 @@ func (r *reader) scanLine(from, to rows.Position, limit int) (n int, err error) 
 }
 
 // streamsOf calls fn with the stream of each of some tasks, except for those whose bodies are in the backlog.
-func (r *reader) streamsOf(seqs []uint64, fn func(i int, b *builder)) error {
+func (r *reader) streamsOf(seqs []uint64, fn func(i int, b *builder, addedAt int64)) error {
 	body := func(v rows.View, i int) ([]byte, bool, error) {
 		return rows.GetBody(v, r.Meta.UID, &rows.Location{Deferred: true}, seqs[i])
 	}
@@ -88,7 +88,7 @@ func (r *reader) streamsOf(seqs []uint64, fn func(i int, b *builder)) error {
 			return err
 		}
 		if ok {
-			fn(i, r.stream(rows.BodyShare(stored)))
+			fn(i, r.stream(rows.BodyShare(stored)), rows.BodyAddedAt(stored))
 		}
 	}
 	return nil
@@ -108,13 +108,13 @@ func (r *reader) readHeld() error {
 		return left > 0 && len(held) < keptGroups
 	})
 	if err == nil {
-		err = r.streamsOf(held, func(_ int, b *builder) { b.Held++ })
+		err = r.streamsOf(held, func(_ int, b *builder, _ int64) { b.Held++ })
 	}
 	if err != nil {
 		return err
 	}
 	place := 0
-	return r.streamsOf(r.inLine, func(_ int, b *builder) { b.InLine, place = append(b.InLine, place), place+1 })
+	return r.streamsOf(r.inLine, func(_ int, b *builder, _ int64) { b.InLine, place = append(b.InLine, place), place+1 })
 }
 
 // lineRows is how many rows of a line are read in the place of one body.

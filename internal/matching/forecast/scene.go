@@ -206,6 +206,8 @@ type world struct {
 	places, rate float64
 	// blocked is how many of the places cannot be used, because silent workers take up the concurrency limit.
 	blocked float64
+	// barred is how many further places the workers have beyond that limit.
+	barred float64
 	// spread is the standard deviation of runTime relative to it, up to 1.
 	runTime, spread float64
 	// guessed says that tasks take at least runTime, and perhaps much longer.
@@ -246,7 +248,7 @@ func (sc *Scene) under(c change) *world {
 		w.places += sc.waiting + sc.addRate*w.runTime*2
 	}
 	if limit := sc.Limits.Concurrency; limit != nil && !c.without.has(Concurrency) {
-		w.places = min(w.places, float64(*limit))
+		w.places, w.barred = min(w.places, float64(*limit)), max(w.places-float64(*limit), 0)
 		w.blocked = min(max(w.places+sc.silent-float64(*limit), 0), w.places)
 	}
 	if rate := cmp.Or(c.Rate, sc.Limits.Rate); rate != nil && !c.without.has(RateLimit) {

@@ -1,7 +1,6 @@
 package forecast
 
 import (
-	"cmp"
 	"container/heap"
 	"math"
 )
@@ -50,7 +49,7 @@ type simulation struct {
 	batch float64
 	now   float64
 	parts []*part
-	turn  float64 // the virtual time of the partitions' turns
+	polls polls
 	free  float64 // places
 	limit bucket
 	// events has the ends of tasks, and scheduled tasks.
@@ -67,6 +66,7 @@ type simulation struct {
 
 	mine *flow   // where the task goes
 	due  float64 // when it does; infinite once it is there
+	from float64 // as in Run
 	// The task's key has slots, of which some are used, and a line of tasks before it.
 	slots, used, line float64
 	// pattern has the flows of the first tasks in line. Later ones repeat it; admitted is how far it has been used.
@@ -77,10 +77,15 @@ type simulation struct {
 	inLine bool
 }
 
-// part is a partition. Polls visit the partitions in turn, and take what goes first there.
+// part is a partition. Polls visit the partitions as simulation_polls.go says, and take what goes first there.
 type part struct {
-	flows []*flow // by priority
-	base  [8]float64
+	index int
+	root  bool
+	// offer is what it has offered to the root, and polledAt when a poll last came to it.
+	offer    offer
+	polledAt float64
+	flows    []*flow // by priority
+	base     [8]float64
 	// A partition that stands for many gets as many turns.
 	turns, next float64
 	// gates are the keys that have lines, if the tasks are listed, and arrivals counts the tasks that have joined them.
@@ -174,8 +179,10 @@ func (s *simulation) push(f *flow, it item) {
 	if n := len(f.ready); n == 0 {
 		// A key gains nothing from having been idle.
 		f.pass = max(f.pass, f.part.base[f.priority]+1/f.weight)
-	} else if last := &f.ready[n-1]; !it.Task && !last.Task && it.one == nil && last.one == nil && last.Own == it.Own && last.Followers == it.Followers && last.depth == it.depth {
+	} else if last := &f.ready[n-1]; !it.Task && !last.Task && it.one == nil && last.one == nil && last.Own == it.Own && last.Followers == it.Followers && last.depth == it.depth &&
+		(last.To > 0) == (it.To > 0) {
 		last.Count += it.Count
+		last.absorb(it.Run)
 		return
 	}
 	f.ready = append(f.ready, it)
@@ -217,7 +224,7 @@ func (s *simulation) admit() {
 			n = min(n, max(math.Floor(s.slots/detail), 1))
 			to, s.admitted = s.pattern[s.admitted%len(s.pattern)], s.admitted+1
 		}
-		s.push(to, item{Run: Run{Count: n, Own: true}, depth: depth})
+		s.push(to, item{Run: Run{Count: n, Own: true, From: s.from, To: s.from}, depth: depth})
 		if s.used, s.line = s.used+n, s.line-n*depth; s.line < tiny {
 			s.line = 0
 		}
@@ -231,7 +238,7 @@ func (s *simulation) admit() {
 	}
 	if s.due <= s.now && s.line == 0 && s.slots-s.used > 1-tiny {
 		s.arrive(s.mine)
-		s.push(s.mine, item{Run: Run{Count: 1, Task: true}})
+		s.push(s.mine, item{Run: Run{Count: 1, Task: true, From: s.from, To: s.from}})
 		s.due = math.Inf(1)
 	}
 }
@@ -241,30 +248,23 @@ func (s *simulation) depth(rounds float64) float64 {
 	return max(math.Floor(min(rounds/detail, s.batch)), 1)
 }
 
-// pick returns the flow whose task goes next, or nil.
-func (s *simulation) pick() (best *flow) {
-	for _, p := range s.parts {
-		if best != nil && p.next >= best.part.next {
+// firstOf returns the flow whose task goes next in a partition, or nil.
+func (s *simulation) firstOf(p *part) (first *flow) {
+	for _, f := range p.flows {
+		if first != nil && f.priority > first.priority {
+			break
+		}
+		if len(f.ready) == 0 {
 			continue
 		}
-		var first *flow
-		for _, f := range p.flows {
-			if first != nil && f.priority > first.priority {
-				break
-			}
-			if len(f.ready) == 0 {
-				continue
-			}
-			if f.limit.next() > s.now {
-				// A key does not save up the turns that it cannot take.
-				f.pass = max(f.pass, p.base[f.priority]+1/f.weight)
-			} else if first == nil || f.before(first) {
-				first = f
-			}
+		if f.limit.next() > s.now {
+			// A key does not save up the turns that it cannot take.
+			f.pass = max(f.pass, p.base[f.priority]+1/f.weight)
+		} else if first == nil || f.before(first) {
+			first = f
 		}
-		best = cmp.Or(first, best)
 	}
-	return best
+	return first
 }
 
 // before reports whether the first task of a flow goes before that of another one of its priority.
@@ -312,12 +312,12 @@ func (s *simulation) start(f *flow) {
 	f.limit.take(s.now, size)
 	p.base[f.priority] = max(p.base[f.priority], f.pass)
 	f.pass += size / f.weight
-	s.turn = max(s.turn, p.next)
-	p.next = s.turn + size/p.turns
+	it.From += (it.To - it.From) * min(width/max(it.Count-1, 1), 1)
 	if it.Count -= width; it.Count <= tiny {
 		f.ready = f.ready[1:]
 		s.pending--
 	}
+	s.polled(p, size)
 }
 
 // following returns the tasks that take over when n tasks end, each of which has so many followers left.
@@ -330,6 +330,7 @@ func following(n, followers float64) Run {
 
 // advance moves on to the next moment at which something happens.
 func (s *simulation) advance() {
+	s.polls.limited = s.free+s.w.barred > 0.5
 	next := math.Inf(1)
 	later := func(at float64) {
 		if at > s.now {
@@ -359,7 +360,7 @@ func (s *simulation) advance() {
 					f.owed--
 					s.arriveHeld(f)
 				} else {
-					s.push(f, item{Run: Run{Count: s.batch}})
+					s.push(f, item{Run: Run{Count: s.batch, From: s.now, To: s.now}})
 				}
 				f.arrived = s.now
 			}
@@ -410,7 +411,7 @@ func (f *flow) nextArrival(batch float64) float64 {
 // arrive adds the tasks that have arrived at a flow since its last batch.
 func (s *simulation) arrive(f *flow) {
 	if n := math.Floor((s.now - f.arrived) * f.arrivals); n > 0 {
-		s.push(f, item{Run: Run{Count: n}})
+		s.push(f, item{Run: Run{Count: n, From: s.now, To: s.now}})
 		f.arrived = s.now
 	}
 }

@@ -18,7 +18,8 @@ type single struct {
 	// lane is its priority, or 0 in a group, and pass its place in the line of that lane.
 	lane uint8
 	pass float64
-	task bool // it is the one in question
+	from float64 // as in Run
+	task bool    // it is the one in question
 }
 
 // gate is a key.
@@ -44,7 +45,7 @@ func (s *simulation) fillFew(p *part, few *Few, home bool) (running []lease) {
 	if home {
 		// The list replaces the summary of the task's line.
 		own, s.slots, s.line = gates[few.Own], math.Inf(1), 0
-		s.single = &single{gate: own, flow: s.mine, seq: math.MaxUint64, lane: s.laneOf(p.flows[w.task.Stream]), task: true}
+		s.single = &single{gate: own, flow: s.mine, seq: math.MaxUint64, from: s.from, lane: s.laneOf(p.flows[w.task.Stream]), task: true}
 	}
 	if own != nil {
 		if own.own = true; w.task.Line != nil {
@@ -55,7 +56,7 @@ func (s *simulation) fillFew(p *part, few *Few, home bool) (running []lease) {
 		}
 	}
 	for _, t := range few.Tasks {
-		one := &single{gate: gates[t.Key], flow: p.flows[t.Stream], seq: t.Seq, lane: s.laneOf(p.flows[t.Stream])}
+		one := &single{gate: gates[t.Key], flow: p.flows[t.Stream], seq: t.Seq, from: t.From, lane: s.laneOf(p.flows[t.Stream])}
 		mine := own != nil && one.gate == own
 		switch {
 		case t.Task && home:
@@ -107,7 +108,7 @@ func (one *single) count(admitted, leased int) {
 // ready gives a task its slot.
 func (s *simulation) ready(one *single) {
 	one.count(1, 0)
-	s.push(one.flow, item{Run{Count: 1, Task: one.task}, 1, one})
+	s.push(one.flow, item{Run{Count: 1, Task: one.task, From: one.from, To: one.from}, 1, one})
 }
 
 // join lets a task meet its key.
@@ -175,5 +176,5 @@ func (s *simulation) sentBack(f *flow) bool {
 func (s *simulation) arriveHeld(f *flow) {
 	p := f.part
 	p.arrivals++
-	s.join(&single{gate: p.gates[p.arrivals%len(p.gates)], flow: f, seq: math.MaxUint64, lane: s.laneOf(f)})
+	s.join(&single{gate: p.gates[p.arrivals%len(p.gates)], flow: f, seq: math.MaxUint64, from: s.now, lane: s.laneOf(f)})
 }

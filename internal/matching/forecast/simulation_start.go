@@ -17,7 +17,7 @@ func newSimulation(w *world, due, batch float64, trial int) *simulation {
 	}
 	var running []lease
 	for n, survey := range w.surveys {
-		p := &part{turns: w.standsFor(n)}
+		p := &part{index: n, root: survey.Root, turns: w.standsFor(n)}
 		s.parts = append(s.parts, p)
 		listed := survey.Few != nil && w.task != nil && batch == 1 && p.turns == 1
 		if trial > 0 {
@@ -68,6 +68,7 @@ func newSimulation(w *world, due, batch float64, trial int) *simulation {
 		slices.SortStableFunc(p.flows, func(a, b *flow) int { return cmp.Compare(a.priority, b.priority) })
 	}
 	s.occupy(running)
+	s.beginPolls()
 	return s
 }
 
@@ -82,6 +83,9 @@ func (s *simulation) placeTask(p *part, due float64) {
 			i, p.flows = len(p.flows), append(p.flows, &flow{part: p, priority: priority, weight: s.mine.weight, limit: s.mine.limit})
 		}
 		s.mine = p.flows[i]
+	}
+	if s.from = t.From; due > 0 {
+		s.from = due
 	}
 	if !t.Ready || s.mine != p.flows[t.Stream] {
 		s.due = due

@@ -70,6 +70,8 @@ func (l *Limits) slots(key string) (n int32, ok bool) {
 // JSON.
 type Survey struct {
 	Activity Activity
+	// Root says that it is partition 0.
+	Root bool `json:",omitempty"`
 	// Waiting counts the tasks that are neither leased nor dead.
 	Waiting, Leased int64
 	Streams         []Stream
@@ -99,12 +101,13 @@ type Few struct {
 	Own   int
 }
 
-// Single is a listed task. It is ready unless it is Held by its key, or has been Leased for Age seconds. Stuck is as in Running.
+// Single is a listed task. It is ready unless it is Held by its key, or has been Leased for Age seconds. Stuck is as in Running, and
+// From as in Run.
 type Single struct {
 	Seq                uint64
 	Stream, Key        int
 	Held, Leased, Task bool    `json:",omitempty"`
-	Age, Stuck         float64 `json:",omitempty"`
+	Age, Stuck, From   float64 `json:",omitempty"`
 }
 
 // Stream has the tasks of one priority and fairness key, which start in the order in which they became ready.
@@ -139,7 +142,12 @@ type Run struct {
 	// Own says that they have the key of the task in question, and Task that this is the task itself.
 	Own  bool `json:",omitempty"`
 	Task bool `json:",omitempty"`
+	// The first of them has waited from the time From on, and the last from To. Times before the survey are negative.
+	From, To float64 `json:",omitempty"`
 }
+
+// absorb takes in the times of tasks that are appended.
+func (r *Run) absorb(later Run) { r.From, r.To = min(r.From, later.From), max(r.To, later.To) }
 
 // Running are tasks that workers have had for Age seconds.
 type Running struct {
@@ -169,6 +177,8 @@ type Task struct {
 	// Due is in how many seconds its time comes, and Attempts how many it has had.
 	Due      float64
 	Attempts int32
+	// From is as in Run, once the task is ready.
+	From float64
 	// Expires is in how many seconds its time to live ends.
 	Expires *float64
 	// Ahead is the number of ready tasks in its partition that go before it.

@@ -57,7 +57,8 @@ type pollCounts struct {
 	// heads has what the last poll of each partition has seen, and old is how many of them have waited long.
 	heads    []routing.Head
 	old      int
-	favoured bool // the last poll went to the partition that is behind
+	favoured bool  // the last poll went to a partition that is behind
+	helped   int32 // the last one that was found to be
 }
 
 // begin chooses the partition, of n, with the fewest polls and counts a poll there until
@@ -74,9 +75,10 @@ func (c *pollCounts) begin(n int32) int32 {
 	best := routing.Fewest(c.n[:n], c.next%n)
 	if c.favoured = c.old > 0 && !c.favoured; c.favoured {
 		// Polls that pile up there show that it has run out of tasks, or that a limit holds them back.
-		if p, ok := routing.Behind(c.heads[:n]); ok && c.n[p] <= 2*c.n[best] {
-			c.n[p]++
-			return p
+		var ok bool
+		if c.helped, ok = routing.Behind(c.heads[:n], c.helped); ok && c.n[c.helped] <= 2*c.n[best] {
+			c.n[c.helped]++
+			return c.helped
 		}
 	}
 	c.n[best]++

@@ -14,20 +14,33 @@ const behindBy = 5 * time.Second
 // Old reports whether the partition can be behind others at all.
 func (h Head) Old() bool { return h.Waited > behindBy }
 
-// Behind returns the partition whose tasks have waited longest, if that is clearly longer than in another one. Priority
-// comes before age: only the most urgent tasks are compared. heads must not be empty.
-func Behind(heads []Head) (partition int32, ok bool) {
-	for p, h := range heads {
-		if o := heads[partition]; h.Priority == o.Priority && h.Waited > o.Waited || h.Priority != 0 && (o.Priority == 0 || h.Priority < o.Priority) {
-			partition = int32(p)
+// Behind returns a partition whose tasks have waited about the longest, if that is clearly longer than in another one.
+// Priority comes before age: only the most urgent tasks are compared. heads must not be empty.
+//
+// Of several such partitions it returns the next one after last. Otherwise the one that was polled last would always
+// seem the oldest, and chance would decide which of them gets all the help.
+func Behind(heads []Head, last int32) (partition int32, ok bool) {
+	var oldest Head
+	for _, h := range heads {
+		if h.Priority == oldest.Priority && h.Waited > oldest.Waited || h.Priority != 0 && (oldest.Priority == 0 || h.Priority < oldest.Priority) {
+			oldest = h
 		}
 	}
-	oldest := heads[partition]
 	least := oldest.Waited
 	for _, h := range heads {
 		if least = min(least, h.Waited); h.Priority != oldest.Priority {
 			least = 0 // It has none of these tasks left.
 		}
 	}
-	return partition, oldest.Waited > least+least/10+behindBy
+	longer := func(a, b time.Duration) bool { return a > b+b/10+behindBy }
+	if !longer(oldest.Waited, least) {
+		return last, false
+	}
+	// The search ends at the oldest, if not before.
+	for p := last; ; {
+		p = (p + 1) % int32(len(heads))
+		if h := heads[p]; h.Priority == oldest.Priority && longer(h.Waited, least) && !longer(oldest.Waited, h.Waited) {
+			return p, true
+		}
+	}
 }

@@ -7,6 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestBehind_lets_partitions_take_turns_that_are_about_as_far_behind(t *testing.T) {
+	heads := []Head{{time.Minute, 1}, {}, {58 * time.Second, 1}, {20 * time.Second, 1}}
+	for last, want := range []int32{2, 2, 0, 0} {
+		got, _ := Behind(heads, int32(last))
+		require.Equal(t, want, got)
+	}
+}
+
 func TestBehind_goes_by_age_unless_a_priority_comes_first(t *testing.T) {
 	for name, c := range map[string]struct {
 		heads []Head
@@ -21,7 +29,7 @@ func TestBehind_goes_by_age_unless_a_priority_comes_first(t *testing.T) {
 		"less urgent and older": {[]Head{{time.Hour, 5}, {time.Minute, 3}, {2 * time.Minute, 3}}, 2},
 		"older and more urgent": {[]Head{{time.Hour, 1}, {time.Second, 3}}, 0},
 	} {
-		got, ok := Behind(c.heads)
+		got, ok := Behind(c.heads, 0)
 		if !ok {
 			got = -1
 		}
