@@ -28,7 +28,7 @@ func (f *fixture) requireNotDropped(ids ...string) {
 	}
 }
 
-func TestDropOldest_sparesRedrivenTasksUntilTheyAreDelivered(t *testing.T) {
+func TestDropOldest_sparesRedrivenTasks(t *testing.T) {
 	for _, partitions := range []int32{1, 4} {
 		toExplain(t, &v1.QueueConfig{Partitions: partitions, MaxLength: 10, DropOldest: true}, func(f *fixture) {
 			ids := f.kill("q", 8)
@@ -88,6 +88,35 @@ func TestDropOldest_stillBoundsTasksThatAreOlderThanARedrivenOne(t *testing.T) {
 		require.EqualValues(f, 2, f.settledLength("q", 1))
 		f.requireNotDropped(ids...)
 	})
+}
+
+func TestDropOldest_sparesTheRetriesOfRedrivenAndMovedTasks(t *testing.T) {
+	for _, partitions := range []int32{1, 4} {
+		toExplain(t, &v1.QueueConfig{Partitions: partitions, MaxLength: 5, DropOldest: true}, func(f *fixture) {
+			for range 3 {
+				f.kill("q", 4)
+			}
+			f.createWith("from", &v1.QueueConfig{})
+			f.addSome("from", 30)
+			f.endOf(f.startUpdate(&taskUpdate{Action: v1.TaskAction_TASK_ACTION_REDRIVE, All: true}))
+			_, err := f.UpdateTasks(f.ctx, &taskUpdate{Namespace: "default", Queue: "from", OperationId: "move", Action: doMove, ToQueue: "q", All: true})
+			require.NoError(f, err)
+			for completed := 0; completed < 42; time.Sleep(time.Second) {
+				// While these are leased, the move fills the room that they have left.
+				tasks := f.poll("q", 5, time.Hour, time.Minute)
+				require.NotEmpty(f, tasks, "only %d tasks were completed", completed)
+				time.Sleep(5 * time.Second)
+				for _, task := range tasks {
+					if task.GetAttempt() == 1 {
+						f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: task.GetLeaseToken(), RetryDelay: durationpb.New(time.Second)})
+					} else {
+						f.complete("q", task)
+						completed++
+					}
+				}
+			}
+		})
+	}
 }
 
 func TestDropOldest_makesAMoveWaitForRoom(t *testing.T) {

@@ -12,6 +12,8 @@ import (
 type heldLease struct {
 	seq uint64
 	pos int32 // in the heap
+	// spared says that the task counts in rows.Spared again if it comes back. It is not stored.
+	spared bool
 	// ends is when the task is taken back, on the partition's clock: at the deadline, or up to leaseGrace later if the
 	// partition was loaded during the lease.
 	ends int64

@@ -39,7 +39,7 @@ func (c *Partition) onLeased(b *Batch, l *heldLease) {
 	c.startClaim(b, l)
 	c.countLease(l.Ties)
 	c.supersedeLate(b, l)
-	c.m.Spared.Leave(l.seq)
+	l.spared = c.m.Spared.Leave(l.seq)
 }
 
 // onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.

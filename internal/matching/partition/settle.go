@@ -179,6 +179,9 @@ func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
 func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64, text string) *upcomingTask {
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
+	if l.spared {
+		c.spareReturned(l.seq)
+	}
 	released := attempts < l.Attempt && at <= c.time()
 	admitted := released && c.regainKeySlot(l.Ties)
 	// This goes through the timer index even if the time has come already. So there is one way back to the ready tasks,

@@ -46,8 +46,8 @@ func (c *Partition) takeBack(b *Batch, l *heldLease, taken *takenBack) int64 {
 	c.endStalePolls(l.Identity, c.now)
 	for _, l := range run {
 		c.endLease(b, l)
+		l.spared = true
 		c.putBack(b, l)
-		c.spareReturned(l.seq)
 		taken.ids[l.ID], taken.bytes = true, taken.bytes+int(l.Size)
 	}
 	return int64(len(run))

@@ -16,16 +16,20 @@ type Spared struct {
 // Return counts a task that has been redriven or released.
 func (s *Spared) Return(seq uint64) { s.Returned, s.Before = s.Returned+1, max(s.Before, seq+1) }
 
-// Leave is told of every task that stops waiting, unless it is dropped. Mistaking it for a spared one drops nothing: the
-// place that it frees goes to that one.
-func (s *Spared) Leave(seq uint64) {
-	if seq < s.Before {
+// Leave is told of every task that stops waiting, unless it is dropped, and reports whether it counts as a spared one.
+// Mistaking it for one drops nothing: the place that it frees goes to that one.
+func (s *Spared) Leave(seq uint64) bool {
+	switch {
+	case seq < s.Before:
 		if s.Returned--; s.Returned == 0 {
 			s.Before = 0
 		}
-	} else if s.Moved > 0 {
+	case s.Moved > 0:
 		s.Moved--
+	default:
+		return false
 	}
+	return true
 }
 
 // Droppable returns the number of tasks that count towards the limit of a queue that drops its oldest.

@@ -187,7 +187,7 @@ func (t *trial) rest() {
 		j.purged, j.surplus = false, false
 	}
 	for _, s := range t.sites {
-		if s.purging = false; len(t.in(s, waiting)) == 0 {
+		if s.purging = false; len(t.in(s, waiting))+len(t.in(s, leased)) == 0 {
 			s.spared = 0
 		}
 	}
