@@ -285,6 +285,10 @@ func (q Queues) Resume(ctx context.Context, name string) (Queue, error) {
 // with includeDead, the dead ones. It returns their number. Tasks that workers
 // hold are not removed. If the call had to be retried, the number may not
 // include the tasks that the first attempt removed.
+//
+// The dead letters in a dead-letter queue are waiting tasks, and are removed
+// even without includeDead. To keep them, drop the waiting states with an
+// operation, as the command "queue purge" does.
 func (q Queues) Purge(ctx context.Context, name string, includeDead bool) (int64, error) {
 	var purged int64
 	err := q.c.do(ctx, "purge queue", quote(name), func(ctx context.Context, _ bool) error {

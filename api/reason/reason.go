@@ -122,7 +122,7 @@ const (
 	OperationNotFound = "OPERATION_NOT_FOUND"
 	// OperationExists: a different request has started an operation with this ID.
 	OperationExists = "OPERATION_EXISTS"
-	// TooManyOperations: the queue has too many running or recent operations, or a second move was asked for.
+	// TooManyOperations: the queue has too many running or recent operations, or a running move excludes a second one or a resume.
 	TooManyOperations = "TOO_MANY_OPERATIONS"
 	// QueueNotPaused: tasks of a group cannot be moved out of an ordered queue while it hands out tasks.
 	QueueNotPaused = "QUEUE_NOT_PAUSED"

@@ -85,7 +85,8 @@ func (f *filterFlags) words() (words []string) {
 func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 	ctx, cancel := context.WithTimeout(ctx, hintTime)
 	defer cancel()
-	origins := a.originsOf(ctx, conn, s)
+	letters := a.lettersOf(ctx, conn, s)
+	origins := originsOf(letters)
 	if len(origins) == 0 {
 		return false
 	}
@@ -94,18 +95,25 @@ func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 	if len(s.filter.GetStates()) == 0 {
 		words = append(words, "--state", "dead")
 	}
+	// A part of the letters of a key would overtake the others.
+	keyed := slices.IndexFunc(letters, func(t *v1.Task) bool { return t.GetKey() != "" })
+	if keyed >= 0 && len(s.ids) == 1 {
+		words = []string{s.queue, "--key", letters[keyed].GetKey(), "--header", api.HeaderDeadLetter + "=true"}
+	} else if keyed >= 0 && (len(s.ids) > 0 || len(s.words) > 0) && s.filter.GetKey() == "" {
+		defer fmt.Fprintln(a.stderr, "They would overtake the letters of their keys that stay. To keep the order, select by --key instead.")
+	}
 	for _, origin := range origins[:min(len(origins), hintQueues)] {
 		if origin == "" { // The caller may not see headers.
 			origin = "QUEUE"
 		}
-		fmt.Fprintf(a.stderr, "  %s\n", a.command("task update", slices.Concat(words, []string{"--header", api.HeaderOriginQueue + "=" + origin, "--move-to", origin})...))
+		line := a.command("task update", slices.Concat(words, []string{"--header", api.HeaderOriginQueue + "=" + origin, "--move-to", origin})...)
+		fmt.Fprintf(a.stderr, "  %s\n", printable(line, unlimited))
 	}
 	return true
 }
 
-// originsOf returns the queues in which the first dead letters of a selection have died.
-func (a *app) originsOf(ctx context.Context, conn *conn, s selection) (origins []string) {
-	var tasks []*v1.Task
+// lettersOf returns the first dead letters of a selection.
+func (a *app) lettersOf(ctx context.Context, conn *conn, s selection) (tasks []*v1.Task) {
 	for _, id := range s.ids[:min(len(s.ids), hintProbes)] {
 		resp, _ := conn.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.namespace, Queue: s.queue, Id: id})
 		if t := resp.GetTask(); t.GetHeaders()[api.HeaderDeadLetter] != "" {
@@ -119,8 +127,13 @@ func (a *app) originsOf(ctx context.Context, conn *conn, s selection) (origins [
 		page, _ := conn.tasks.ListTasks(ctx, &v1.ListTasksRequest{Namespace: a.namespace, Queue: s.queue, Filter: filter, PageSize: pageSize, ScanLimit: hintScanLimit})
 		tasks = page.GetTasks()
 	}
-	for _, t := range tasks {
-		if origin := t.GetHeaders()[api.HeaderOriginQueue]; t.GetState() != v1.TaskState_TASK_STATE_DEAD && !slices.Contains(origins, origin) {
+	return slices.DeleteFunc(tasks, func(t *v1.Task) bool { return t.GetState() == v1.TaskState_TASK_STATE_DEAD })
+}
+
+// originsOf returns the queues in which dead letters have died.
+func originsOf(letters []*v1.Task) (origins []string) {
+	for _, t := range letters {
+		if origin := t.GetHeaders()[api.HeaderOriginQueue]; !slices.Contains(origins, origin) {
 			origins = append(origins, origin)
 		}
 	}

@@ -146,9 +146,17 @@ func (a *app) hint(e *reason.Error) string {
 	case reason.QueueAlreadyExists:
 		return "change it with: " + a.command("queue update", queue)
 	case reason.QueueNotEmpty:
+		// Force would mix up the tasks that are on their way to the queue.
+		if e.Meta()["moving"] != "" {
+			return "see the move with: " + a.command("operation list")
+		}
 		return "delete its tasks too with: " + a.command("queue delete --force", queue)
 	case reason.QueueNotPaused:
 		return "pause it with: " + a.command("queue pause", queue)
+	case reason.TooManyOperations:
+		if id := e.Meta()["operation"]; id != "" {
+			return "wait for it with: " + a.command("operation get", queue, id, "--wait")
+		}
 	case reason.QuotaExceeded:
 		return "see: " + a.serverCommand("namespace describe", a.namespace)
 	case reason.NoMajority:

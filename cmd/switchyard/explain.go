@@ -155,6 +155,9 @@ func (a *app) explainTask(ctx context.Context, req *v1.ExplainTaskRequest) error
 			t.field("What if", "with "+whatIfText(req.GetWhatIf())+": "+estimateText(e.GetWhatIfStart()))
 		}
 		t.field("Based on", basisText(e.GetBasis()))
+		if e.GetState() == v1.TaskState_TASK_STATE_MOVED {
+			defer a.hintMoved(ctx, conn, req.GetQueue(), req.GetId())
+		}
 		return errors.Join(t.flush(), a.printWaitReasons(e))
 	})
 }

@@ -158,7 +158,7 @@ func (a *app) letterOrigins(ctx context.Context, conn *conn, queue string, e *v1
 	}
 	ctx, cancel := context.WithTimeout(ctx, hintTime)
 	defer cancel()
-	origins := a.originsOf(ctx, conn, selection{queue: queue, filter: &v1.TaskFilter{}})
+	origins := originsOf(a.lettersOf(ctx, conn, selection{queue: queue, filter: &v1.TaskFilter{}}))
 	if len(origins) == 0 && e.GetCause() == v1.QueueExplanation_CAUSE_DEAD_LETTERS {
 		return []string{""}
 	}

@@ -449,6 +449,7 @@ func newQueueResumeCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "resume QUEUE",
 		Short:   "Resume a paused queue",
+		Long:    "Resume a paused queue. An ordered queue cannot be resumed while an operation\nmoves tasks out of it.",
 		Example: "  switchyard queue resume thumbnails",
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -44,7 +44,7 @@ func (h *failureHint) print(ctx context.Context, a *app, conn *conn) {
 	for _, queue := range h.unsure {
 		// An error only costs the hint.
 		page, _ := conn.tasks.ListTasks(ctx, &v1.ListTasksRequest{Namespace: a.namespace, Queue: queue, Filter: filter, PageSize: 1, ScanLimit: hintScanLimit})
-		if len(page.GetTasks()) > 0 || len(a.originsOf(ctx, conn, selection{queue: queue})) > 0 {
+		if len(page.GetTasks()) > 0 || len(a.lettersOf(ctx, conn, selection{queue: queue})) > 0 {
 			retrying = append(retrying, queue)
 		}
 	}

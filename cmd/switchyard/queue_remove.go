@@ -20,8 +20,9 @@ func newQueuePurgeCommand(a *app) *cobra.Command {
 		Use:   "purge QUEUE",
 		Short: "Remove all waiting tasks of a queue",
 		Long: `Remove all waiting tasks of a queue permanently: ready, delayed and held tasks,
-those that wait for a retry and, with --include-dead, dead ones. Leased tasks
-are not removed. The command asks for confirmation; scripts need --yes.
+those that wait for a retry and, with --include-dead, dead ones. The dead
+letters in a dead-letter queue count as dead. Leased tasks are not removed. The
+command asks for confirmation; scripts need --yes.
 
 This is short for "task update --drop", which can also select some of the tasks.`,
 		Example: `  switchyard queue purge thumbnails
@@ -45,6 +46,9 @@ This is short for "task update --drop", which can also select some of the tasks.
 			op, err := a.runOperation(c.Context(), req, following{impatient: true})
 			if err != nil {
 				return err
+			}
+			if left := op.GetSkipped(); left > 0 && !dead {
+				defer fmt.Fprintf(a.stderr, "Left %s; --include-dead removes dead letters too.\n", plural(left, "dead letter"))
 			}
 			if a.json() {
 				return a.printJSON(map[string]int64{"purged": op.GetChanged()})
@@ -181,7 +185,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 	case shown == 0:
 		fmt.Fprintf(a.stderr, "Queue %s has no dead tasks.\n", queue)
 		a.hintDeadLetters(ctx, conn, queue, "task list")
-		if len(a.originsOf(ctx, conn, selection{queue: queue})) > 0 {
+		if len(a.lettersOf(ctx, conn, selection{queue: queue})) > 0 {
 			fmt.Fprintln(a.stderr, "It has dead letters, which have died in other queues; see:", a.command("task list", queue, "--state", "dead"))
 		}
 	case token != "":
@@ -233,14 +237,15 @@ filter the tasks and limit the rate.`,
 				}
 				return err
 			}
-			where := ""
-			if to != "" {
-				where = " in queue " + to
-			}
 			if a.json() {
 				err = a.printJSON(map[string]int64{"redriven": redriven})
+			} else if to != "" && to != args[0] {
+				_, err = fmt.Fprintf(a.stdout, "sent %s of queue %s to queue %s\n", plural(redriven, "dead task"), args[0], to)
+				if redriven > 0 {
+					fmt.Fprintf(a.stderr, "If %s is full, they wait for room. Those still on their way are counted by: %s\n", to, a.command("queue describe", args[0]))
+				}
 			} else {
-				_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again%s\n", plural(redriven, "dead task"), args[0], where)
+				_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again\n", plural(redriven, "dead task"), args[0])
 			}
 			if err != nil || !all {
 				return err

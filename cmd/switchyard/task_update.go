@@ -93,7 +93,7 @@ release tasks that neither IDs, --worker nor --silent select. In an ordered queu
 	c.Flags().StringVar(&req.ToQueue, "move-to", "", "move the tasks to this `QUEUE`")
 	// These two have no variables, because actionOf only asks which flag was given.
 	c.Flags().Bool("release", false, "take leased tasks back from their workers; the attempts do not count")
-	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, it spares leased ones")
+	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, it spares leased ones, and dead letters if --state leaves out dead")
 	flags.add(c)
 	return c
 }

@@ -58,7 +58,7 @@ type taskDetail struct {
 	Status taskState
 	Track  []taskview.Stop
 	Shown  taskview.Payload
-	// Why is nil unless the task waits or is leased, and the server has explained that.
+	// Why is nil if the task has ended, or the server has not explained it.
 	Why *v1.ExplainTaskResponse
 	// Group is the ID of the group of its last error.
 	Group   string
@@ -91,7 +91,7 @@ func taskPage(r *request) (*view, error) {
 		queue, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: t.GetQueue()}, lately)
 		d.Defaults = queue.GetSettings()
 	}
-	if d.Status.Waiting() || d.Status.Leased() {
+	if !d.Status.Ended() {
 		// The page says what the task is even if no forecast can be made.
 		d.Why, _ = r.tasks.ExplainTask(r.ctx, &v1.ExplainTaskRequest{Namespace: r.Namespace, Queue: t.GetQueue(), Id: t.GetId(), Key: t.GetKey()}, r.seldom())
 	}
@@ -129,10 +129,10 @@ func (d *taskDetail) Backoff() string {
 	}
 }
 
-// Reasons returns what holds the task besides its time, which the verdict has already.
+// Reasons returns what holds the task besides its time or its death, which the verdict has already.
 func (d *taskDetail) Reasons() (reasons []*v1.WaitReason) {
 	for _, reason := range d.Why.GetReasons() {
-		if reason.GetCause() != v1.WaitCause_WAIT_CAUSE_TIME {
+		if c := reason.GetCause(); c != v1.WaitCause_WAIT_CAUSE_TIME && c != v1.WaitCause_WAIT_CAUSE_DEAD {
 			reasons = append(reasons, reason)
 		}
 	}

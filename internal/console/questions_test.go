@@ -1,12 +1,16 @@
 package console_test
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func TestPurge_hasAButtonForEachCount(t *testing.T) {
@@ -54,4 +58,42 @@ func TestMove_outOfAnOrderedQueueAsksForAPauseBeforehand(t *testing.T) {
 	b.Submit("dismiss", "mark", mark)
 	require.NotContains(t, b.Get("queues").Text(), "Moved 2 tasks")
 	awaitText(t, n.Browser(), "queues", "Moved 2 tasks")
+}
+
+func TestPurge_leavesDeadLettersUnlessTheyAreIncluded(t *testing.T) {
+	n := consoletest.Start(t)
+	fill(t, n, "letters", 2)
+	_, err := n.Queues.CreateQueue(t.Context(), &v1.CreateQueueRequest{Queue: "mail", Config: &v1.QueueConfig{DeadLetterQueue: "letters"}})
+	require.NoError(t, err)
+	fill(t, n, "mail", 1)
+	polled, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", MaxTasks: 1, Wait: durationpb.New(time.Minute)})
+	require.NoError(t, err)
+	_, err = n.Tasks.FailTasks(t.Context(), &v1.FailTasksRequest{Queue: "mail", Failures: []*v1.FailTasksRequest_Failure{
+		{LeaseToken: polled.GetTasks()[0].GetLeaseToken(), NotRetryable: true},
+	}})
+	require.NoError(t, err)
+	await.True(t, "the letter has arrived", func() bool {
+		d, _ := n.Queues.DescribeQueue(t.Context(), &v1.DescribeQueueRequest{Queue: "letters"})
+		return d.GetCounts().GetReady() == 3
+	})
+
+	b := n.Browser()
+	p := b.Get("queue/purge?queue=letters")
+	require.Contains(t, answerEntry(b, p, "confirm", "letters").Text(), "Its dead letters stay.")
+	await.True(t, "the purge has counted the letter", func() bool { return strings.Contains(b.Get("queue?queue=letters").Text(), "It did not apply to 1") })
+	p = b.Get("queue/purge?queue=letters")
+	require.Contains(t, answerEntry(b, p, "confirm", "letters", "dead", "on").Text(), "Purged 1 task ")
+}
+
+func TestQueue_advisesWaitingForAMoveBeforeAResume(t *testing.T) {
+	n := consoletest.Start(t)
+	fill(t, n, "mail", 3)
+	fill(t, n, "other", 1)
+	_, err := n.Queues.PauseQueue(t.Context(), &v1.PauseQueueRequest{Queue: "mail"})
+	require.NoError(t, err)
+	_, err = n.Queues.UpdateTasks(t.Context(), &v1.UpdateTasksRequest{
+		Queue: "mail", All: true, Action: v1.TaskAction_TASK_ACTION_MOVE, ToQueue: "other", RateLimit: 0.01, OperationId: "m",
+	})
+	require.NoError(t, err)
+	require.Contains(t, n.Browser().Get("queue?queue=mail").Text(), "switchyard operation get mail m --wait")
 }

@@ -83,16 +83,49 @@ func askPurge(r *request) (*question, error) {
 	if counts.GetDead() > 0 {
 		q.Wider = &fact{"dead", "Purge " + show.Plural(waiting(counts)+counts.GetDead(), "task") + ", including " + show.Count(counts.GetDead()) + " dead"}
 	}
-	return q, nil
+	// The counts do not tell dead letters from other waiting tasks.
+	letters, err := r.mayHaveLetters(name)
+	if letters {
+		q.Text, q.Button = "Dead letters count as dead, and stay unless you include them. "+q.Text, "Purge, but keep dead letters"
+		q.Wider = &fact{"dead", "Purge " + show.Plural(waiting(counts)+counts.GetDead(), "task") + ", including dead tasks and dead letters"}
+	}
+	return q, err
+}
+
+// mayHaveLetters reports whether dead letters wait in a queue, or a search for them was cut short.
+func (r *request) mayHaveLetters(queue string) (bool, error) {
+	// This leaves out the tasks that have died in the queue itself, except those that a parent has killed.
+	filter := &v1.TaskFilter{States: []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}, MaxAttempts: new(int32(0))}
+	page, err := r.tasks.ListTasks(r.ctx, &v1.ListTasksRequest{Namespace: r.Namespace, Queue: queue, Filter: filter})
+	waits := func(t *v1.Task) bool { return !taskState(t.GetState()).Dead() }
+	return page.GetNextPageToken() != "" || slices.ContainsFunc(page.GetTasks(), waits), err
 }
 
 func purgeQueue(r *request) (*view, error) {
 	name := r.Query.Get("queue")
+	if !r.Form.Has("dead") {
+		if letters, err := r.mayHaveLetters(name); err != nil {
+			return nil, err
+		} else if letters {
+			return purgeButLetters(r, name)
+		}
+	}
 	resp, err := r.queues.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeDead: r.Form.Has("dead")})
 	if err != nil {
 		return nil, err
 	}
 	return r.done(r.queueURL(), "Purged %s from %s.", show.Plural(resp.GetPurged(), "task"), name), nil
+}
+
+// purgeButLetters purges with an operation, because PurgeQueue would remove the dead letters.
+func purgeButLetters(r *request, name string) (*view, error) {
+	filter := &v1.TaskFilter{States: []v1.TaskState{
+		v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_HELD,
+	}}
+	if _, err := r.queues.UpdateTasks(r.ctx, &v1.UpdateTasksRequest{Namespace: r.Namespace, Queue: name, Action: v1.TaskAction_TASK_ACTION_DROP, Filter: filter}); err != nil {
+		return nil, err
+	}
+	return r.done(r.queueURL(), "Started to purge %s. Its dead letters stay.", name), nil
 }
 
 func askDelete(r *request) (*question, error) {

@@ -2,6 +2,7 @@ package console
 
 import (
 	"html/template"
+	"strings"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -34,6 +35,12 @@ type queueRow struct {
 	// Record is nil if it is not known. It says who has paused the queue.
 	Record *v1.Queue
 	hour   hour
+}
+
+// AwaitsMove reports whether the queue is paused, and should stay so until a move out of it has ended.
+func (q queueRow) AwaitsMove() bool {
+	next := q.Explanation.GetNextStep()
+	return q.Paused() && strings.HasPrefix(next, "switchyard operation get ") && strings.Contains(next, " --wait")
 }
 
 func (r *request) rowsOf(list *v1.ListQueueHistoriesResponse) []queueRow {

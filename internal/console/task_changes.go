@@ -65,8 +65,8 @@ var taskActions = []taskAction{
 	{action: v1.TaskAction_TASK_ACTION_CANCEL, Key: "cancel", Label: "Cancel tasks", Grave: true, verb: "Cancel", doing: "Cancelling", did: "Cancelled",
 		effect:  "The tasks are removed, also those that workers hold. " + dependentsFail + " This cannot be undone.",
 		applies: func(s taskState) bool { return !s.Ended() }},
-	// Only other clients start this one.
-	{action: v1.TaskAction_TASK_ACTION_DROP, doing: "Dropping", did: "Dropped", skips: "leased tasks", applies: func(taskState) bool { return false }},
+	// It has no button. Other clients start it, and so does a purge that must leave dead letters.
+	{action: v1.TaskAction_TASK_ACTION_DROP, doing: "Dropping", did: "Dropped", skips: "leased tasks, and dead letters unless dead tasks are selected", applies: func(taskState) bool { return false }},
 }
 
 // taskChange is an action with the tasks that it is for.

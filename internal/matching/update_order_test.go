@@ -137,6 +137,9 @@ func TestUpdateTasks_movesGroupsOnlyWhileNoWorkerCanHaveThem(t *testing.T) {
 
 			time.Sleep(5 * time.Second)
 			_, err := f.ResumeQueue(f.ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
+			require.Equal(f, reason.TooManyOperations, reason.Of(err))
+			// A resume that was checked just before the move started gets through.
+			_, err = f.ChangeRow(f.ctx, "default", "q", func(row *v1.StoredQueue) error { row.Paused = false; return nil })
 			require.NoError(f, err)
 			time.Sleep(time.Minute)
 			require.Contains(f, f.operation(id).GetProblem(), "pause it first")

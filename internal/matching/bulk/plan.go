@@ -155,6 +155,10 @@ func (p *Plan) applies(f *rows.Found) bool {
 		return false
 	case Redrive:
 		return f.State == rows.StoredDead
+	case Drop:
+		// Dead letters count as dead, so they stay if the dead tasks do.
+		_, letter := search.LetterError(f)
+		return !letter || p.Filter.States == 0 || p.Filter.States.Has(search.Dead)
 	case RunNow:
 		return p.Start(f) != 0
 	case Delay:

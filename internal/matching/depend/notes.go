@@ -1,6 +1,8 @@
 package depend
 
 import (
+	"fmt"
+
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -97,4 +99,10 @@ func failure(parent rows.Address, fate rows.Fate) string {
 		what = "was moved to another queue"
 	}
 	return "dependency failed: " + parent.String() + " " + what
+}
+
+// FailedParent returns the parent that the last error of a task names, if the task has died of one.
+func FailedParent(lastError string) (id, queue string, ok bool) {
+	_, err := fmt.Sscanf(lastError, "dependency failed: task %s of queue %q", &id, &queue)
+	return id, queue, err == nil
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/switchyard-dev/switchyard/api"
 )
 
 // What the simulation leaves out: tasks outside of it that the task waits for, attempts that come to nothing, and tasks
@@ -24,8 +26,8 @@ type Silence struct{ Text, Command string }
 // Letter says that the task has died in another queue. Origin is empty if the caller may not know which. Consumed says
 // that workers have taken tasks from the queue in which it is now.
 type Letter struct {
-	Origin   string
-	Consumed bool
+	Origin, Key string
+	Consumed    bool
 }
 
 // troubleReason says that attempts come to nothing, and what may be done about it.
@@ -68,11 +70,29 @@ func (sc *Scene) letterReason() Reason {
 		r.Text = fmt.Sprintf("it is a dead letter: it has died in queue %q", origin)
 	}
 	r.Remedies = []Remedy{{"send it back", sc.Command("task update", []string{sc.Queue, sc.task.ID}, "--move-to", origin), Estimate{AtLeast: true}}}
+	if sc.Move != "" {
+		// A second move would be refused.
+		r.Remedies[0] = sc.awaitMove()
+	} else if key := sc.Letter.Key; key != "" {
+		// By itself, it would overtake the earlier letters of its key. The state "dead" would miss those that have failed here.
+		r.Remedies[0].Text = "send back the dead letters of its key, in their order"
+		r.Remedies[0].Command = sc.Command("task update", []string{sc.Queue},
+			"--key", key, "--header", api.HeaderDeadLetter+"=true", "--header", api.HeaderOriginQueue+"="+origin, "--move-to", origin)
+	}
 	if sc.Letter.Consumed {
 		r.Text += ", and no worker polls this one"
 		r.Remedies = append(r.Remedies, Remedy{"start a worker that is meant to consume the dead letters", "", sc.Start(WhatIf{MoreWorkers: 1})})
 	}
 	return r
+}
+
+// AwaitCommand returns a command that waits for an operation of the queue.
+func (sc *Scene) AwaitCommand(id string) string {
+	return sc.Command("operation get", []string{sc.Queue, id}, "--wait")
+}
+
+func (sc *Scene) awaitMove() Remedy {
+	return Remedy{"wait for the move to end", sc.AwaitCommand(sc.Move), Estimate{AtLeast: true}}
 }
 
 // Removal is a dependency that has gone, with the IDs of the running operations that may have removed it.

@@ -96,6 +96,8 @@ type Scene struct {
 	TakeBack string
 	// Letter is set if the task is a dead letter.
 	Letter *Letter
+	// Move is the ID of an operation that moves tasks out of the queue. It is needed only for a pause or a dead letter.
+	Move string
 	// Lifetime and ExpiredFor are for a task that has expired: after how long it did, and how long ago. Both are 0 if that
 	// is not known.
 	Lifetime, ExpiredFor float64

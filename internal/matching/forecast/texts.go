@@ -37,6 +37,11 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		offer("make it due now", sc.Command("task reschedule", []string{sc.Queue, t.ID}), removed)
 	case Paused:
 		r.Text = "the queue is paused"
+		if sc.Move != "" {
+			r.Text += fmt.Sprintf(", and operation %q is moving tasks out of it", sc.Move)
+			r.Remedies = []Remedy{sc.awaitMove()}
+			break
+		}
 		offer("resume the queue", sc.Command("queue resume", []string{sc.Queue}), removed)
 	case RateLimit:
 		r.Text = fmt.Sprintf("the queue has a rate limit of %s/s", number(*sc.Limits.Rate))
@@ -125,13 +130,6 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	return r
 }
 
-// DeadTask returns the reason of a task that is dead. It needs no surveys.
-func (sc *Scene) DeadTask(id string) Reason {
-	return Reason{Cause: Dead, Text: "it is dead", Remedies: []Remedy{{
-		Text: "redrive it", Command: sc.Command("queue redrive", []string{sc.Queue, id}), Start: Estimate{AtLeast: true},
-	}}}
-}
-
 func (l *Line) size() string {
 	if l.Cut {
 		return "at least " + amount(float64(l.Admitted+l.Before), "task")
@@ -198,7 +196,7 @@ func (sc *Scene) Command(name string, args []string, flags ...string) string {
 		flags = append(flags, "--namespace", sc.Namespace)
 	}
 	words := append(args[:len(args):len(args)], flags...)
-	if strings.HasPrefix(args[0], "-") {
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		words = append(append(flags, "--"), args...)
 	}
 	line := "switchyard " + name

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -34,13 +36,19 @@ func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.Sta
 			e.Summary += fmt.Sprintf("; it is full at %d and %s", limit, effect)
 		}
 	}
+	// The queue's own operations come first, and from the store: partitions forget them in a restart, or while they stand still.
 	slices.Sort(s.Operators)
-	for _, queue := range slices.Compact(s.Operators) {
+	others := slices.DeleteFunc(slices.Compact(s.Operators), func(queue string) bool { return queue == row.GetName() })
+	for _, queue := range append([]string{row.GetName()}, others...) {
 		if !access.Viewer(ctx).May(access.Read, row.GetNamespace(), queue) {
 			continue
 		}
 		// An error only costs the remark.
 		running, _ := q.readOperations(ctx, routing.Root(row.GetNamespace(), queue), true)
+		// A move matters most, since it changes what may be done.
+		if i := slices.IndexFunc(running, Moves); i > 0 {
+			running[0], running[i] = running[i], running[0]
+		}
 		for _, op := range running {
 			effect := effectOn(row.GetName(), queue, op.GetRequest())
 			if effect == "" {
@@ -50,7 +58,9 @@ func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.Sta
 			if rate := op.GetRequest().GetRateLimit(); rate > 0 {
 				e.Summary += fmt.Sprintf(" at %g/s", rate)
 			}
-			if e.GetNextStep() == "" || e.GetCause() == v1.QueueExplanation_CAUSE_NONE {
+			if row.GetPaused() && queue == row.GetName() && Moves(op) {
+				e.NextStep = newScene(row).AwaitCommand(op.GetId())
+			} else if e.GetNextStep() == "" || e.GetCause() == v1.QueueExplanation_CAUSE_NONE {
 				e.NextStep = newScene(row).Command("operation get", []string{queue, op.GetId()})
 			}
 			return
@@ -110,7 +120,31 @@ func letterOf(ctx context.Context, row *v1.StoredQueue, task *v1.Task, consumed 
 	if !access.Viewer(ctx).May(access.Payloads, row.GetNamespace(), row.GetName()) {
 		origin = ""
 	}
-	return &forecast.Letter{Origin: origin, Consumed: consumed}
+	return &forecast.Letter{Origin: origin, Key: task.GetKey(), Consumed: consumed}
+}
+
+// deathOf returns what matters for the redrive of a dead task. An error only costs a part of the advice.
+func (q *Queues) deathOf(ctx context.Context, req *v1.ExplainTaskRequest) forecast.Death {
+	ns := req.GetNamespace()
+	got, _ := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: ns, Queue: req.GetQueue(), Id: req.GetId(), Key: req.GetKey()})
+	task := got.GetTask()
+	d := forecast.Death{Key: task.GetKey()}
+	// Only the error names the parent. After an attempt, it is a worker's and could say anything.
+	id, queue, ok := depend.FailedParent(task.GetLastError())
+	if !ok || task.GetAttempt() > 0 || !access.Viewer(ctx).May(access.Read, ns, queue) {
+		return d
+	}
+	d.Parent = &forecast.Parent{Queue: queue, ID: id}
+	got, err := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: ns, Queue: queue, Id: id})
+	switch got.GetTask().GetState() {
+	case v1.TaskState_TASK_STATE_DEAD:
+		d.ParentDead = true
+	case v1.TaskState_TASK_STATE_CANCELLED, v1.TaskState_TASK_STATE_EXPIRED, v1.TaskState_TASK_STATE_MOVED:
+		d.ParentGone = true
+	default:
+		d.ParentGone = reason.Of(err) == reason.TaskNotFound || reason.Of(err) == reason.QueueNotFound
+	}
+	return d
 }
 
 // suspects names the first few workers that hold tasks, those that have not polled for the longest time first.

@@ -57,7 +57,7 @@ func (q *Queues) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*
 	resp := &v1.ExplainTaskResponse{State: state}
 	t := sc.Task()
 	if state == v1.TaskState_TASK_STATE_DEAD {
-		resp.Start, resp.Reasons = estimateProto(forecast.Estimate{Never: forecast.Dead}), reasonsProto(sc.DeadTask(req.GetId()))
+		resp.Start, resp.Reasons = estimateProto(forecast.Estimate{Never: forecast.Dead}), reasonsProto(sc.DeadTask(req.GetId(), q.deathOf(ctx, req))...)
 	}
 	if state == v1.TaskState_TASK_STATE_EXPIRED {
 		resp.Reasons = reasonsProto(sc.ExpiredTask())
@@ -220,6 +220,11 @@ func (q *Queues) taskScene(ctx context.Context, row *v1.StoredQueue, id, key str
 	verdict := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{})
 	addVerdict(sc, &verdict)
 	sc.Letter = letterOf(ctx, row, task, !state.DeadLetters)
+	if row.GetPaused() || sc.Letter != nil {
+		if sc.Move, err = q.runningMove(ctx, row); err != nil {
+			return nil, 0, err
+		}
+	}
 	if s := state.Silent; s.Tasks > 0 {
 		sc.Silence = &forecast.Silence{Text: s.String(), Command: releaseCommand(sc)}
 	}

@@ -48,6 +48,31 @@ func (q *Queues) checkNoMoveFrom(ctx context.Context, root routing.Partition) er
 	return CheckNoMove(running)
 }
 
+// runningMove returns the ID of the operation that moves tasks out of a queue, or "". One that is stopping takes no more.
+func (q *Queues) runningMove(ctx context.Context, row *v1.StoredQueue) (string, error) {
+	running, err := q.readOperations(ctx, routing.Root(row.GetNamespace(), row.GetName()), true)
+	for _, op := range running {
+		if Moves(op) && op.GetState() == v1.Operation_STATE_RUNNING {
+			return op.GetId(), nil
+		}
+	}
+	return "", err
+}
+
+// checkResume refuses to end the pause of an ordered queue during a move out of it.
+func (q *Queues) checkResume(ctx context.Context, row *v1.StoredQueue) error {
+	if !row.GetPaused() || !row.GetConfig().GetOrdered() {
+		return nil
+	}
+	id, err := q.runningMove(ctx, row)
+	if id == "" {
+		return err
+	}
+	return reason.New(codes.FailedPrecondition, reason.TooManyOperations, map[string]string{"queue": row.GetName(), "operation": id},
+		"operation %q is moving tasks out of the ordered queue %q, whose workers would overtake them; wait for it to end, or stop it, which can leave a group split between the queues",
+		id, row.GetName())
+}
+
 // NoteMoveSource records in the row of a destination that a move to it is about to start. Otherwise its deletion would have
 // to ask every queue of the namespace. What a partition remembers of its last mover would not do: a deletion must also know
 // of a move that has delivered nothing yet, and after a restart.
@@ -91,7 +116,7 @@ func (q *Queues) checkNoMoveTo(ctx context.Context, row *v1.StoredQueue) error {
 		if access.Viewer(ctx).May(access.Read, namespace, name) {
 			from = `queue "` + name + `"`
 		}
-		return reason.New(codes.FailedPrecondition, reason.QueueNotEmpty, map[string]string{"queue": to},
+		return reason.New(codes.FailedPrecondition, reason.QueueNotEmpty, map[string]string{"queue": to, "moving": "true"},
 			"tasks are being moved to queue %q from %s; let them arrive first: with force, those on their way go back as dead, behind the later tasks of their keys", to, from)
 	}
 	return nil

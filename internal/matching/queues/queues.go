@@ -198,6 +198,9 @@ func (q *Queues) PauseQueue(ctx context.Context, req *v1.PauseQueueRequest) (*v1
 // ResumeQueue hands out tasks again; see QueueService.
 func (q *Queues) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*v1.ResumeQueueResponse, error) {
 	row, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
+		if err := q.checkResume(ctx, row); err != nil {
+			return err
+		}
 		row.Paused, row.PausedAt, row.PausedBy = false, nil, ""
 		return nil
 	})
