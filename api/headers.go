@@ -15,3 +15,7 @@ const (
 	// Only the server can set it: it is left out of tasks that are added.
 	HeaderDeadLetter = "switchyard-dead-letter"
 )
+
+// DependencyFailed begins the last error of a task that has died, without an attempt, of a task that it depends on. Another
+// queue would run it without that dependency. So a move takes it only by its id, or if the filter's error text contains this.
+const DependencyFailed = "dependency failed"

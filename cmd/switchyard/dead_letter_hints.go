@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -97,7 +98,8 @@ func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 	}
 	// A part of the letters of a key would overtake the others.
 	keyed := slices.IndexFunc(letters, func(t *v1.Task) bool { return t.GetKey() != "" })
-	if keyed >= 0 && len(s.ids) == 1 {
+	orphans := slices.ContainsFunc(letters, diedOfDependency)
+	if keyed >= 0 && len(s.ids) == 1 && !orphans {
 		words = []string{s.queue, "--key", letters[keyed].GetKey(), "--header", api.HeaderDeadLetter + "=true"}
 	} else if keyed >= 0 && (len(s.ids) > 0 || len(s.words) > 0) && s.filter.GetKey() == "" {
 		defer fmt.Fprintln(a.stderr, "They would overtake the letters of their keys that stay. To keep the order, select by --key instead.")
@@ -109,14 +111,38 @@ func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 		line := a.command("task update", slices.Concat(words, []string{"--header", api.HeaderOriginQueue + "=" + origin, "--move-to", origin})...)
 		fmt.Fprintf(a.stderr, "  %s\n", printable(line, unlimited))
 	}
+	if orphans && s.movesOrphans() {
+		fmt.Fprintln(a.stderr, "Caution: this includes tasks that died because a dependency failed. They would run without it.")
+	} else if orphans {
+		fmt.Fprintln(a.stderr, "This skips tasks that died because a dependency failed, as they would run without it, and then says how to move those.")
+	}
 	return true
 }
 
+// hintLettersNow says which of some tasks are now in the dead-letter queue of their queue, and reports whether any is.
+func (a *app) hintLettersNow(ctx context.Context, conn *conn, queue string, ids []string) bool {
+	to, _ := a.lettersCommand(ctx, conn, queue, "task list")
+	if to == "" {
+		return false
+	}
+	s := selection{queue: to}
+	for _, t := range a.lettersOf(ctx, conn, selection{queue: to, ids: ids}) {
+		fmt.Fprintf(a.stderr, "Task %s has moved to the dead-letter queue %s.\n", t.GetId(), to)
+		s.ids = append(s.ids, t.GetId())
+	}
+	return len(s.ids) > 0 && a.hintWayBack(ctx, conn, s)
+}
+
 // lettersOf returns the first dead letters of a selection.
-func (a *app) lettersOf(ctx context.Context, conn *conn, s selection) (tasks []*v1.Task) {
+func (a *app) lettersOf(ctx context.Context, conn *conn, s selection) []*v1.Task {
+	return slices.DeleteFunc(a.deadOf(ctx, conn, s), func(t *v1.Task) bool { return t.GetState() == v1.TaskState_TASK_STATE_DEAD })
+}
+
+// deadOf returns the first dead tasks and dead letters of a selection.
+func (a *app) deadOf(ctx context.Context, conn *conn, s selection) (tasks []*v1.Task) {
 	for _, id := range s.ids[:min(len(s.ids), hintProbes)] {
 		resp, _ := conn.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.namespace, Queue: s.queue, Id: id})
-		if t := resp.GetTask(); t.GetHeaders()[api.HeaderDeadLetter] != "" {
+		if t := resp.GetTask(); t.GetHeaders()[api.HeaderDeadLetter] != "" || t.GetState() == v1.TaskState_TASK_STATE_DEAD {
 			tasks = append(tasks, t)
 		}
 	}
@@ -127,7 +153,46 @@ func (a *app) lettersOf(ctx context.Context, conn *conn, s selection) (tasks []*
 		page, _ := conn.tasks.ListTasks(ctx, &v1.ListTasksRequest{Namespace: a.namespace, Queue: s.queue, Filter: filter, PageSize: pageSize, ScanLimit: hintScanLimit})
 		tasks = page.GetTasks()
 	}
-	return slices.DeleteFunc(tasks, func(t *v1.Task) bool { return t.GetState() == v1.TaskState_TASK_STATE_DEAD })
+	return tasks
+}
+
+// coversDead reports whether the states of a selection include dead tasks.
+func (s selection) coversDead() bool {
+	return len(s.filter.GetStates()) == 0 || slices.Contains(s.filter.GetStates(), v1.TaskState_TASK_STATE_DEAD)
+}
+
+// hintElsewhere names the tasks that a command has missed because they have left the queue: those on their way to another
+// one, and matching dead letters. It reports whether there are such letters, and gives the same command for them.
+func (a *app) hintElsewhere(ctx context.Context, conn *conn, s selection, command string, flags ...string) bool {
+	ctx, cancel := context.WithTimeout(ctx, hintTime)
+	defer cancel()
+	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: s.queue, IncludeOutgoing: len(s.ids) == 0})
+	for _, to := range slices.Sorted(maps.Keys(d.GetOutgoing())) {
+		fmt.Fprintf(a.stderr, "This does not cover %s on the way from %s to queue %s.\n", plural(d.GetOutgoing()[to], "task"), s.queue, to)
+	}
+	there := selection{queue: d.GetQueue().GetConfig().GetDeadLetterQueue(), ids: s.ids, filter: &v1.TaskFilter{Headers: map[string]string{api.HeaderOriginQueue: s.queue}}}
+	if there.queue == "" || !s.coversDead() {
+		return false
+	}
+	proto.Merge(there.filter, s.filter)
+	f := there.filter
+	f.Headers[api.HeaderOriginQueue] = s.queue
+	// A letter counts as added when it arrives, and has had no attempts there, so these conditions would select others.
+	inexact := f.AddedAfter != nil || f.AddedBefore != nil || f.MinAttempts > 0 || f.MaxAttempts != nil
+	f.AddedAfter, f.AddedBefore, f.MinAttempts, f.MaxAttempts = nil, nil, 0, nil
+	letters := a.lettersOf(ctx, conn, there)
+	if len(letters) == 0 {
+		return false
+	}
+	origin := []string{"--header", api.HeaderOriginQueue + "=" + s.queue}
+	text, line := "Matching tasks have died and moved to the dead-letter queue %s, which this does not cover. For those:\n  %s\n",
+		a.command(command, slices.Concat([]string{there.queue}, s.ids, s.words, origin, flags)...)
+	if inexact {
+		text = "Tasks that may match have died and moved to the dead-letter queue %s, where times and attempts count anew; see:\n  %s\n"
+		line = a.command("task list", append([]string{there.queue}, origin...)...)
+	}
+	fmt.Fprintf(a.stderr, text, there.queue, printable(line, unlimited))
+	return true
 }
 
 // originsOf returns the queues in which dead letters have died.

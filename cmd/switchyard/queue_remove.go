@@ -47,6 +47,7 @@ This is short for "task update --drop", which can also select some of the tasks.
 			if err != nil {
 				return err
 			}
+			defer a.hintLeftOut(c.Context(), selection{queue: args[0], filter: req.GetFilter()}, req, op)
 			if left := op.GetSkipped(); left > 0 && !dead {
 				defer fmt.Fprintf(a.stderr, "Left %s; --include-dead removes dead letters too.\n", plural(left, "dead letter"))
 			}
@@ -207,7 +208,8 @@ that have been dead longest are redriven.
 
 With --to, the dead letters that wait in a dead-letter queue are moved too, in
 the order of their arrival. Its other waiting tasks stay, and so do tasks that
-wait for others or that others wait for.
+wait for others or that others wait for. Tasks that died because a dependency
+failed would run without it, so they are moved only if you give their IDs.
 
 Without IDs and without --all, nothing is redriven, so a script can pass a list
 that may be empty. If the queue has dead tasks or dead letters and none of them
@@ -228,11 +230,15 @@ filter the tasks and limit the rate.`,
 			if !all && len(args) == 1 {
 				fmt.Fprintln(a.stderr, "Nothing is selected: give IDs, or --all. With --all --limit N, the N that have been dead longest are redriven.")
 			}
+			if all || len(args) > 1 {
+				a.warnOfOrphans(c.Context(), selection{queue: args[0], ids: args[1:]}, to != "" && to != args[0])
+			}
 			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
 				if reason.Of(err) == reason.TaskNotFound && (to == "" || to == args[0]) {
 					a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) {
-						_ = a.hintWayBack(ctx, conn, selection{queue: args[0], ids: args[1:]}) || a.hintDeadLetters(ctx, conn, args[0], "task list")
+						_ = a.hintWayBack(ctx, conn, selection{queue: args[0], ids: args[1:]}) || len(args) > 1 && a.hintLettersNow(ctx, conn, args[0], args[1:]) ||
+							a.hintDeadLetters(ctx, conn, args[0], "task list")
 					})
 				}
 				return err
@@ -271,9 +277,13 @@ func (a *app) reportNotRedriven(ctx context.Context, queue, to string, redriven,
 		}
 		d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
 		n := d.GetCounts().GetDead()
-		if left = n > 0 && (limit == 0 || redriven < limit); left {
+		if limit > 0 && redriven >= limit {
+			return
+		}
+		if n > 0 {
 			fmt.Fprintf(a.stderr, "Queue %s still has %s. Those that wait for others, or that others wait for, can only be redriven without --to.\n", queue, plural(n, "dead task"))
 		}
+		left = a.hintSkippedOrphans(ctx, conn, selection{queue: queue}, to, false) || n > 0
 	})
 	if left && redriven == 0 {
 		return &exitError{code: exitRefused, err: fmt.Errorf("no dead task of queue %q could be redriven", queue)}

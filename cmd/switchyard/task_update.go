@@ -150,6 +150,10 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 			return err
 		}
 	}
+	s := selection{queue: req.Queue, filter: req.Filter, ids: req.Ids, words: f.filter.words()}
+	if req.Action == v1.TaskAction_TASK_ACTION_REDRIVE || req.ToQueue != "" {
+		a.warnOfOrphans(c.Context(), s, req.ToQueue != "")
+	}
 	if f.noWait {
 		return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 			op, err := a.startOperation(ctx, conn, req)
@@ -175,12 +179,37 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 		if problem := op.GetProblem(); problem != "" {
 			fmt.Fprintln(a.stderr, "warning:", printable(problem, unlimited))
 		}
-		a.hintUnchanged(c.Context(), f, req, op)
+		if !a.hintLeftOut(c.Context(), s, req, op) {
+			a.hintUnchanged(c.Context(), f, req, op)
+		}
 	}
 	if missing := int64(op.GetIdCount()) - op.GetExamined(); err == nil && missing > 0 {
 		return &exitError{code: exitPartly, err: fmt.Errorf("found no task for %s; it may have ended", plural(missing, "ID"))}
 	}
 	return err
+}
+
+// hintLeftOut names tasks that a move or a removal was probably meant for and has left, and reports whether there are any.
+func (a *app) hintLeftOut(ctx context.Context, s selection, req *v1.UpdateTasksRequest, op *v1.Operation) (told bool) {
+	var flags []string
+	switch req.GetAction() {
+	case v1.TaskAction_TASK_ACTION_CANCEL:
+		flags = []string{"--cancel"}
+	case v1.TaskAction_TASK_ACTION_DROP:
+		flags = []string{"--drop"}
+	default:
+		if req.GetToQueue() != "" && op.GetSkipped() > 0 {
+			a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
+				told = a.hintSkippedOrphans(ctx, conn, s, req.GetToQueue(), req.GetDryRun())
+			})
+		}
+		return told
+	}
+	if req.GetDryRun() {
+		flags = append(flags, "--dry-run")
+	}
+	a.lookForHint(ctx, func(ctx context.Context, conn *conn) { told = a.hintElsewhere(ctx, conn, s, "task update", flags...) })
+	return told
 }
 
 // hintUnchanged names the usual mistakes after which an operation leaves tasks as they were.
@@ -257,7 +286,7 @@ func (a *app) printOutcome(op *v1.Operation) error {
 	if n := op.GetSkipped(); n > 0 {
 		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))
 		if req.GetToQueue() != "" {
-			text += " (tasks that are leased, or have dependencies or dependents, are among those that stay)"
+			text += " (tasks that are leased, have dependencies or dependents, or died of a dependency are among those that stay)"
 		}
 	}
 	_, err := fmt.Fprintln(a.stdout, text)

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
@@ -33,6 +35,8 @@ type operation struct {
 	now time.Time
 	// Rest is the address of the tasks that it has not changed, if there are any and they can be found.
 	Rest string
+	// Letters is the address of the dead letters that a removal has missed because they had left its queue, if there are any.
+	Letters string
 	// Into is the queue in which the tasks that it has changed are now. It is empty if they are gone, or the caller may not look.
 	Into string
 	// sample is an error of the group that its filter names, if one was found.
@@ -107,8 +111,7 @@ func (r *request) operations(ctx context.Context) []operation {
 		if op.GetIdCount() == 0 && (op.GetState() != v1.Operation_STATE_DONE || op.GetSkipped() > 0) && r.maySearchLike(op) {
 			o.Rest = r.searchURL("tasks", taskquery.Of(op.GetRequest().GetFilter()).With("queue", op.GetQueue()))
 		}
-		removes := op.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_CANCEL || op.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_DROP
-		if into := cmp.Or(op.GetRequest().GetToQueue(), op.GetQueue()); op.GetChanged() > 0 && !removes && !o.Failed() && r.May("read", into) {
+		if into := cmp.Or(op.GetRequest().GetToQueue(), op.GetQueue()); op.GetChanged() > 0 && !o.removes() && !o.Failed() && r.May("read", into) {
 			o.Into = into
 		}
 		shown = append(shown, o)
@@ -121,7 +124,7 @@ func (r *request) operations(ctx context.Context) []operation {
 	})
 	shown = shown[:min(len(shown), shownOperations)]
 	for i, o := range shown {
-		shown[i].matches = r.matchesOf(ctx, o)
+		shown[i].matches, shown[i].Letters = r.matchesOf(ctx, o), r.lettersMissedBy(ctx, o)
 		if group := o.GetRequest().GetFilter().GetErrorGroup(); group != "" {
 			// Only tasks know the text of a group, so there is none once they are all gone.
 			resp, _ := r.tasks.ListTasks(ctx, &v1.ListTasksRequest{
@@ -134,6 +137,31 @@ func (r *request) operations(ctx context.Context) []operation {
 		}
 	}
 	return shown
+}
+
+// lettersMissedBy returns operation.Letters. An error only costs the link.
+func (r *request) lettersMissedBy(ctx context.Context, o operation) string {
+	f := &v1.TaskFilter{Headers: map[string]string{api.HeaderOriginQueue: o.GetQueue()}}
+	proto.Merge(f, o.GetRequest().GetFilter())
+	if !o.removes() || o.Running() || o.GetIdCount() > 0 || len(f.States) > 0 && !slices.Contains(f.States, v1.TaskState_TASK_STATE_DEAD) {
+		return ""
+	}
+	d, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: o.GetQueue()}, seldom)
+	to := d.GetQueue().GetConfig().GetDeadLetterQueue()
+	if to == "" || !r.maySearchLike(o.Operation) || !r.May("read", to) || !r.May("payloads", to) {
+		return ""
+	}
+	// The times and attempts of a letter count from its arrival.
+	f.States, f.AddedAfter, f.AddedBefore, f.MinAttempts, f.MaxAttempts = []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}, nil, nil, 0, nil
+	resp, _ := r.tasks.ListTasks(ctx, &v1.ListTasksRequest{Namespace: r.Namespace, Queue: to, PageSize: 1, ScanLimit: glanceTasks, Reverse: true, Filter: f}, seldom)
+	if len(resp.GetTasks()) == 0 {
+		return ""
+	}
+	return r.searchURL("tasks", taskquery.Of(f).With("queue", to))
+}
+
+func (o operation) removes() bool {
+	return o.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_CANCEL || o.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_DROP
 }
 
 // sampleCondition stands for that of an error group where people read it. It selects nothing. It leaves out the

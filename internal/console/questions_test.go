@@ -78,6 +78,11 @@ func TestPurge_leavesDeadLettersUnlessTheyAreIncluded(t *testing.T) {
 	})
 
 	b := n.Browser()
+	_, err = n.Queues.UpdateTasks(t.Context(), &v1.UpdateTasksRequest{Queue: "mail", All: true, Action: v1.TaskAction_TASK_ACTION_CANCEL})
+	require.NoError(t, err)
+	await.True(t, "the result points to the letter", func() bool {
+		return strings.Contains(b.Get("queue?queue=mail").Text(), "tasks like these in the dead-letter queue")
+	})
 	p := b.Get("queue/purge?queue=letters")
 	require.Contains(t, answerEntry(b, p, "confirm", "letters").Text(), "Its dead letters stay.")
 	await.True(t, "the purge has counted the letter", func() bool { return strings.Contains(b.Get("queue?queue=letters").Text(), "It did not apply to 1") })

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
@@ -54,8 +55,9 @@ var taskActions = []taskAction{
 		effect: "Waiting tasks are postponed.",
 		skips:  "leased and dead tasks, those that start later anyway or would expire first, and all once the new time has passed", applies: taskState.Waiting},
 	{action: v1.TaskAction_TASK_ACTION_MOVE, Key: "move", Label: "Move to a queue", verb: "Move", doing: "Moving", did: "Moved",
-		effect: "Waiting and dead tasks go to another queue, where they have all their attempts and lose their unique values. Dead ones become ready.",
-		skips:  "leased tasks, those that wait for other tasks or that others wait for, those in sticky queues, and those that would expire in the destination before they start", applies: taskState.resting},
+		effect: "Waiting and dead tasks go to another queue, where they have all their attempts and lose their unique values. Dead ones become ready. " +
+			"One that died of a failed dependency would run without it, so it moves only if it is ticked or the search is for the error “dependency failed”.",
+		skips: "leased tasks, those that wait for other tasks or that others wait for, those that died of a dependency and were not asked for, those in sticky queues, and those that would expire in the destination before they start", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_SET_PRIORITY, Key: "priority", Label: "Change priority", verb: "Reprioritise", doing: "Reprioritising", did: "Reprioritised",
 		effect: "Waiting and dead tasks get another priority. Ready ones go to its end, and a group keeps its order.",
 		skips:  "leased tasks, and those that have this priority already", applies: taskState.resting},
@@ -268,6 +270,15 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			}
 			if c.filter.GetErrorGroup() != "" && len(f.tasks) > 0 {
 				e.Facts = append(e.Facts, fact{sampleFact, taskview.Pattern(f.tasks[0].GetLastError())})
+			}
+			// A trial names its tasks, so the server would take it that these are wanted.
+			if c.action == v1.TaskAction_TASK_ACTION_MOVE && len(f.tasks) > 0 && !strings.Contains(strings.ToLower(c.filter.GetErrorContains()), api.DependencyFailed) {
+				f.tasks = slices.DeleteFunc(slices.Clone(f.tasks), func(t *v1.Task) bool {
+					return t.GetAttempt() == 0 && strings.HasPrefix(t.GetLastError(), api.DependencyFailed)
+				})
+				if len(f.tasks) == 0 {
+					return count, nil, invalid("these tasks died of a failed dependency and would run without it; go back and tick them to move them regardless")
+				}
 			}
 			e.Hidden.Del("task")
 			for _, t := range f.tasks {

@@ -1,6 +1,9 @@
 package bulk
 
 import (
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
@@ -173,6 +176,10 @@ func (p *Plan) applies(f *rows.Found) bool {
 		}
 		// The other queue knows nothing of the tasks that this one waits for, and would run it too early.
 		if f.State == rows.StoredHeld && f.Held.Reasons != rows.HeldByKey {
+			return false
+		}
+		// Nor does it know of a dependency that has failed. Whoever wants the task to run regardless has to say so.
+		if f.DiedOfDependency() && len(p.IDs) == 0 && !strings.Contains(p.Filter.Error, api.DependencyFailed) {
 			return false
 		}
 		// It would refuse a task that expires there before it can start, and that would block all later ones.

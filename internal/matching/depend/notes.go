@@ -3,6 +3,7 @@ package depend
 import (
 	"fmt"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -98,11 +99,11 @@ func failure(parent rows.Address, fate rows.Fate) string {
 	case rows.EndingMoved.Fate():
 		what = "was moved to another queue"
 	}
-	return "dependency failed: " + parent.String() + " " + what
+	return api.DependencyFailed + ": " + parent.String() + " " + what
 }
 
 // FailedParent returns the parent that the last error of a task names, if the task has died of one.
 func FailedParent(lastError string) (id, queue string, ok bool) {
-	_, err := fmt.Sscanf(lastError, "dependency failed: task %s of queue %q", &id, &queue)
+	_, err := fmt.Sscanf(lastError, api.DependencyFailed+": task %s of queue %q", &id, &queue)
 	return id, queue, err == nil
 }

@@ -3,6 +3,7 @@ package depend
 import (
 	"cmp"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -52,7 +53,7 @@ func (p *planner) review(e *Effect, o *rows.Outcome) {
 	switch w := (&rows.Wait{Seq: o.Seq}); {
 	case !e.held():
 	case o.Fate == rows.FateDamaged:
-		e.Failure = "dependency failed: the record of what the task waits for was damaged"
+		e.Failure = api.DependencyFailed + ": the record of what the task waits for was damaged"
 	default:
 		e.Release = !p.get(w) || w.Left() == 0
 	}

@@ -28,6 +28,8 @@ type Silence struct{ Text, Command string }
 type Letter struct {
 	Origin, Key string
 	Consumed    bool
+	// OfDependency says that it has died of a task that it depended on.
+	OfDependency bool
 }
 
 // troubleReason says that attempts come to nothing, and what may be done about it.
@@ -69,10 +71,15 @@ func (sc *Scene) letterReason() Reason {
 		origin = sc.Letter.Origin
 		r.Text = fmt.Sprintf("it is a dead letter: it has died in queue %q", origin)
 	}
+	if sc.Letter.OfDependency {
+		r.Text += " because a task that it depended on has failed, and it would now run without that task"
+	}
 	r.Remedies = []Remedy{{"send it back", sc.Command("task update", []string{sc.Queue, sc.task.ID}, "--move-to", origin), Estimate{AtLeast: true}}}
 	if sc.Move != "" {
 		// A second move would be refused.
 		r.Remedies[0] = sc.awaitMove()
+	} else if sc.Letter.OfDependency {
+		r.Remedies[0].Text = "send it back, only if it may run without that dependency"
 	} else if key := sc.Letter.Key; key != "" {
 		// By itself, it would overtake the earlier letters of its key. The state "dead" would miss those that have failed here.
 		r.Remedies[0].Text = "send back the dead letters of its key, in their order"

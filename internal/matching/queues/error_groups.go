@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -29,6 +30,7 @@ type failedTask struct {
 	partition routing.Partition
 	task      rows.StoredTask
 	worker    string
+	attempts  int32 // of a dead letter, those in the queue where it has died
 }
 
 type errorGroup = errorgroup.Group[failedTask]
@@ -179,7 +181,8 @@ func deathsOf(id routing.Partition, tasks []rows.Found) (failures []errorgroup.F
 	for i := range tasks {
 		f := &tasks[i]
 		if text, ok := search.LetterError(f); ok {
-			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask}, Kind: f.Body.Kind,
+			attempts, _ := strconv.ParseInt(HeaderMap(f.Body.Headers)[api.HeaderAttempts], 10, 32) // The server has written it.
+			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask, attempts: int32(attempts)}, Kind: f.Body.Kind,
 				Error: text, Dead: f.State != rows.StoredLeased, AddedAt: f.AddedAt, At: f.AddedAt})
 		}
 	}
@@ -200,7 +203,7 @@ func (q *Queues) failuresOf(ctx context.Context, id routing.Partition, tasks []r
 				return nil, err
 			}
 			// A task has no history if it has died without an attempt in this queue, or has ended since it was found.
-			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker}, Kind: f.Body.Kind,
+			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker, f.EndedAttempts()}, Kind: f.Body.Kind,
 				Error: f.LastError, Dead: f.State == rows.StoredDead, AddedAt: f.AddedAt, At: cmp.Or(last.EndedAt, f.DeadAt, f.AddedAt)})
 		}
 		return failures, nil
@@ -242,7 +245,7 @@ func errorGroupProto(g *errorGroup, first int64, mark errorgroup.Mark, now int64
 		Id: g.ID, Pattern: g.Pattern(), Text: g.Text(), Retrying: g.Retrying, Dead: g.Dead, FirstAt: Timestamp(first), NewestAt: Timestamp(newest.At),
 		Kinds: valuesProto("kind", &g.Kinds), Status: v1.ErrorStatus(status), MarkedAt: Timestamp(mark.At), CameBack: cameBack,
 		Sample: &v1.ErrorGroup_Sample{TaskId: newest.Task.task.ID.String(), Kind: newest.Kind, Error: validText(newest.Error),
-			Attempts: newest.Task.task.EndedAttempts(), WorkerIdentity: newest.Task.worker},
+			Attempts: newest.Task.attempts, WorkerIdentity: newest.Task.worker},
 	}
 	p.LastHour, p.LastDay = historyProto(g.Hour), historyProto(g.Day)
 	for i := range g.Variables {

@@ -120,7 +120,9 @@ func letterOf(ctx context.Context, row *v1.StoredQueue, task *v1.Task, consumed 
 	if !access.Viewer(ctx).May(access.Payloads, row.GetNamespace(), row.GetName()) {
 		origin = ""
 	}
-	return &forecast.Letter{Origin: origin, Key: task.GetKey(), Consumed: consumed}
+	h := task.GetHeaders()
+	ofDependency := h[api.HeaderAttempts] == "0" && strings.HasPrefix(h[api.HeaderLastError], api.DependencyFailed)
+	return &forecast.Letter{Origin: origin, Key: task.GetKey(), Consumed: consumed, OfDependency: ofDependency}
 }
 
 // deathOf returns what matters for the redrive of a dead task. An error only costs a part of the advice.

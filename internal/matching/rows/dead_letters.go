@@ -3,12 +3,14 @@ package rows
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
 // Movable is a task that a redrive into another queue takes: a dead one, or a dead letter that no worker has.
+// One that has died of a dependency is not among them.
 type Movable struct {
 	DeadSince                // For a dead letter, the time is that of its arrival.
 	Letter    routing.TaskID // the id of a dead letter; zero for other tasks
@@ -45,7 +47,7 @@ func (r MovableRead) Read(v View, m *Meta) ([]Movable, error) {
 	var b Body
 	body := func(seq uint64, value []byte) bool {
 		if bad == nil && r.From <= seq && seq < r.Before && !leased[seq] {
-			if bad = b.Decode(value); bad == nil && r.IsLetter(&b) {
+			if bad = b.Decode(value); bad == nil && r.IsLetter(&b) && !b.letterOfDependency() {
 				keep(Movable{DeadSince{b.AddedAt, seq}, b.ID})
 			}
 		}
@@ -73,18 +75,16 @@ func (r MovableRead) eachDead(v View, uid uint64, found func(Movable)) error {
 	for from := r.From; ; {
 		var page []DeadSince
 		var bad error
+		free := map[uint64]bool{}
 		err := v.Scan(SpaceDead, appendSeqKey(nil, uid, from), appendSeqKey(nil, uid, r.Before), false, func(key, value []byte) bool {
 			var d DeadRow
 			bad = d.decode(value)
 			page = append(page, DeadSince{d.DeadAt, LastSeq(key)})
+			free[LastSeq(key)] = !ofDependency(d.Attempt, d.LastError)
 			return bad == nil && len(page) < pageRows
 		})
 		if err = cmp.Or(err, bad); err != nil || len(page) == 0 {
 			return err
-		}
-		free := make(map[uint64]bool, len(page))
-		for _, d := range page {
-			free[d.Seq] = true
 		}
 		first := page[0].Seq
 		from = page[len(page)-1].Seq + 1
@@ -122,4 +122,23 @@ func (r MovableRead) first(all []Movable) []Movable {
 // IsLetter reports whether the task is marked as having died in another queue.
 func (t *Body) IsLetter() bool {
 	return slices.Contains(t.Headers, Header{Key: api.HeaderDeadLetter, Value: "true"})
+}
+
+// DiedOfDependency reports whether a task has died of one that it depends on: here or, as a dead letter, in another queue.
+func (f *Found) DiedOfDependency() bool {
+	if f.State == StoredDead {
+		return ofDependency(f.Attempt, f.LastError)
+	}
+	return f.Body.letterOfDependency()
+}
+
+// ofDependency reports whether a dependency is the cause of a death. After an attempt, the error is a worker's and could
+// say anything.
+func ofDependency(attempts int32, lastError string) bool {
+	return attempts == 0 && strings.HasPrefix(lastError, api.DependencyFailed)
+}
+
+func (t *Body) letterOfDependency() bool {
+	return t.IsLetter() && slices.Contains(t.Headers, Header{Key: api.HeaderAttempts, Value: "0"}) &&
+		slices.ContainsFunc(t.Headers, func(h Header) bool { return h.Key == api.HeaderLastError && ofDependency(0, h.Value) })
 }
