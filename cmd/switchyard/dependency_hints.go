@@ -83,3 +83,19 @@ func (a *app) hintSkippedOrphans(ctx context.Context, conn *conn, s selection, t
 	fmt.Fprintf(a.stderr, "  %s\n", printable(a.command("task update", words...), unlimited))
 	return true
 }
+
+// heldByDependency returns one of the first few IDs whose task waits for another, or "".
+func (a *app) heldByDependency(ctx context.Context, queue string, ids []string) (held string) {
+	ctx, cancel := context.WithTimeout(ctx, hintTime)
+	defer cancel()
+	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
+		for _, id := range ids[:min(len(ids), hintProbes)] {
+			resp, _ := conn.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.namespace, Queue: queue, Id: id})
+			if resp.GetTask().GetHeldBy() == v1.HoldReason_HOLD_REASON_DEPENDENCY {
+				held = id
+				return
+			}
+		}
+	})
+	return held
+}

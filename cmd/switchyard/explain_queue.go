@@ -226,7 +226,11 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		t.field("Workers", "none has taken a task from it in the last hour")
 	} else {
 		t.field("Workers", count(w.GetPresent()))
-		t.field("Needed", "not known until workers complete tasks")
+		if e.GetCompleteRate() > 0 {
+			t.field("Needed", "not known yet: the pace of a busy worker has not been measured")
+		} else {
+			t.field("Needed", "not known until workers complete tasks")
+		}
 	}
 	// More workers may well help in a stall or while only some attempts fail; the number just does not ask for them.
 	wanted := count(w.GetWanted()) + " for an autoscaler"

@@ -250,6 +250,8 @@ filter the tasks and limit the rate.`,
 				if redriven > 0 {
 					fmt.Fprintf(a.stderr, "If %s is full, they wait for room. Those still on their way are counted by: %s\n", to, a.command("queue describe", args[0]))
 				}
+			} else if id := a.heldByDependency(c.Context(), args[0], args[1:]); id != "" {
+				_, err = fmt.Fprintf(a.stdout, "redrove %s of queue %s; task %s waits for its dependencies again\n", plural(redriven, "dead task"), args[0], id)
 			} else {
 				_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again\n", plural(redriven, "dead task"), args[0])
 			}

@@ -134,7 +134,7 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 		if l.matched.Load() > 0 {
 			a.hintWayBack(ctx, conn, selection{queue: req.GetQueue(), filter: f, words: l.filter.words()})
 		}
-	} else if err == nil && !l.quiet && !a.json() && l.filter.given() {
+	} else if err == nil && !l.quiet && !a.json() && (l.filter.given() || l.matched.Load() == 0) {
 		a.hintElsewhere(ctx, conn, selection{queue: req.GetQueue(), filter: f, words: l.filter.words()}, "task list")
 	}
 	return err

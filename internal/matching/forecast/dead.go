@@ -5,6 +5,8 @@ import "fmt"
 // Death is what decides how a dead task is best brought back.
 type Death struct {
 	Key string
+	// Awaited says that other tasks depend on it.
+	Awaited bool
 	// Parent is the dependency of which it has died, if any. ParentDead says that this is still dead, and ParentGone that it
 	// has left its queue.
 	Parent                 *Parent
@@ -20,6 +22,10 @@ func (sc *Scene) DeadTask(id string, d Death) []Reason {
 		// A skipped task joins the end of its group, so by itself it would overtake those that have died before it.
 		reasons = append(reasons, Reason{Cause: Group, Text: fmt.Sprintf("its group %q has gone on without it, and may have earlier dead tasks", d.Key)})
 		redrive = remedy("redrive the dead tasks of its group, in their order", sc.Command("task update", []string{sc.Queue}, "--key", d.Key, "--state", "dead", "--redrive"))
+	}
+	if d.Awaited {
+		reasons = append(reasons, Reason{Cause: Dependency, Text: "other tasks depend on it; redrive those that have died of it first, " +
+			"or they stay dead when it is completed, and move to their dead-letter queue if they have one"})
 	}
 	remedies := []Remedy{redrive}
 	if p := d.Parent; p != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // addRemarks adds to a summary what is true of a queue whatever its cause is: that its workers may have died, that it is full, and
@@ -130,7 +131,7 @@ func (q *Queues) deathOf(ctx context.Context, req *v1.ExplainTaskRequest) foreca
 	ns := req.GetNamespace()
 	got, _ := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: ns, Queue: req.GetQueue(), Id: req.GetId(), Key: req.GetKey()})
 	task := got.GetTask()
-	d := forecast.Death{Key: task.GetKey()}
+	d := forecast.Death{Key: task.GetKey(), Awaited: q.isAwaited(ctx, req)}
 	// Only the error names the parent. After an attempt, it is a worker's and could say anything.
 	id, queue, ok := depend.FailedParent(task.GetLastError())
 	if !ok || task.GetAttempt() > 0 || !access.Viewer(ctx).May(access.Read, ns, queue) {
@@ -147,6 +148,27 @@ func (q *Queues) deathOf(ctx context.Context, req *v1.ExplainTaskRequest) foreca
 		d.ParentGone = reason.Of(err) == reason.TaskNotFound || reason.Of(err) == reason.QueueNotFound
 	}
 	return d
+}
+
+// isAwaited reports whether a task is known to have dependents.
+func (q *Queues) isAwaited(ctx context.Context, req *v1.ExplainTaskRequest) (awaited bool) {
+	id, _ := ParseUUID(req.GetId()) // If it is not valid, find looks nowhere.
+	_ = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(_ v1.MatchingServiceServer, h *v1.PartitionHeader) (err error) {
+		home := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: h.GetPartition()}
+		awaited, err = viewPartition(ctx, q, home, func(v rows.View, uid uint64) (watched bool, _ error) {
+			f, ok, err := rows.FindTask(v, uid, id)
+			if err != nil || !ok || f.Gone {
+				return false, err
+			}
+			err = rows.Each(v, uid, &rows.Watch{Seq: f.Seq}, &rows.Watch{Seq: f.Seq + 1}, func(*rows.Watch) bool { watched = true; return false })
+			return watched, err
+		})
+		if err == nil && !awaited {
+			return TaskNotFound(req.GetQueue(), req.GetId()) // This makes find try the next partition.
+		}
+		return err
+	})
+	return awaited
 }
 
 // suspects names the first few workers that hold tasks, those that have not polled for the longest time first.
