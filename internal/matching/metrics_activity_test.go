@@ -93,7 +93,7 @@ func TestMetrics_count_the_time_in_which_workers_wait_for_a_rate_limit(t *testin
 		}
 		waited := time.Since(began).Seconds()
 		require.Greater(f, waited, 29.0)
-		time.Sleep(time.Minute) // Without a worker, the limit is not why tasks wait.
-		require.InDelta(f, waited, shown()["rate_limited_seconds_total q"], 0.1)
+		time.Sleep(time.Minute) // Once the limit has another token, the busy workers are why tasks wait.
+		require.InDelta(f, waited+10, shown()["rate_limited_seconds_total q"], 0.1)
 	})
 }

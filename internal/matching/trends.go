@@ -95,13 +95,14 @@ func (o *runner) report(c *partition.Partition, leaving bool) {
 	a.reportedAt = a.at
 	released := events[partition.StatSnoozed] + events[partition.StatReleased]
 	r.Released, a.released = released-a.released, released
-	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil {
+	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil || r.Throttled > 0 {
 		o.engine.trends.Add(r)
 	}
 }
 
 func workersProto(w partition.Workers) *v1.QueueActivity {
 	a := &v1.QueueActivity{Leased: w.Leased, Free: w.Free, RateLimited: w.RateLimited, ConcurrencyLimited: w.OutOfSlots}
+	a.Throttled, a.Unthrottled, a.ThrottledRate, a.ThrottledForGood = w.Throttle.Tasks, w.Throttle.Others, w.Throttle.Rate, w.Throttle.ForGood
 	a.LongestRunSeconds = w.LongestRun.Seconds()
 	if w.Completed {
 		a.QuietSeconds = new(w.Quiet.Seconds())

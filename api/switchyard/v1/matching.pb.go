@@ -4080,8 +4080,14 @@ type QueueActivity struct {
 	Silent *SilentActivity `protobuf:"bytes,21,opt,name=silent,proto3" json:"silent,omitempty"`
 	// The longest that a task had been ready when it was leased. Not set in DescribePartition.
 	LongestWaitSeconds float64 `protobuf:"fixed64,22,opt,name=longest_wait_seconds,json=longestWaitSeconds,proto3" json:"longest_wait_seconds,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The ready tasks that are lined up behind the rate limits of their fairness keys, and the other ready tasks.
+	Throttled   int64 `protobuf:"varint,23,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	Unthrottled int64 `protobuf:"varint,24,opt,name=unthrottled,proto3" json:"unthrottled,omitempty"`
+	// The sum of these limits in tasks per second, and whether one of them is 0.
+	ThrottledRate    float64 `protobuf:"fixed64,25,opt,name=throttled_rate,json=throttledRate,proto3" json:"throttled_rate,omitempty"`
+	ThrottledForGood bool    `protobuf:"varint,26,opt,name=throttled_for_good,json=throttledForGood,proto3" json:"throttled_for_good,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *QueueActivity) Reset() {
@@ -4224,6 +4230,34 @@ func (x *QueueActivity) GetLongestWaitSeconds() float64 {
 		return x.LongestWaitSeconds
 	}
 	return 0
+}
+
+func (x *QueueActivity) GetThrottled() int64 {
+	if x != nil {
+		return x.Throttled
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetUnthrottled() int64 {
+	if x != nil {
+		return x.Unthrottled
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetThrottledRate() float64 {
+	if x != nil {
+		return x.ThrottledRate
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetThrottledForGood() bool {
+	if x != nil {
+		return x.ThrottledForGood
+	}
+	return false
 }
 
 // SilentActivity is what some partitions contribute to SilentLeases.
@@ -7006,7 +7040,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\fdead_letters\x18\x1f \x01(\bR\vdeadLetters\x12\x16\n" +
 	"\x06worked\x18  \x01(\bR\x06worked\x12\x16\n" +
 	"\x06movers\x182 \x03(\tR\x06movers\x12#\n" +
-	"\rsilent_leases\x18< \x03(\x04R\fsilentLeases\"\xbf\x04\n" +
+	"\rsilent_leases\x18< \x03(\x04R\fsilentLeases\"\xd4\x05\n" +
 	"\rQueueActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
@@ -7024,7 +7058,11 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\rquiet_seconds\x18\r \x01(\x01H\x00R\fquietSeconds\x88\x01\x01\x12\x1a\n" +
 	"\breleased\x18\x14 \x01(\x03R\breleased\x125\n" +
 	"\x06silent\x18\x15 \x01(\v2\x1d.switchyard.v1.SilentActivityR\x06silent\x120\n" +
-	"\x14longest_wait_seconds\x18\x16 \x01(\x01R\x12longestWaitSecondsB\x10\n" +
+	"\x14longest_wait_seconds\x18\x16 \x01(\x01R\x12longestWaitSeconds\x12\x1c\n" +
+	"\tthrottled\x18\x17 \x01(\x03R\tthrottled\x12 \n" +
+	"\vunthrottled\x18\x18 \x01(\x03R\vunthrottled\x12%\n" +
+	"\x0ethrottled_rate\x18\x19 \x01(\x01R\rthrottledRate\x12,\n" +
+	"\x12throttled_for_good\x18\x1a \x01(\bR\x10throttledForGoodB\x10\n" +
 	"\x0e_quiet_seconds\"\xa0\x01\n" +
 	"\x0eSilentActivity\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\x12\x18\n" +

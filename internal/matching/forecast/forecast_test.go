@@ -148,6 +148,11 @@ func TestStart_isALowerBoundUntilATaskHasEnded(t *testing.T) {
 	require.Equal(t, Estimate{}, sc.Start(WhatIf{MoreWorkers: 11}), "with a free place, the run time does not matter")
 }
 
+func TestCatchUp_isNeverIfAKeyIsStoppedWhileOthersGoOn(t *testing.T) {
+	sc := busy(10, Limits{}, nil, stream(3, "big", Run{Count: 1e4}).limited(0), stream(3, "small").arriving(2))
+	require.Equal(t, Estimate{Never: FairnessRateLimit}, sc.CatchUp(WhatIf{MoreWorkers: 10}).CaughtUp)
+}
+
 func TestCatchUp(t *testing.T) {
 	sc := busy(10, Limits{Rate: new(30.0)}, nil, stream(3, "", Run{Count: 1e6}).arriving(12))
 	require.Equal(t, Outcome{Estimate{Never: Backlog}, WorkersBusy, 2}, sc.CatchUp(WhatIf{}))

@@ -19,6 +19,10 @@ const (
 
 // simulate returns when the task starts if it is due at some time, or when the queue has caught up.
 func (w *world) simulate(due float64) Estimate {
+	// The arrivals of other keys would keep the simulation going for ever.
+	if w.task == nil && w.hasStoppedKey() {
+		return Estimate{Never: FairnessRateLimit}
+	}
 	for batch := 1.0; ; batch *= growth {
 		s := newSimulation(w, due, batch, 1)
 		ended := s.run(maxSteps)
@@ -41,6 +45,18 @@ func (w *world) simulate(due float64) Estimate {
 			return Estimate{Wait: max(s.now, due), AtLeast: true}
 		}
 	}
+}
+
+// hasStoppedKey reports whether tasks are ready whose fairness key has a limit of 0.
+func (w *world) hasStoppedKey() bool {
+	for _, s := range w.surveys {
+		for i := range s.Streams {
+			if st := &s.Streams[i]; len(st.Ready) > 0 && w.streamRate(st) == 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // simulation hands out the tasks of a world, up to batch at a time.

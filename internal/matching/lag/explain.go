@@ -111,8 +111,8 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	q.findRates()
 	q.findGrowth()
 	q.Behind = s.Ready > 0 && s.Age > o.LateAfter && !s.Paused
-	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && q.growth == 0 && s.Workers > 0 && !q.stopped() && !q.stalled {
-		q.DoneIn = time.Duration(min(max(q.backlog()/gain, 1), maxSeconds)) * time.Second
+	if gain := q.CompleteRate - q.AddRate; q.waiting && gain > 0 && q.growth == 0 && s.Workers > 0 && !q.stopped() && !q.stalled && !s.Throttle.ForGood {
+		q.DoneIn = time.Duration(min(max(q.backlog()/gain, q.throttledSeconds(), 1), maxSeconds)) * time.Second
 	}
 	q.findSince()
 	q.findDemand()
@@ -244,12 +244,19 @@ func (q *queue) limit() Cause {
 		return ConcurrencyLimit
 	case !q.waiting || q.Workers == 0, q.stalled: // Tasks that hang use up a limit, but raising it is no cure.
 		return None
-	case q.RateLimited && q.Free > 0, q.RateLimit > 0 && q.CompleteRate+q.FailRate >= 0.9*q.RateLimit:
+	case q.RateLimited && q.Free > 0, q.atRateLimit():
 		return RateLimit
 	case q.OutOfSlots && q.Free > 0, q.Concurrency > 0 && q.Leased+q.Silent.Tasks >= q.Concurrency:
 		return ConcurrencyLimit
+	case q.throttled():
+		return RateLimit
 	}
 	return None
+}
+
+// atRateLimit reports whether the queue's own rate limit is nearly reached.
+func (q *queue) atRateLimit() bool {
+	return q.RateLimit > 0 && q.CompleteRate+q.FailRate >= 0.9*q.RateLimit
 }
 
 func (q *queue) findCause() (Cause, string) {

@@ -66,7 +66,7 @@ func (q *queue) arrivals() float64 {
 	rate := min(q.AddRate, w.Added/max(w.Seconds, arrivalTime.Seconds()))
 	switch {
 	case q.Recent.Added < enough:
-	case q.Burst > q.Recent.Added/2:
+	case q.bursting():
 		rate = min(rate, max(q.Recent.perSecond(q.Recent.Added-q.Burst), q.repeated()))
 	case q.Recent.Added > 0.9*w.Added:
 		// So far, the beginning of a flow looks like a burst that takes a while.
@@ -75,6 +75,9 @@ func (q *queue) arrivals() float64 {
 	// As far as the workers get through what is added, it is no burst.
 	return max(rate, min(q.AddRate, q.CompleteRate))
 }
+
+// bursting reports whether most of the recent adds were no part of a steady flow.
+func (q *queue) bursting() bool { return q.Recent.Added >= enough && q.Burst > q.Recent.Added/2 }
 
 // repeated returns the highest rate of adds that two of the last minutes have had. They must not be neighbours, which may
 // share one burst.

@@ -45,6 +45,8 @@ type State struct {
 	Free    int64
 	// RateLimited and OutOfSlots say that some ready tasks wait for a rate limit, or for the concurrency limit.
 	RateLimited, OutOfSlots bool
+	// Throttle says which ready tasks wait for the rate limits of their fairness keys.
+	Throttle Throttle
 	// Operators are the queues, perhaps this one, whose operations may have fed or drained it in the last seconds.
 	Operators []string
 	// Recent is what has happened in the last seconds, or zero if only the minutes are known.

@@ -52,10 +52,21 @@ func (q *queue) findDemand() {
 		}
 	}
 	if q.Pace > 0 {
-		q.KeepUp = whole(q.inflow() / q.Pace)
-		q.InHour = max(whole((q.inflow()+q.backlog()/3600)/q.Pace), q.inTime())
+		// A burst is in the backlog already. What an operation brings looks like one, but goes on.
+		inflow := q.inflow()
+		if q.growth == 0 && q.bursting() && len(q.Operators) == 0 {
+			inflow = q.arrivals()
+		}
+		q.KeepUp = whole(inflow / q.Pace)
+		q.InHour = max(whole((inflow+q.backlog()/3600)/q.Pace), q.inTime())
 	}
-	if q.CappedBy = q.limit(); q.CappedBy == None && q.failing {
+	// The limits of fairness keys leave room for other keys, so the workers are computed rather than capped.
+	q.CappedBy = q.limit()
+	byKeys := q.CappedBy == RateLimit && q.Throttle.Tasks > 0 && q.PerWorker > 0 && !q.stopped() && !q.atRateLimit()
+	if byKeys {
+		q.CappedBy = None
+	}
+	if q.CappedBy == None && q.failing {
 		q.CappedBy = Failures
 	} else if q.CappedBy == None && (q.stalled || q.unproven) {
 		q.CappedBy = Stalled
@@ -100,6 +111,9 @@ func (q *queue) findDemand() {
 	// A silent worker may be alive, and if it is not, somebody has to do its tasks.
 	if q.Leased+q.Silent.Tasks > 0 || q.Ready > 0 && !q.stopped() {
 		q.Wanted = max(q.Wanted, 1)
+	}
+	if byKeys && q.CappedBy == None && q.Wanted <= q.Workers {
+		q.CappedBy = RateLimit
 	}
 }
 
@@ -151,6 +165,9 @@ func (q *queue) forBacklog(sure bool) int {
 		if q.RateLimit > 0 {
 			need = min(need, q.RateLimit/occupancy)
 		}
+		if q.Throttle.Tasks > 0 {
+			need = min(need, q.throttledNeed())
+		}
 		perWorker := q.PerWorker
 		if q.best > perWorker*4/3 {
 			perWorker = q.best
@@ -166,7 +183,7 @@ func (q *queue) forBacklog(sure bool) int {
 		}
 	}
 	// The number would otherwise fall with the backlog, and its end would take ever longer.
-	if q.Behind {
+	if q.Behind && !q.throttled() {
 		wanted = max(wanted, working)
 	}
 	// A worker without a task is of no use.

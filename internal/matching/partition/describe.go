@@ -177,10 +177,8 @@ type Observation struct {
 // Observe returns the present condition. It is cheap, and unlike a Describe it does not wait until the counts are
 // durable.
 func (c *Partition) Observe() Observation {
-	marks := &c.m.Timers.Marks
-	due := max(int64(c.ready.dueCount()+len(c.fetching)), marks[0].Tasks+marks[1].Tasks)
 	return Observation{
-		Counts: c.stateCounts(due, 0), Polls: c.pollers.n, Away: c.fwd.away.n,
+		Counts: c.stateCounts(c.knownDue(), 0), Polls: c.pollers.n, Away: c.fwd.away.n,
 		Working: c.m.Counts.Tasks() > c.m.Counts.Dead,
 		Events:  &c.stats.total, Measures: &c.measures, RateLimited: c.rateLimited(),
 	}

@@ -113,5 +113,8 @@ func (q *readyQueue) room(k *keyQueue) int {
 	if b == nil {
 		return math.MaxInt
 	}
-	return max(4, min(int(2*b.rate), gapRoom))
+	return roomAt(b.rate)
 }
+
+// roomAt is room for a key with the given limit.
+func roomAt(rate float64) int { return max(4, int(min(2*rate, gapRoom))) }

@@ -68,10 +68,13 @@ func (m *Measures) failed(kind string) {
 
 // rateLimited reports whether a rate limit keeps ready tasks from workers.
 func (c *Partition) rateLimited() bool {
-	// Without a poll that could come, no turn would notice that the limit has ceased to be the cause; see wake.
-	if c.queue.Paused || c.pollers.n == 0 && !c.fwd.hasParent {
+	// Without a worker, no turn would notice that the limit has ceased to be the cause; see wake.
+	if c.queue.Paused || c.pollers.n == 0 && !c.fwd.hasParent && c.leases.len() == 0 {
 		return false
 	}
-	at, limited := c.ready.limitedUntil()
-	return limited && at > c.now
+	if at, limited := c.ready.limitedUntil(); !limited || at <= c.now {
+		return false
+	}
+	// If tasks of other keys wait for a worker at the same time, the majority decides.
+	return c.ready.peek() == nil || c.inGaps() > int64(c.ready.len())
 }

@@ -311,6 +311,13 @@ func (c *Partition) wake() time.Duration {
 		if at, ok := c.ready.limitedUntil(); ok {
 			w = min(w, max(at-c.now, minSleep))
 		}
+	} else if c.leases.len() > 0 && (c.ready.limit != nil || len(c.ready.buckets) > 0) {
+		// While all workers are busy, one turn notes that the limit has ceased to hold tasks back; see rateLimited.
+		// No poll has made the keys without a token step aside, so that is done here.
+		c.ready.next()
+		if at, ok := c.ready.limitedUntil(); ok && at > c.now {
+			w = min(w, max(at-c.now, minSleep))
+		}
 	}
 	if at := min(c.allowanceWake(), c.slotsWake()); at != math.MaxInt64 {
 		w = min(w, max(at-c.now, minSleep))

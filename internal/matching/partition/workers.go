@@ -14,6 +14,8 @@ type Workers struct {
 	Leased, Free int64
 	// RateLimited and OutOfSlots are like Limited and OutOfSlots of Describe.
 	RateLimited, OutOfSlots bool
+	// Throttle says which ready tasks wait for the rate limits of their fairness keys.
+	Throttle Throttle
 	// LongestRun is for how long the oldest lease has been held.
 	LongestRun time.Duration
 	// Quiet is for how long no task has been completed. It is valid if Completed says that one was since loading.
@@ -25,7 +27,7 @@ type Workers struct {
 
 // Workers returns who works on the partition now. It visits every lease and every poll.
 func (c *Partition) Workers() Workers {
-	w := Workers{Identities: map[string]struct{}{}, OutOfSlots: c.outOfSlots() && c.ready.len() > 0}
+	w := Workers{Identities: map[string]struct{}{}, OutOfSlots: c.outOfSlots() && c.ready.len() > 0, Throttle: c.throttle()}
 	_, w.RateLimited = c.ready.limitedUntil()
 	w.Quiet, w.Completed = time.Duration(c.now-c.stats.completedAt), c.stats.total[StatCompleted] > 0
 	killed := c.killsWorkers()

@@ -30,6 +30,10 @@ func Merge(sum, a *v1.QueueActivity) {
 	}
 	sum.RateLimited = sum.RateLimited || a.GetRateLimited()
 	sum.ConcurrencyLimited = sum.ConcurrencyLimited || a.GetConcurrencyLimited()
+	sum.Throttled += a.GetThrottled()
+	sum.Unthrottled += a.GetUnthrottled()
+	sum.ThrottledRate += a.GetThrottledRate()
+	sum.ThrottledForGood = sum.ThrottledForGood || a.GetThrottledForGood()
 	if len(a.GetWorkers()) > 0 {
 		// Most workers are known to several partitions.
 		sum.Workers = union(sum.Workers, a.GetWorkers())
@@ -62,6 +66,7 @@ func SetWorkers(s *lag.State, a *v1.QueueActivity) {
 	s.LongestRun = time.Duration(a.GetLongestRunSeconds() * float64(time.Second))
 	s.Quiet = time.Duration(a.GetQuietSeconds() * float64(time.Second))
 	s.RateLimited, s.OutOfSlots = a.GetRateLimited(), a.GetConcurrencyLimited()
+	s.Throttle = lag.Throttle{Tasks: a.GetThrottled(), Others: a.GetUnthrottled(), Rate: a.GetThrottledRate(), ForGood: a.GetThrottledForGood()}
 	silent := a.GetSilent()
 	s.Silent = lag.Silence{
 		Tasks: silent.GetTasks(), Workers: len(silent.GetWorkers()), Names: silent.GetNames(),

@@ -1,0 +1,64 @@
+package partition
+
+import "github.com/switchyard-dev/switchyard/internal/matching/rows"
+
+// Throttle divides the ready tasks by whether more workers could start them sooner. Unlike the state of a token bucket,
+// it does not depend on the moment at which one looks.
+type Throttle struct {
+	// Tasks are lined up behind the rate limits of their fairness keys. Others are the remaining ready tasks.
+	Tasks, Others int64
+	// Rate is the partition's part of the limits of these keys, in tasks per second. ForGood says that one is 0.
+	Rate    float64
+	ForGood bool
+}
+
+// throttle visits every fairness key in memory, if keys have limits.
+func (c *Partition) throttle() Throttle {
+	q, ready := &c.ready, c.m.Counts.Fresh+c.knownDue()
+	if q.rates.KeyLimit == nil && len(q.rates.Keys) == 0 {
+		return Throttle{Others: ready}
+	}
+	var t Throttle
+	var inMemory int
+	counted := map[string]bool{}
+	for i := range q.lanes {
+		q.lanes[i].each(func(k *keyQueue) {
+			rate, limited := q.rates.ofKey(k.key, k.weight)
+			n := k.fresh + len(k.due)
+			// The limit is no obstacle to a few tasks that it lets through soon.
+			if !limited || !k.hasGap && (n == 0 || rate > 0 && n <= roomAt(rate)) {
+				return
+			}
+			inMemory += n
+			// The priorities of a key share its limit.
+			if !counted[k.key] {
+				counted[k.key] = true
+				t.Rate, t.ForGood = t.Rate+rate, t.ForGood || rate == 0
+			}
+		})
+	}
+	if len(counted) == 0 {
+		return Throttle{Others: ready}
+	}
+	// Of the tasks in the store, those in gaps are known to have limits. The rest are taken to be like those in memory.
+	t.Tasks = c.inGaps()
+	if q.len() > 0 {
+		t.Tasks += int64(float64(ready-t.Tasks) * min(float64(inMemory)/float64(q.len()), 1))
+	}
+	t.Others = max(ready-t.Tasks, 0)
+	return t
+}
+
+// inGaps returns how many tasks are only in the store because their keys have limits, or 0 if that is not known.
+func (c *Partition) inGaps() int64 {
+	if c.win.readTo != rows.EndPosition || len(c.ready.gaps) == 0 {
+		return 0
+	}
+	return max(c.m.Counts.Fresh-int64(c.ready.fresh), 0)
+}
+
+// knownDue returns how many scheduled tasks are known to be ready without looking.
+func (c *Partition) knownDue() int64 {
+	marks := &c.m.Timers.Marks
+	return max(int64(c.ready.dueCount()+len(c.fetching)), marks[0].Tasks+marks[1].Tasks)
+}
