@@ -56,15 +56,42 @@ func (f *filterFlags) add(c *cobra.Command) {
 	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks that are leased to the worker with this `IDENTITY`; repeat it for any of several")
 	fs.BoolVar(&f.silent, "silent", false, "only the tasks of workers that \"explain\" calls silent")
 	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
+	fs.VisitAll(func(flag *pflag.Flag) {
+		if _, list := flag.Value.(pflag.SliceValue); !list && flag.NoOptDefVal == "" {
+			flag.Value = &givenOnce{Value: flag.Value}
+		}
+	})
 	f.set = fs
 	c.Flags().AddFlagSet(fs)
 	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateWords, cobra.ShellCompDirectiveNoFileComp)) // fails only for a flag that is not there
+}
+
+// givenOnce is a flag that cannot be repeated. The last value would win, and select other tasks than both conditions do.
+type givenOnce struct {
+	pflag.Value
+	given bool
+}
+
+func (v *givenOnce) Set(text string) error {
+	if v.given {
+		return errors.New("a filter can have this condition only once")
+	}
+	v.given = true
+	return v.Value.Set(text)
 }
 
 // given reports whether any of the flags is set.
 func (f *filterFlags) given() (given bool) {
 	f.set.VisitAll(func(flag *pflag.Flag) { given = given || flag.Changed })
 	return given
+}
+
+// missesEnded reports whether ended tasks are asked for with a condition that none of them can meet.
+func (f *filterFlags) missesEnded() (misses bool) {
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		misses = misses || flag.Changed && !slices.Contains([]string{"state", "older-than", "newer-than", "added-before", "added-after"}, flag.Name)
+	})
+	return misses && slices.ContainsFunc(f.states, func(s string) bool { return !slices.Contains(presentStates, s) })
 }
 
 // filter returns what the flags select, with ages counted back from now. Its errors are errors of usage.

@@ -127,6 +127,10 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 	if err == nil && l.matched.Load() == 0 {
 		a.hintRetrying(req.GetFilter())
 	}
+	// Otherwise "has this batch run?" would always read as no.
+	if err == nil && l.filter.missesEnded() {
+		fmt.Fprintln(a.stderr, "Tasks that have ended were not searched: only their ID, state and time of the add are remembered.")
+	}
 	// Whoever asks for dead tasks or for a failure may be in the queue that they have left, or in the one that has them now.
 	f := req.GetFilter()
 	if err == nil && !l.quiet && !a.json() && (slices.Equal(f.GetStates(), []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}) || f.GetErrorGroup() != "" && len(f.GetStates()) == 0) {
