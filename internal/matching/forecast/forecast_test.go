@@ -105,7 +105,7 @@ func TestExplain_offersOnlyWhatBringsTheStartForward(t *testing.T) {
 	keyed := func(limits Limits, line Line, ahead float64) *Scene {
 		return busy(10, limits, &Task{Key: "k", Line: &line}, stream(3, "", Run{Count: ahead}))
 	}
-	require.Equal(t, []string{"queue update q --key-override k=101"}, commands(keyed(Limits{}, Line{Slots: 1, Before: 100}, 0)))
+	require.Equal(t, []string{"queue update q --key-override k=10"}, commands(keyed(Limits{}, Line{Slots: 1, Before: 100}, 0)))
 	require.Empty(t, commands(keyed(Limits{}, Line{Slots: 1, Before: 1}, 10_000)), "the backlog takes far longer than the key")
 
 	overtaken := keyed(Limits{Ordered: true}, Line{Slots: 1, Before: 2}, 0)

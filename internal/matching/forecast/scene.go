@@ -194,6 +194,7 @@ type change struct {
 	WhatIf
 	without      causeSet
 	fairnessRate *float64 // of the task's fairness key, over all partitions
+	keySlots     int64    // the limit of the task's key, if it is not 0
 	urgent       bool     // the task has priority 1
 	headReady    bool     // the first task of its group is ready at once
 	memberDue    bool     // and so is the first of Line.Delayed
@@ -307,6 +308,8 @@ func (sc *Scene) mine() *Stream { return &sc.surveys[0].Streams[sc.task.Stream] 
 // slots returns how many tasks with the key of the task may run at a time. The task must have a line.
 func (w *world) slots() int64 {
 	switch l := w.task.Line; {
+	case w.keySlots > 0:
+		return w.keySlots
 	case !w.without.has(KeyConcurrency):
 		return int64(l.Slots)
 	case w.Limits.Ordered:
@@ -348,7 +351,7 @@ func (w *world) blocks() (all []Cause) {
 	add(Concurrency, w.Limits.Concurrency != nil && *w.Limits.Concurrency <= 0)
 	if t := w.task; t != nil {
 		add(FairnessRateLimit, w.streamRate(w.mine()) <= 0)
-		add(KeyConcurrency, t.Line != nil && t.Line.Slots <= 0)
+		add(KeyConcurrency, t.Line != nil && w.slots() <= 0)
 		add(Group, t.Line != nil && t.Line.HeadState == HeadDead && !w.headReady)
 		add(Dependency, w.Blocked != nil)
 		// Workers that are only imagined have all handlers, if there are no real ones to compare with.

@@ -64,7 +64,10 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	case KeyConcurrency:
 		r.Text = fmt.Sprintf("its key %q may run %s at a time, and has %s before it", t.Key, amount(float64(t.Line.Slots), "task"), t.Line.size())
 		if _, has := sc.Limits.KeyOverrides[t.Key]; has || len(sc.Limits.KeyOverrides) < api.MaxKeyOverrides {
-			offer("raise the limit of the key", update("--key-override", fmt.Sprintf("%s=%d", t.Key, sc.under(removed).slots())), removed)
+			// With far more slots than the workers have places, the key's whole line would get ahead of all other keys.
+			w := sc.under(removed)
+			raised := min(w.slots(), max(int64(min(w.places, math.MaxInt32)), 2*int64(t.Line.Slots), 1))
+			offer("raise the limit of the key, at the expense of other keys", update("--key-override", fmt.Sprintf("%s=%d", t.Key, raised)), change{keySlots: raised})
 		}
 	case Group:
 		l := t.Line

@@ -57,6 +57,8 @@ type Explanation struct {
 	OrEarlier bool
 	// The rates are per second.
 	AddRate, CompleteRate, FailRate, ReleaseRate float64
+	// Inflow is the rate that the queue has to keep up with. Unlike AddRate, it leaves out a single burst.
+	Inflow float64
 	// Trouble says for people that attempts fail, hang or are put back, whatever the Cause is; otherwise it is empty.
 	// Standstill says that none succeeds, and PutBack that workers release or snooze their tasks.
 	Trouble             string

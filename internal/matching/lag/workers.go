@@ -51,14 +51,13 @@ func (q *queue) findDemand() {
 			}
 		}
 	}
+	// A burst is in the backlog already. What an operation brings looks like one, but goes on.
+	if q.Inflow = q.inflow(); q.growth == 0 && q.bursting() && len(q.Operators) == 0 {
+		q.Inflow = q.arrivals()
+	}
 	if q.Pace > 0 {
-		// A burst is in the backlog already. What an operation brings looks like one, but goes on.
-		inflow := q.inflow()
-		if q.growth == 0 && q.bursting() && len(q.Operators) == 0 {
-			inflow = q.arrivals()
-		}
-		q.KeepUp = whole(inflow / q.Pace)
-		q.InHour = max(whole((inflow+q.backlog()/3600)/q.Pace), q.inTime())
+		q.KeepUp = whole(q.Inflow / q.Pace)
+		q.InHour = max(whole((q.Inflow+q.backlog()/3600)/q.Pace), q.inTime())
 	}
 	// The limits of fairness keys leave room for other keys, so the workers are computed rather than capped.
 	q.CappedBy = q.limit()

@@ -297,7 +297,7 @@ func nextStep(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) string {
 			limit = 1
 		}
 		// A limit below what is added would mend nothing, and the backlog needs some room too.
-		if need := 1.25 * e.AddRate; flag == "--rate-limit" && need > limit {
+		if need := 1.25 * min(e.Inflow, e.AddRate); flag == "--rate-limit" && need > limit {
 			limit = math.Ceil(need)
 		} else if flag == "--concurrency" && e.CompleteRate > 0 {
 			limit = min(max(limit, math.Ceil(limit/2*need/e.CompleteRate)), math.MaxInt32)
