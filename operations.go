@@ -123,8 +123,9 @@ type Operation struct {
 	// StartedBy is the name of the API key, certificate or token that started
 	// it. It is empty if the server needed none.
 	StartedBy string
-	// Problem says what holds it up at the moment, why it has failed, or
-	// how many tasks of a stopped move had not arrived.
+	// Problem says what holds it up at the moment, why it has failed, how
+	// many tasks of a stopped move had not arrived, or that tasks may expire
+	// after a move or a delay.
 	Problem string
 }
 

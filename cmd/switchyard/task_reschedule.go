@@ -20,7 +20,9 @@ func newTaskRescheduleCommand(a *app) *cobra.Command {
 		Use:   "reschedule QUEUE ID",
 		Short: "Run a waiting task now, or later",
 		Long: `Change when a waiting task can start: now, unless --delay or --run-at is given.
-The task keeps its attempts, and still waits for its dependencies and its key.`,
+The task keeps its attempts, and still waits for its dependencies and its key.
+Tasks that wait for it, in its group or as dependents, expire if their time to
+live ends meanwhile. Unlike "task update --delay", this does not check for them.`,
 		Example: "  switchyard task reschedule mail 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10",
 		Args:    exactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {

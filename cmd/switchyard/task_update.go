@@ -286,7 +286,11 @@ func (a *app) printOutcome(op *v1.Operation) error {
 	if n := op.GetSkipped(); n > 0 {
 		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))
 		if req.GetToQueue() != "" {
-			text += " (tasks that are leased, have dependencies or dependents, or died of a dependency are among those that stay)"
+			text += " (tasks that are leased, have dependencies or dependents, died of a dependency, or wait to run again" +
+				" after a task with their unique value are among those that stay)"
+		} else if req.GetAction() == v1.TaskAction_TASK_ACTION_DELAY {
+			text += " (tasks that are leased or dead, start later anyway, or whose time to live, or that of a later task of their group," +
+				" would end first; all if the new time has passed)"
 		}
 	}
 	_, err := fmt.Fprintln(a.stdout, text)

@@ -53,7 +53,7 @@ var taskActions = []taskAction{
 		skips:  "tasks that wait for no time", applies: taskState.Timed},
 	{action: v1.TaskAction_TASK_ACTION_DELAY, Key: "delay", Label: "Delay", verb: "Delay", doing: "Delaying", did: "Delayed",
 		effect: "Waiting tasks are postponed.",
-		skips:  "leased and dead tasks, those that start later anyway or would expire first, and all once the new time has passed", applies: taskState.Waiting},
+		skips:  "leased and dead tasks, those that start later anyway or would expire first, those ahead of one in their group that would, and all once the new time has passed", applies: taskState.Waiting},
 	{action: v1.TaskAction_TASK_ACTION_MOVE, Key: "move", Label: "Move to a queue", verb: "Move", doing: "Moving", did: "Moved",
 		effect: "Waiting and dead tasks go to another queue, where they have all their attempts and lose their unique values. Dead ones become ready. " +
 			"One that died of a failed dependency would run without it, so it moves only if it is ticked or the search is for the error “dependency failed”.",

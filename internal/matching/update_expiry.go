@@ -10,11 +10,10 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/bulk"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
-	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// The warning that moved tasks may expire in their destination.
+// The warnings that moved tasks may expire in their destination, and that tasks may expire behind delayed ones.
 
 const (
 	// deadlinePages bounds the search for a task with a deadline in one partition, and deadlineTime that in all of them.
@@ -22,11 +21,12 @@ const (
 	deadlineTime  = 2 * time.Second
 )
 
-// movesDeadlines reports whether a move may take along a task that has a deadline. It has to be asked before the tasks have
-// left. The setting of their queue does not tell: it may have changed, and tasks can have a time to live of their own.
-func (r *operationRun) movesDeadlines(ctx context.Context, s *v1.StoredOperation) bool {
+// meetsDeadlines reports whether a move may take along a task that has a deadline, or a delay hold one up. It has to be asked
+// before the tasks have changed. The setting of their queue does not tell: it may have changed, and tasks can have a time to
+// live of their own.
+func (r *operationRun) meetsDeadlines(ctx context.Context, s *v1.StoredOperation) bool {
 	plan, err := planOf(s.GetOperation())
-	if err != nil || plan.Action != bulk.Move || s.GetOperation().GetState() != v1.Operation_STATE_RUNNING {
+	if err != nil || plan.Action != bulk.Move && plan.Action != bulk.Delay || s.GetOperation().GetState() != v1.Operation_STATE_RUNNING {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, deadlineTime)
@@ -34,13 +34,14 @@ func (r *operationRun) movesDeadlines(ctx context.Context, s *v1.StoredOperation
 	// The pages of a dry run have no tasks to look at.
 	plan.DryRun, plan.Now = false, r.engine.now()
 	return slices.ContainsFunc(s.GetParts(), func(part *v1.OperationPart) bool {
-		if part.GetStickyWorker() != "" {
+		if part.GetStickyWorker() != "" && plan.Action == bulk.Move {
 			return false
 		}
 		id := r.id.Sibling(part.GetPartition())
+		id.Sticky = part.GetStickyWorker()
 		// An error only costs the remark.
 		found, _ := viewStored(ctx, r.engine, id, func(v *storage.View, uid uint64) (bool, error) {
-			if some, err := rows.HasExpiries(v, uid); err != nil || !some {
+			if some, err := plan.CanRisk(v, uid); err != nil || !some {
 				return false, err
 			}
 			m, err := queues.ViewMeta(v, id)
@@ -54,8 +55,8 @@ func (r *operationRun) movesDeadlines(ctx context.Context, s *v1.StoredOperation
 				if page, err = plan.Read(v, uid, page.Part, bulk.PageTasks); err != nil || page.Part.Done {
 					return false, err
 				}
-				if slices.ContainsFunc(page.Tasks, func(f rows.Found) bool { return f.Body.ExpiresAt != 0 && !f.Started() }) {
-					return true, nil
+				if some, err := plan.Risks(v, uid, page.Tasks); some || err != nil {
+					return some, err
 				}
 			}
 			// It may be among the rest, and a needless warning does less harm than a missing one.
@@ -65,11 +66,15 @@ func (r *operationRun) movesDeadlines(ctx context.Context, s *v1.StoredOperation
 	})
 }
 
-// lossWarning says how a move may cost tasks in its destination, or returns "".
+// lossWarning says how a move or a delay may cost tasks, or returns "".
 func (r *operationRun) lossWarning(ctx context.Context, s *v1.StoredOperation) string {
 	to := s.GetOperation().GetRequest().GetToQueue()
-	if to == "" || changedIn(s.GetParts()) == 0 {
+	if changedIn(s.GetParts()) == 0 || to == "" && !r.deadlines {
 		return ""
+	}
+	if to == "" {
+		return "other tasks may wait for the delayed ones, as dependents, far behind in a group or to run again; " +
+			"those with a time to live expire if it ends meanwhile"
 	}
 	var warnings []string
 	if r.deadlines {

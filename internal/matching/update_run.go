@@ -37,7 +37,7 @@ type operationRun struct {
 	// destination is when the queue of a move was created. It tells that queue from a later one with its name.
 	destination time.Time
 	leave       func() // takes it out of the gauge of running operations; nil unless it is counted
-	deadlines   bool   // a move takes along tasks that have deadlines
+	deadlines   bool   // a move takes along tasks that have deadlines, or a delay may hold some up
 }
 
 // close runs when the operation or its job has ended. In the second case, the next owner of the root counts it.
@@ -61,7 +61,7 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	}
 	if r.leave == nil {
 		r.leave = r.engine.metrics.operations.enter(seen.GetOperation())
-		r.deadlines = r.deadlines || r.movesDeadlines(ctx, seen)
+		r.deadlines = r.deadlines || r.meetsDeadlines(ctx, seen)
 	}
 	step := &v1.StepOperationRequest{Operation: seen.GetOperation(), Number: row.Number}
 	failure, problem := r.checkDestination(ctx, step)

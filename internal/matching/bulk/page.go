@@ -76,6 +76,9 @@ type reader struct {
 	// A dry run of a release fills these when it needs them: the leased tasks of each group, and the tasks that IDs lead to.
 	runs  map[string][]routing.TaskID
 	named map[routing.TaskID]bool
+	// A delay fills these when it meets a group: whether a deadline may come before its end, and of the tasks that it has read, whose does.
+	deadlines bool
+	expiring  map[routing.TaskID]bool
 }
 
 func (r *reader) full() bool {
@@ -239,6 +242,13 @@ func (r *reader) judge(f *rows.Found) error {
 			return err
 		}
 		changes = !linked
+	}
+	if changes && r.Action == Delay {
+		costly, err := r.expiresBehind(f)
+		if err != nil {
+			return err
+		}
+		changes = !costly
 	}
 	switch {
 	case changes && !r.DryRun:

@@ -165,8 +165,7 @@ func (p *Plan) applies(f *rows.Found) bool {
 	case RunNow:
 		return p.Start(f) != 0
 	case Delay:
-		expires := f.Body.ExpiresAt != 0 && p.At >= f.Body.ExpiresAt && !f.Started()
-		return f.State != rows.StoredDead && p.At > max(p.Start(f), p.Now) && !expires
+		return f.State != rows.StoredDead && p.At > max(p.Start(f), p.Now) && !p.outlasts(f)
 	case SetPriority:
 		return f.Body.Priority != p.Priority && (f.Body.Priority != 0 || p.Priority != rows.DefaultPriority)
 	case Move:

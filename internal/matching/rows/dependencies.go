@@ -110,6 +110,15 @@ func (w *Watch) Key(uid uint64) (keyspace.Space, []byte) {
 	return SpaceWatches, binary.BigEndian.AppendUint64(appendSeqKey(nil, uid, w.Seq), w.Token)
 }
 
+// HasWatches reports whether anything waits for a task with a sequence number in [from, to).
+func HasWatches(v View, uid, from, to uint64) (some bool, err error) {
+	err = Each(v, uid, &Watch{Seq: from}, &Watch{Seq: to}, func(*Watch) bool {
+		some = true
+		return false
+	})
+	return some, err
+}
+
 // Fate is what has become of a task.
 type Fate uint8
 

@@ -51,6 +51,19 @@ func (b *Batch) DeleteFromLine(uid uint64, key string, p Position) {
 	b.EndKey(k)
 }
 
+// Behind returns the ids of the next tasks of a group after task seq, at most limit, which must be positive.
+func Behind(v View, uid uint64, key string, seq uint64, limit int) (ids []routing.TaskID, err error) {
+	from := appendLineKey(nil, uid, key, Position{Priority: GroupLane, Pass: seq + 1})
+	to := appendLineKey(nil, uid, key, Position{Priority: GroupLane + 1})
+	err = v.Scan(SpaceLines, from, to, false, func(_, value []byte) bool {
+		var id routing.TaskID
+		copy(id[:], value)
+		ids = append(ids, id)
+		return len(ids) < limit
+	})
+	return ids, err
+}
+
 // FirstAhead returns the id of the first task of a group, or "" if none is ahead of task seq.
 func FirstAhead(v View, uid uint64, key string, seq uint64) (id string, err error) {
 	value, ok, err := v.Get(SpaceKeys, appendKeyKey(nil, uid, key))

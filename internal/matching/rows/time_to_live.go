@@ -94,6 +94,12 @@ func HasExpiries(v View, uid uint64) (bool, error) {
 	return at != math.MaxInt64, err
 }
 
+// ExpiriesBy is HasExpiries for the deadlines up to a time, in unix nanoseconds.
+func ExpiriesBy(v View, uid uint64, at int64) (bool, error) {
+	first, err := firstExpiry(v, uid)
+	return first <= at, err
+}
+
 // firstExpiry returns the time of the first row, or math.MaxInt64.
 func firstExpiry(v View, uid uint64) (at int64, err error) {
 	at = math.MaxInt64
