@@ -56,9 +56,8 @@ func (sc *Scene) DoubtWorkers(reasons []Reason) {
 	}
 	r := &reasons[i]
 	r.Text += "; " + sc.unheard.String()
-	// In a stalled queue, the reason of a limit has such a remedy already.
-	if r.Cause != Concurrency || sc.TakeBack == "" {
-		r.Remedies = append(r.Remedies, takeBackRemedy(sc.unheard.Command(sc, "task update", "--release")))
+	if !sc.offersTakeBack(reasons) {
+		r.Remedies = append(r.Remedies, takeBackRemedy("", sc.unheard.Command(sc, "task update", "--release")))
 	}
 }
 

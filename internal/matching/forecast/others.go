@@ -57,11 +57,19 @@ func (sc *Scene) takeBack() []Remedy {
 	if sc.TakeBack == "" {
 		return nil
 	}
-	return []Remedy{takeBackRemedy(sc.TakeBack)}
+	// A queue can stall before its leases are old enough for the command.
+	return []Remedy{takeBackRemedy(", wait until they have been silent for as long as --silent-for says,", sc.TakeBack)}
 }
 
-func takeBackRemedy(command string) Remedy {
-	return Remedy{"find that workers have died and take their tasks back (a live one would go on running them)", command, Estimate{AtLeast: true}}
+func takeBackRemedy(wait, command string) Remedy {
+	return Remedy{"find that workers have died" + wait + " and take their tasks back (a live one would go on running them)", command, Estimate{AtLeast: true}}
+}
+
+func (sc *Scene) isTakeBack(m Remedy) bool { return sc.TakeBack != "" && m.Command == sc.TakeBack }
+
+// offersTakeBack reports whether one of the reasons has the remedy of takeBack.
+func (sc *Scene) offersTakeBack(reasons []Reason) bool {
+	return slices.ContainsFunc(reasons, func(r Reason) bool { return slices.ContainsFunc(r.Remedies, sc.isTakeBack) })
 }
 
 // letterReason is the reason of a dead letter in a queue without workers.

@@ -91,7 +91,12 @@ func (sc *Scene) Explain() Explanation {
 		causes = append(causes, Expires)
 	}
 	for _, c := range causes {
-		e.Reasons = append(e.Reasons, sc.reason(c, e.Start))
+		r := sc.reason(c, e.Start)
+		// Workers that may have died can be behind several causes, but one remedy ends them all.
+		if sc.offersTakeBack(e.Reasons) {
+			r.Remedies = slices.DeleteFunc(r.Remedies, sc.isTakeBack)
+		}
+		e.Reasons = append(e.Reasons, r)
 	}
 	return e
 }
@@ -172,10 +177,12 @@ func (sc *Scene) rank(c change, with Estimate, causes []Cause) []Cause {
 			return gain
 		case cause == Backlog:
 			return 1 + gain
+		case cause == Group:
+			return 2 + gain // Nobody can remove a group, so a limit that sets its pace is the better answer.
 		case cause == SilentWorkers:
-			return 3 + gain // They are what uses up a limit or holds a key.
+			return 4 + gain // They are what uses up a limit or holds a key.
 		}
-		return 2 + gain
+		return 3 + gain
 	}
 	causes = slices.DeleteFunc(causes, func(cause Cause) bool { return gains[cause] < noticeable })
 	slices.SortStableFunc(causes, func(a, b Cause) int { return cmp.Compare(score(b), score(a)) })

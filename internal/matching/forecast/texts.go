@@ -76,7 +76,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 			r.Text, r.Remedies = fmt.Sprintf("its group %q waits for %s that a worker has", t.Key, l.size()), sc.takeBack()
 			break
 		}
-		states := [...]string{HeadReady: "waits for a worker", HeadLeased: "is running", HeadTimed: "waits for its time", HeadDead: "is dead", HeadHeld: "waits for other tasks"}
+		states := [...]string{HeadReady: "is ready", HeadLeased: "is running", HeadTimed: "waits for its time", HeadDead: "is dead", HeadHeld: "waits for other tasks"}
 		r.TaskID = l.Head
 		r.Text = fmt.Sprintf("its group %q has %s before it; the first, %s, %s", t.Key, l.size(), l.Head, states[min(l.HeadState, HeadHeld)])
 		switch head := []string{sc.Queue, l.Head}; l.HeadState {

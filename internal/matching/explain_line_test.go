@@ -1,0 +1,51 @@
+package matching
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func TestExplain_namesFirstWhatSetsThePaceOfALine(t *testing.T) {
+	for name, c := range map[string]struct {
+		config *v1.QueueConfig
+		want   v1.WaitCause
+	}{
+		"a group":                       {&v1.QueueConfig{Ordered: true, RateLimit: new(2.0)}, v1.WaitCause_WAIT_CAUSE_RATE_LIMIT},
+		"a group with a fairness key":   {&v1.QueueConfig{Ordered: true, KeyRateLimit: new(2.0)}, v1.WaitCause_WAIT_CAUSE_FAIRNESS_RATE_LIMIT},
+		"a key":                         {&v1.QueueConfig{KeyConcurrency: new(int32(1)), RateLimit: new(2.0)}, v1.WaitCause_WAIT_CAUSE_RATE_LIMIT},
+		"a key with a fairness key":     {&v1.QueueConfig{KeyConcurrency: new(int32(1)), KeyRateLimit: new(2.0)}, v1.WaitCause_WAIT_CAUSE_FAIRNESS_RATE_LIMIT},
+		"a group that is below a limit": {&v1.QueueConfig{Ordered: true, RateLimit: new(100.0)}, v1.WaitCause_WAIT_CAUSE_GROUP},
+		"a group with a limit of 0":     {&v1.QueueConfig{Ordered: true, Concurrency: new(int32(0))}, v1.WaitCause_WAIT_CAUSE_CONCURRENCY},
+	} {
+		t.Run(name, func(t *testing.T) {
+			toExplain(t, c.config, func(f *fixture) {
+				specs := f.addSpecs(200, func(_ int, s *v1.TaskSpec) { s.Key, s.FairnessKey = "g", "t" })
+				defer f.handle(3, 50*time.Millisecond, func(task *v1.LeasedTask) { f.complete("q", task) })()
+				time.Sleep(4220 * time.Millisecond)
+				e := f.explain(specs[199].Id, nil)
+				require.Equal(f, c.want, e.GetReasons()[0].GetCause(), "%v", e)
+				require.NotContains(f, e.String(), "waits for a worker")
+			})
+		})
+	}
+}
+
+func TestExplain_offersOnceToTakeBackLeasesAndSaysToWait(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Concurrency: new(int32(2)), LeaseTime: durationpb.New(time.Hour)}, func(f *fixture) {
+		for range 50 {
+			f.complete("q", f.workFor(2, 100*time.Millisecond)...)
+		}
+		f.workFor(2, 100*time.Millisecond)
+		id := f.add("q", spec(""))[0].GetId()
+		time.Sleep(20 * time.Second)
+		e := f.explain(id, nil).String()
+		require.Equal(f, 1, strings.Count(e, "--release --silent-for"), e)
+		require.Contains(f, e, "wait until they have been silent")
+	})
+}
