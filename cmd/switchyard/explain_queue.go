@@ -131,7 +131,7 @@ func (a *app) explainQueue(ctx context.Context, conn *conn, req *v1.ExplainQueue
 		return a.printJSON(v)
 	}
 	origins := a.letterOrigins(ctx, conn, req.GetQueue(), resp.GetExplanation())
-	err = a.printQueueExplanation(req.GetQueue(), resp.GetExplanation(), history.GetMinutes(), origins, time.Now())
+	err = a.printQueueExplanation(req.GetQueue(), resp, history.GetMinutes(), origins, time.Now())
 	if err == nil && resp.GetForecast() != nil {
 		err = a.printForecast(resp.GetForecast(), req.GetWhatIf())
 	}
@@ -165,7 +165,8 @@ func (a *app) letterOrigins(ctx context.Context, conn *conn, queue string, e *v1
 	return origins[:min(len(origins), hintQueues)]
 }
 
-func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minutes []*v1.QueueMinute, origins []string, now time.Time) error {
+func (a *app) printQueueExplanation(queue string, resp *v1.ExplainQueueResponse, minutes []*v1.QueueMinute, origins []string, now time.Time) error {
+	e := resp.GetExplanation()
 	verdict := queue + " is not behind"
 	if e.GetBehind() {
 		verdict = queue + " has been behind since " + sinceText(e, now)
@@ -206,9 +207,12 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		rates += ", " + perSecond(e.GetReleaseRate()) + " put back"
 	}
 	t.field("Rates", rates)
-	if e.GetDoneIn() != nil {
+	switch {
+	case resp.GetForecast() != nil:
+		// Its table has the better answer: it also knows how the rates will change as keys and partitions run empty.
+	case e.GetDoneIn() != nil:
 		t.field("Done", "in "+spanText(e.GetDoneIn())+" at these rates")
-	} else if e.GetBehind() {
+	case e.GetBehind():
 		t.field("Done", "never at these rates")
 	}
 	needed := fmt.Sprintf("%s to keep up, %s to be done in an hour", count(w.GetToKeepUp()), count(w.GetToFinishInHour()))
@@ -259,6 +263,7 @@ func (a *app) printQueueExplanation(queue string, e *v1.QueueExplanation, minute
 		t.field("Then", "replace workers that have died; give tasks that hang a timeout (work --task-timeout)")
 		if release == "" && e.GetLeased() > 0 {
 			t.field("If they died", printable(a.command("task update", queue, "--release", "--silent-for", lag.SuspectAfter.String()), unlimited))
+			t.row("", "it selects nothing until they have been silent for that long, so you may have to wait")
 			t.field("Caution", "a worker that is alive may still be running the tasks that this takes back")
 		}
 	case len(origins) > 0 && cause != v1.QueueExplanation_CAUSE_DEAD_LETTERS:
