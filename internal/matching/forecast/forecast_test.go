@@ -43,6 +43,16 @@ func behind(n float64) []Run { return []Run{{Count: n}, {Count: 1, Task: true}} 
 func (s Stream) arriving(rate float64) Stream { s.Arrivals = rate; return s }
 func (s Stream) limited(rate float64) Stream  { s.Rate = &rate; return s }
 
+func TestStart_isALowerBoundWhileOneWorkerGoesOnAndMostLeasesAreOverdue(t *testing.T) {
+	s := stream(3, "", behind(30)...)
+	for _, age := range []float64{16, 16, 0.5} {
+		s.Running = append(s.Running, Running{Run: Run{Count: 1}, Age: age})
+	}
+	start := busy(3, Limits{}, &Task{Ready: true}, s).Start(WhatIf{})
+	require.True(t, start.AtLeast)
+	require.LessOrEqual(t, start.Wait, 31.0, "the worker that is left needs no longer")
+}
+
 func TestStart_followsTheArithmeticAtAnySize(t *testing.T) {
 	ready := func() *Task { return &Task{Ready: true, Ahead: 1} }
 	for _, n := range []float64{3000, 5e6, 1e9} {

@@ -232,8 +232,11 @@ func (sc *Scene) under(c change) *world {
 		w.spread = min(math.Sqrt(max(sc.runSquares/sc.runs-mean*mean, 0))/max(mean, minRunTime), 1)
 	}
 	// If most tasks have run for much longer than those that ended, the mean is out of date.
-	if age := sc.medianAge(); !b.Measured || age > overdue*w.runTime && age > 1 {
-		w.runTime, w.guessed = age, true
+	if median, youngest := sc.leaseAges(); !b.Measured || median > overdue*w.runTime && median > 1 {
+		// A young lease may be that of a worker which goes on at its usual pace while the others have died.
+		if w.guessed = true; !b.Measured || youngest > overdue*w.runTime {
+			w.runTime = median
+		}
 	}
 	w.runTime = max(w.runTime, minRunTime)
 
@@ -272,11 +275,11 @@ func (sc *Scene) running() (all []Running) {
 	return all
 }
 
-func (sc *Scene) medianAge() float64 {
+func (sc *Scene) leaseAges() (median, youngest float64) {
 	if all := sc.running(); len(all) > 0 {
-		return all[len(all)/2].Age
+		return all[len(all)/2].Age, all[len(all)-1].Age
 	}
-	return 0
+	return 0, 0
 }
 
 // remaining returns for how long a task of some age will go on. rank is the share of running tasks that are at least as
