@@ -48,6 +48,10 @@ func (sc *Scene) troubleReason() Reason {
 			{"restart those that hang, with a task timeout (work --task-timeout)", t.Command, unknown},
 		}
 		r.Remedies = append(r.Remedies, sc.takeBack()...)
+		// Between two polls, a queue whose slots are held by silent workers looks as if it had merely stalled.
+		if sc.Silence != nil {
+			r.Remedies = slices.Insert(r.Remedies, 0, Remedy{"take back the tasks of silent workers", sc.Silence.Command, unknown})
+		}
 	}
 	return r
 }
