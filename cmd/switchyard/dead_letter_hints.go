@@ -119,6 +119,26 @@ func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 	return true
 }
 
+// confirmOtherOrigins asks before dead letters go to a queue in which they have not died, unless the filter names their
+// origin. Queues can share a dead-letter queue, and the workers of one would run the tasks of the others.
+func (a *app) confirmOtherOrigins(ctx context.Context, yes bool, s selection, to string) error {
+	if _, named := s.filter.GetHeaders()[api.HeaderOriginQueue]; named || len(s.ids) > 0 || to == "" || to == s.queue {
+		return nil
+	}
+	var others []string
+	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
+		others = slices.DeleteFunc(originsOf(a.lettersOf(ctx, conn, s)), func(origin string) bool { return origin == "" || origin == to })
+		if len(others) > 0 {
+			fmt.Fprintf(a.stderr, "Caution: the workers of %s would run tasks that have died in %s.\n", to, printable(others[0], unlimited))
+			a.hintWayBack(ctx, conn, s)
+		}
+	})
+	if len(others) == 0 {
+		return nil
+	}
+	return a.confirm(yes, fmt.Sprintf("Send them to queue %q all the same?", to))
+}
+
 // hintLettersNow says which of some tasks are now in the dead-letter queue of their queue, and reports whether any is.
 func (a *app) hintLettersNow(ctx context.Context, conn *conn, queue string, ids []string) bool {
 	to, _ := a.lettersCommand(ctx, conn, queue, "task list")

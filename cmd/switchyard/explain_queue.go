@@ -260,7 +260,7 @@ func (a *app) printQueueExplanation(queue string, resp *v1.ExplainQueueResponse,
 	case forecast.RaisesLimit(e.GetNextStep()):
 		t.field("Caution", "the limit "+forecast.LimitCaution)
 	case cause == v1.QueueExplanation_CAUSE_STALLED && e.GetReleaseRate() == 0:
-		t.field("Then", "replace workers that have died; give tasks that hang a timeout (work --task-timeout)")
+		t.field("Then", "if the workers are heard from and tasks can take this long, wait; else replace dead workers, or set work --task-timeout")
 		if release == "" && e.GetLeased() > 0 {
 			t.field("If they died", printable(a.command("task update", queue, "--release", "--silent-for", lag.SuspectAfter.String()), unlimited))
 			t.row("", "it selects nothing until they have been silent for that long, so you may have to wait")

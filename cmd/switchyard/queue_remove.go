@@ -100,7 +100,7 @@ which deletes them too. The command asks for confirmation; scripts need --yes.`,
 	return c
 }
 
-// confirm asks before something is removed for good.
+// confirm asks before something is done that cannot be undone.
 func (a *app) confirm(yes bool, question string) error {
 	if yes {
 		return nil
@@ -108,7 +108,7 @@ func (a *app) confirm(yes bool, question string) error {
 	if !isTerminal(a.stdin) {
 		return &exitError{code: exitRefused, err: fmt.Errorf("this cannot be undone and needs confirmation: add --yes")}
 	}
-	return a.ask(question, "nothing was removed")
+	return a.ask(question, "nothing was changed")
 }
 
 func newQueueDeadCommand(a *app) *cobra.Command {
@@ -197,7 +197,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 
 func newQueueRedriveCommand(a *app) *cobra.Command {
 	var limit int64
-	var all bool
+	var all, yes bool
 	var to string
 	c := &cobra.Command{
 		Use:   "redrive QUEUE (ID... | --all)",
@@ -207,7 +207,8 @@ not that of a dead task, none is redriven. With --limit, the tasks
 that have been dead longest are redriven.
 
 With --to, the dead letters that wait in a dead-letter queue are moved too, in
-the order of their arrival. Its other waiting tasks stay, and so do tasks that
+the order of their arrival and whichever queue they came from; the command asks
+if it sees some from another one. Other waiting tasks stay, and so do tasks that
 wait for others or that others wait for. Tasks that died because a dependency
 failed would run without it, so they are moved only if you give their IDs.
 
@@ -229,6 +230,11 @@ filter the tasks and limit the rate.`,
 			}
 			if !all && len(args) == 1 {
 				fmt.Fprintln(a.stderr, "Nothing is selected: give IDs, or --all. With --all --limit N, the N that have been dead longest are redriven.")
+			}
+			if all {
+				if err := a.confirmOtherOrigins(c.Context(), yes, selection{queue: args[0]}, to); err != nil {
+					return err
+				}
 			}
 			if all || len(args) > 1 {
 				a.warnOfOrphans(c.Context(), selection{queue: args[0], ids: args[1:]}, to != "" && to != args[0])
@@ -262,6 +268,7 @@ filter the tasks and limit the rate.`,
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before dead letters go to a queue in which they have not died")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c

@@ -32,7 +32,7 @@ func (f *updateFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.id, "operation-id", "", "`ID` of the operation; repeating the command with the same one starts nothing new")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "return as soon as the operation has started")
 	c.Flags().BoolVar(&f.progress, "progress", false, "show progress even if standard error is not a terminal")
-	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before tasks are removed or taken from workers")
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before tasks are removed, taken from workers, or sent to a queue in which they have not died")
 }
 
 // queueAndIDs accepts a queue and any number of IDs.
@@ -151,6 +151,9 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 		}
 	}
 	s := selection{queue: req.Queue, filter: req.Filter, ids: req.Ids, words: f.filter.words()}
+	if err := a.confirmOtherOrigins(c.Context(), f.yes || f.dryRun, s, req.ToQueue); err != nil {
+		return err
+	}
 	if req.Action == v1.TaskAction_TASK_ACTION_REDRIVE || req.ToQueue != "" {
 		a.warnOfOrphans(c.Context(), s, req.ToQueue != "")
 	}

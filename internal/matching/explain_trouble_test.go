@@ -230,7 +230,7 @@ func TestExplain_saysThatWorkersWhichPromisedNothingMayHaveDied(t *testing.T) {
 		id := f.add("q", spec(""))[0].GetId()
 		time.Sleep(87 * time.Second)
 		e := f.explain(id, nil)
-		require.Regexp(f, `they hang or have died; check ".*" \(last poll 1m27s ago\)$`, e.GetReasons()[0].GetText())
+		require.Regexp(f, `their tasks are long or hang, or they have died; check ".*" \(last poll 1m27s ago\)$`, e.GetReasons()[0].GetText())
 		require.True(f, e.GetStart().GetAtLeast())
 		require.Zero(f, e.GetStart().GetWait().AsDuration())
 	})

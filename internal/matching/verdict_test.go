@@ -22,7 +22,7 @@ func TestExplainQueue_asksForNoMoreWorkersWhileTasksHang(t *testing.T) {
 		next    string
 	}{
 		"with a timeout": {20 * time.Second, "^100 % of the attempts fail$", "switchyard queue errors q"},
-		"without":        {time.Hour, `^no task has ended for \dm\d+s, although workers hold 2; they hang or have died; nothing has been heard of 2 `, "switchyard task list q --state leased"},
+		"without":        {time.Hour, `^no task has ended for \dm\d+s, although workers hold 2; their tasks are long or hang, or they have died; nothing has been heard of 2 `, "switchyard task list q --state leased"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

@@ -181,7 +181,7 @@ func (q *queue) stallText() string {
 	}
 	text := fmt.Sprintf("no task has ended for %s, although workers hold %d", spanText(q.silence), q.Leased)
 	if q.runTime > 0 { // The first tasks of a queue may just be long ones.
-		text += "; they hang or have died"
+		text += "; their tasks are long or hang, or they have died"
 	}
 	return text
 }
