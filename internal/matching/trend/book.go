@@ -292,7 +292,7 @@ func (b *book) enter(end time.Time, reports activities) {
 			s.added.add(a.GetAdded())
 			s.completed.add(a.GetCompleted())
 			s.failed.add(a.GetFailed())
-			s.busy.add(int64(math.Ceil(busyUnits * lag.Busy(tick.Seconds(), a.GetLeaseSeconds(), state.Workers, a.GetLeased(), a.GetFree()))))
+			s.busy.add(int64(math.Ceil(busyUnits * busyIn(a, &state))))
 			s.raiseWorkers(int64(state.Workers))
 		}
 		minutes = b.appendMinutes(minutes[:0], r, now)

@@ -103,6 +103,15 @@ func TestBook_keepsSixtyMinutesAndForgetsAQueueThatWasIdleForThem(t *testing.T) 
 	require.Equal(t, make([]float64, Minutes), added(b.read("once", at(129))), "an idle queue has zeros, and takes no memory")
 }
 
+func TestBusy_takesAWorkerThatHasLeftForOccupiedOnlyIfTasksWaitedForIt(t *testing.T) {
+	a, s := &v1.QueueActivity{LeaseSeconds: 0.5}, &lag.State{Workers: 1, RateLimit: lag.NoLimit}
+	require.InDelta(t, 0.5, busyIn(a, s), 1e-9)
+	a.LongestWaitSeconds = 20
+	require.InDelta(t, tick.Seconds(), busyIn(a, s), 1e-9)
+	s.RateLimit = 5
+	require.InDelta(t, 0.5, busyIn(a, s), 1e-9, "they waited for the limit")
+}
+
 func TestBook_showsNoMinutesThatItHadNoRoomFor(t *testing.T) {
 	b := newBook(1)
 	b.enter(at(0), adding(1, "first"))

@@ -74,6 +74,17 @@ func SetWorkers(s *lag.State, a *v1.QueueActivity) {
 	}
 }
 
+// busyIn returns the lag.Work.Busy of a tick.
+func busyIn(a *v1.QueueActivity, s *lag.State) float64 {
+	// A worker that neither holds nor asks for a task is between two of them only if tasks have been waiting for it.
+	// Otherwise it has just left, and taking it for fully occupied would make the queue's throughput its pace.
+	free := a.GetFree()
+	if a.GetLongestWaitSeconds() < 1 || s.RateLimit != lag.NoLimit || s.Throttle.Tasks > 0 {
+		free = max(free, int64(s.Workers)-a.GetLeased())
+	}
+	return lag.Busy(tick.Seconds(), a.GetLeaseSeconds(), s.Workers, a.GetLeased(), free)
+}
+
 // activities has the merged activity of each queue.
 type activities map[Name]*v1.QueueActivity
 
