@@ -59,6 +59,7 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 	rows := 0
 	var hint failureHint
 	for token := ""; ; {
+		// The time limit is for each page, so that any number of queues can be listed.
 		call, cancel := context.WithTimeout(ctx, a.timeout)
 		resp, err := conn.queues.ListQueues(call, &v1.ListQueuesRequest{Namespace: a.namespace, PageSize: pageSize, PageToken: token})
 		cancel()

@@ -228,6 +228,7 @@ filter the tasks and limit the rate.`,
 			if all && len(args) > 1 {
 				return usageOf(c, fmt.Errorf("give IDs or --all, not both"))
 			}
+			// This is no error, because a script may pass a list that is empty.
 			if !all && len(args) == 1 {
 				fmt.Fprintln(a.stderr, "Nothing is selected: give IDs, or --all. With --all --limit N, the N that have been dead longest are redriven.")
 			}
@@ -241,6 +242,7 @@ filter the tasks and limit the rate.`,
 			}
 			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
+				// A task that is not dead here may be a dead letter, in this queue or in its dead-letter queue.
 				if reason.Of(err) == reason.TaskNotFound && (to == "" || to == args[0]) {
 					a.lookForHint(c.Context(), func(ctx context.Context, conn *conn) {
 						_ = a.hintWayBack(ctx, conn, selection{queue: args[0], ids: args[1:]}) || len(args) > 1 && a.hintLettersNow(ctx, conn, args[0], args[1:]) ||

@@ -231,6 +231,7 @@ func (r *reader) readKeys() error {
 		r.followers[string(name)], sum = each, sum+each
 		return len(r.followers) < r.Rows
 	})
+	// If the scan was cut short, its totals are of no use, and the mean stands for the keys that it has not reached.
 	if len(r.followers) == r.Rows {
 		r.usualFollowers = sum / float64(r.Rows)
 	} else {
@@ -240,6 +241,7 @@ func (r *reader) readKeys() error {
 	if err != nil || r.Task != nil || !r.Limits.Ordered || r.Limits.SkipDead || r.Meta.Counts.Dead == 0 {
 		return err
 	}
+	// A queue never catches up while a dead task blocks a group. Only groups that stand still can have one.
 	for _, key := range still {
 		_, head, ok, err := r.headOf(key, math.MaxInt64)
 		if err != nil {

@@ -67,6 +67,7 @@ func (q *Queues) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*
 			resp.Reasons = reasonsProto(r)
 		}
 	}
+	// Only a task that waits has a start to forecast.
 	if t == nil || t.Leased {
 		return resp, nil
 	}
