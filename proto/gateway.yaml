@@ -51,3 +51,4 @@ http:
     - {selector: switchyard.v1.NamespaceService.DescribeNamespace, get: "/v1/namespaces/{namespace}"}
     - {selector: switchyard.v1.NamespaceService.ListNamespaces, get: "/v1/namespaces"}
     - {selector: switchyard.v1.NamespaceService.DeleteNamespace, delete: "/v1/namespaces/{namespace}"}
+    - {selector: switchyard.v1.ServerService.GetServerInfo, get: "/v1/server"}

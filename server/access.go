@@ -303,7 +303,8 @@ func admission(method string) (right access.Right, needed bool) {
 // stream admits calls of streaming methods.
 func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	right, needed := admission(info.FullMethod)
-	if !needed {
+	// Without a service it is unknownMethod, whose answer a newer client needs in order to fall back.
+	if !needed || srv == nil {
 		return handler(srv, stream)
 	}
 	ended, err := g.admit(stream.Context(), info.FullMethod, right)

@@ -48,9 +48,7 @@ func (s *Server) newConsole(g gate, logger *slog.Logger) (*console.Console, erro
 	node := &consoleNode{gate: g, methods: map[string]consoleMethod{}, logger: logger}
 	r := registerAPI(node, s.frontend, g, logger)
 	g.register(r)
-	if operators := s.operators(); operators != nil {
-		v1.RegisterClusterServiceServer(r, operators)
-	}
+	s.registerOperators(r)
 	c := s.config
 	o := console.Options{
 		Node: node, Logger: logger, Name: c.Cluster.ID, Address: s.Addr(), PayloadBytes: c.Limits.PayloadBytes,

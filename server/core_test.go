@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/upgrade"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -48,6 +49,8 @@ func newTinyCore() *tinyCore {
 func (c *tinyCore) Cluster() v1.ClusterServiceServer { return nil }
 
 func (c *tinyCore) Keys() *keys.Service { return nil }
+
+func (c *tinyCore) Upgrades() *upgrade.Service { return nil }
 
 func (c *tinyCore) Namespaces() *namespaces.Service { return nil }
 

@@ -50,8 +50,8 @@ const (
 )
 
 // newGRPCServer makes the gRPC server with the services of the API, health and
-// reflection, and the operators' service if there is one.
-func newGRPCServer(f *frontend.Frontend, cluster v1.ClusterServiceServer, gate gate, checker *health.Server, logger *slog.Logger) *grpc.Server {
+// reflection, and those that registerOperators adds.
+func newGRPCServer(f *frontend.Frontend, registerOperators func(grpc.ServiceRegistrar), gate gate, checker *health.Server, logger *slog.Logger) *grpc.Server {
 	s := grpc.NewServer(
 		grpc.Creds(newPortCreds()),
 		// Windows of a fixed size spare the pings that estimate them.
@@ -76,9 +76,7 @@ func newGRPCServer(f *frontend.Frontend, cluster v1.ClusterServiceServer, gate g
 	gate.register(r)
 	healthpb.RegisterHealthServer(r, checker)
 	externalscaler.RegisterExternalScalerServer(r, keda.Scaler{Frontend: f})
-	if cluster != nil {
-		v1.RegisterClusterServiceServer(r, cluster)
-	}
+	registerOperators(r)
 	reflection.Register(s)
 	return s
 }
@@ -107,6 +105,7 @@ func registerAPI(s grpc.ServiceRegistrar, f *frontend.Frontend, gate gate, logge
 	v1.RegisterCallServiceServer(r, f)
 	v1.RegisterScheduleServiceServer(r, f)
 	v1.RegisterNamespaceServiceServer(r, f)
+	v1.RegisterServerServiceServer(r, f)
 	return r
 }
 

@@ -88,6 +88,9 @@ func newHTTPServer(o httpOptions) (*http.Server, error) {
 	if err := v1.RegisterNamespaceServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
 		return nil, err
 	}
+	if err := v1.RegisterServerServiceHandlerServer(ctx, gateway, o.frontend); err != nil {
+		return nil, err
+	}
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", guardHTTP(gateway, o))
 	mux.HandleFunc("/openapi.json", serveOpenAPI)

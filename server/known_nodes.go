@@ -2,37 +2,66 @@ package server
 
 import (
 	"encoding/json"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
+
+	"github.com/switchyard-dev/switchyard/internal/upgrade"
 )
 
-// KnownNodesFile is the file in the data directory that has the gossip addresses of the other nodes, as
+// KnownNodesFile is the file in the data directory that has the gossip addresses and the versions of the other nodes, as
 // they were when this one last ran. With it a cluster starts again although all of cluster.seeds have been
 // replaced since. It may be lost: the seeds are asked as well.
 const KnownNodesFile = "nodes.json"
 
+// knownNodes is the content of that file.
 type knownNodes struct {
 	Gossip []string `json:"gossip"`
+	// Nodes is missing if 1c08e9f6 has written the file.
+	Nodes []upgrade.Record `json:"nodes"`
+
+	mu     sync.Mutex
+	dir    string
+	logger *slog.Logger
 }
 
-// loadKnownNodes returns nil for a file that is missing or damaged.
-func loadKnownNodes(dir string) []string {
-	text, err := os.ReadFile(filepath.Join(dir, KnownNodesFile))
-	var known knownNodes
-	if err != nil || json.Unmarshal(text, &known) != nil {
-		return nil
+// loadKnownNodes knows no nodes if the file is missing or damaged.
+func loadKnownNodes(dir string, logger *slog.Logger) *knownNodes {
+	k := &knownNodes{dir: dir, logger: logger}
+	if text, err := os.ReadFile(filepath.Join(dir, KnownNodesFile)); err != nil || json.Unmarshal(text, k) != nil {
+		k.Gossip, k.Nodes = nil, nil
 	}
-	return known.Gossip
+	if k.Nodes == nil {
+		// These addresses are the only trace of a node without storage that was stopped before any other was upgraded.
+		k.Nodes = []upgrade.Record{}
+		for _, address := range k.Gossip {
+			k.Nodes = append(k.Nodes, upgrade.Unknown(address))
+		}
+	}
+	return k
 }
 
-// saveKnownNodes replaces the file. It is synced, since a power cut that hits all nodes at once is when
+func (k *knownNodes) setGossip(addresses []string)    { k.update(func() { k.Gossip = addresses }) }
+func (k *knownNodes) setNodes(nodes []upgrade.Record) { k.update(func() { k.Nodes = nodes }) }
+
+func (k *knownNodes) update(change func()) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	change()
+	if err := k.save(); err != nil {
+		k.logger.Warn("the list of the other nodes could not be saved; the next start relies on cluster.seeds", "err", err)
+	}
+}
+
+// save replaces the file. It is synced, since a power cut that hits all nodes at once is when
 // it is needed.
-func saveKnownNodes(dir string, addresses []string) error {
-	text, err := json.Marshal(knownNodes{addresses})
+func (k *knownNodes) save() error {
+	text, err := json.Marshal(k)
 	if err != nil {
 		return err
 	}
-	tmp := filepath.Join(dir, KnownNodesFile+".tmp")
+	tmp := filepath.Join(k.dir, KnownNodesFile+".tmp")
 	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -47,5 +76,5 @@ func saveKnownNodes(dir string, addresses []string) error {
 	if err != nil {
 		return err
 	}
-	return os.Rename(tmp, filepath.Join(dir, KnownNodesFile))
+	return os.Rename(tmp, filepath.Join(k.dir, KnownNodesFile))
 }

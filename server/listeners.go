@@ -94,8 +94,13 @@ type listener struct {
 }
 
 func newListener(l net.Listener, c Config, admin bool) *listener {
+	return &listener{Listener: l, admin: admin, reserved: admin && !c.Admin.Shared, anonymous: c.admitsAnonymous(l.Addr().String())}
+}
+
+// admitsAnonymous reports whether an address serves everybody who reaches it while there are no credentials.
+func (c Config) admitsAnonymous(address string) bool {
 	certified := c.TLS.CA != "" && !c.Access.CertificateOptional
-	return &listener{Listener: l, admin: admin, reserved: admin && !c.Admin.Shared, anonymous: IsLoopback(l.Addr().String()) || c.Access.AllowAnonymous || certified}
+	return IsLoopback(address) || c.Access.AllowAnonymous || certified
 }
 
 // Addr returns the address on which the node serves clients.
@@ -123,11 +128,15 @@ func (s *Server) ClusterAddr() string {
 func (s *Server) refuseOpen(g gate) error {
 	for _, l := range s.listeners {
 		if !l.anonymous && g.open() {
-			return fmt.Errorf("other machines can reach %s, but there are no credentials; set access.root_key_file "+
-				"(see docs/security.md), or set access.allow_anonymous to give everybody full access", l.Addr())
+			return errOpen(l.Addr().String())
 		}
 	}
 	return nil
+}
+
+func errOpen(address string) error {
+	return fmt.Errorf("other machines can reach %s, but there are no credentials; set access.root_key_file "+
+		"(see docs/security.md), or set access.allow_anonymous to give everybody full access", address)
 }
 
 func closeAll[C io.Closer](all []C) (err error) {

@@ -17,6 +17,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
@@ -31,6 +32,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/transferrpc"
+	"github.com/switchyard-dev/switchyard/internal/upgrade"
 )
 
 // handOverTime bounds how long a stopping master tries to make another member the master.
@@ -68,12 +70,14 @@ type member struct {
 	queues *queues.Queues
 	engine *matching.Engine
 
-	cluster v1.ClusterServiceServer
-	keys    *followedKeys
-	quotas  *namespaces.Service
-	deaf    atomic.Pointer[error] // why other nodes cannot reach this one any more
-	unfit   atomic.Pointer[error] // why it cannot work with the other nodes, before it becomes active
-	opened  atomic.Bool           // it has once seen a bucket
+	cluster  v1.ClusterServiceServer
+	keys     *followedKeys
+	quotas   *namespaces.Service
+	level    feature.Gate
+	upgrades *upgrade.Service
+	deaf     atomic.Pointer[error] // why other nodes cannot reach this one any more
+	unfit    atomic.Pointer[error] // why it cannot work with the other nodes, before it becomes active
+	opened   atomic.Bool           // it has once seen a bucket
 	// What the node waits for, if it does.
 	outlook     atomic.Pointer[outlook]
 	looking     sync.WaitGroup
@@ -125,7 +129,13 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 			return nil, err
 		}
 	}
-	if err := n.join(ctx, security, reg); err != nil {
+	upgrades := upgrade.Options{Gate: &n.level, Storage: n.storage, Dial: security.dial, Logger: logger}
+	var known *knownNodes
+	if n.storage != nil && !c.Memory { // the others need no data directory
+		known = loadKnownNodes(c.DataDir, logger)
+		upgrades.Known, upgrades.Remember = known.Nodes, known.setNodes
+	}
+	if err := n.join(ctx, known, security, reg); err != nil {
 		return nil, err
 	}
 	t := newTopology(n.members)
@@ -148,12 +158,15 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 		return nil, err
 	}
 	link.Attach(n.router)
+	upgrades.Router, upgrades.Members = n.router, n.members
+	n.upgrades = upgrade.New(upgrades)
+	v1.RegisterUpgradeServiceServer(n.grpc, n.upgrades.ForPeers())
 	if err := n.openQueues(security, reg, spans); err != nil {
 		return nil, err
 	}
 	operators, err := admin.New(admin.Options{
 		Router: n.router, Members: n.members, ClusterID: c.Cluster.ID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
-		RepairQueue: n.queues.RepairQueue,
+		RepairQueue: n.queues.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest,
 	})
 	if err != nil {
 		return nil, err
@@ -200,6 +213,10 @@ func (n *member) address() string {
 // openStorage opens this node's member of its replica set.
 func (n *member) openStorage(ctx context.Context, functions *storage.Registry, link storage.Link, security transport, reg prometheus.Registerer) error {
 	c := n.config
+	adopt, err := inspectData(ctx, c, functions, security)
+	if err != nil {
+		return err
+	}
 	tr, err := raftrpc.New(raftrpc.Options{
 		ID: c.Node.Name, ReplicaSet: c.Cluster.ReplicaSet, Address: n.address(), DialOptions: security.dial, Logger: n.logger,
 		Resolve: func(id string) string {
@@ -234,7 +251,7 @@ func (n *member) openStorage(ctx context.Context, functions *storage.Registry, l
 		CopyRate:    c.Storage.CopyBytesPerSecond,
 		CompareRate: compare,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return openEngine(ctx, c, m, tr, n.logger, reg)
+			return openEngine(ctx, c, m, tr, adopt, n.logger, reg)
 		},
 	})
 	if err != nil {
@@ -253,12 +270,12 @@ func (n *member) openStorage(ctx context.Context, functions *storage.Registry, l
 	return nil
 }
 
-// join begins to gossip.
-func (n *member) join(ctx context.Context, security transport, reg prometheus.Registerer) (err error) {
+// join begins to gossip. known is nil without a data directory.
+func (n *member) join(ctx context.Context, known *knownNodes, security transport, reg prometheus.Registerer) (err error) {
 	c := n.config
 	self := membership.Node{
 		Name: c.Node.Name, ClusterID: c.Cluster.ID, BucketCount: uint32(c.BucketCount), SplitFrom: n.splitFrom(), Roles: c.roles(),
-		PublicAddress: c.Advertise, InternalAddress: n.address(), Zone: c.Node.Zone,
+		PublicAddress: c.Advertise, InternalAddress: n.address(), Zone: c.Node.Zone, Levels: upgrade.Levels(&n.level, n.storage),
 	}
 	if self.Spread, err = c.Matching.Spread.announced(); err != nil {
 		return err
@@ -272,16 +289,11 @@ func (n *member) join(ctx context.Context, security transport, reg prometheus.Re
 	o := membership.Options{
 		Self: self, Listen: c.Cluster.Gossip, Advertise: c.Cluster.GossipAdvertise, Seeds: c.Cluster.Seeds,
 		Secret: c.Cluster.Secret, Detection: c.Cluster.Detection, Align: c.Cluster.AlignChanges, Logger: n.logger,
-		MaxConns: c.descriptors().gossip,
-		Check:    func(ctx context.Context, nodes []membership.Node) error { return n.checkFit(ctx, security, nodes) },
+		MaxConns: c.descriptors().gossip, Level: &n.level,
+		Check: func(ctx context.Context, nodes []membership.Node) error { return n.checkFit(ctx, security, nodes) },
 	}
-	if c.has(RoleStorage) && !c.Memory { // the others need no data directory
-		o.Known = loadKnownNodes(c.DataDir)
-		o.Remember = func(known []string) {
-			if err := saveKnownNodes(c.DataDir, known); err != nil {
-				n.logger.Warn("the addresses of the other nodes could not be saved; the next start relies on cluster.seeds", "err", err)
-			}
-		}
+	if known != nil {
+		o.Known, o.Remember = known.Gossip, known.setGossip
 	}
 	n.members, err = membership.Start(ctx, o)
 	if err != nil {
@@ -320,7 +332,7 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer, spans
 	}
 	o := matchingOptions(n.config, n.logger, reg)
 	o.Router, o.Peers, o.Owns, o.Quota = n.router, n.peers, n.peers.Owns, n.quotas.QueueQuota
-	o.AdmitTasks, o.OnDispatch = n.quotas.AdmitTasks, spans.onDispatch()
+	o.AdmitTasks, o.OnDispatch, o.Level = n.quotas.AdmitTasks, spans.onDispatch(), &n.level
 	if !n.config.has(RoleMatching) {
 		q, err := queues.New(queues.Options{
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
@@ -343,6 +355,9 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer, spans
 
 // Cluster implements core.
 func (n *member) Cluster() v1.ClusterServiceServer { return n.cluster }
+
+// Upgrades implements core.
+func (n *member) Upgrades() *upgrade.Service { return n.upgrades }
 
 // Keys implements core.
 func (n *member) Keys() *keys.Service { return n.keys.Service }
@@ -386,6 +401,9 @@ func (n *member) close(ctx context.Context) error {
 		add(n.engine.Stop(ctx))
 	}
 	n.quotas.Stop()
+	if n.upgrades != nil {
+		n.upgrades.Stop()
+	}
 	if n.keys != nil {
 		n.keys.stop()
 	}

@@ -25,6 +25,9 @@ func (n *member) Status() error {
 			return s.Err
 		}
 	}
+	if err := n.upgrades.Ready(); err != nil {
+		return err
+	}
 	if !n.config.has(RoleFrontend) && !n.config.has(RoleMatching) {
 		return n.storageStatus()
 	}

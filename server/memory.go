@@ -112,7 +112,7 @@ func ofFrontend(method string) bool {
 	service, _, _ := strings.Cut(method[1:], "/")
 	return service == v1.TaskService_ServiceDesc.ServiceName || service == v1.QueueService_ServiceDesc.ServiceName ||
 		service == v1.CallService_ServiceDesc.ServiceName || service == v1.NamespaceService_ServiceDesc.ServiceName ||
-		service == v1.ScheduleService_ServiceDesc.ServiceName
+		service == v1.ScheduleService_ServiceDesc.ServiceName || service == v1.ServerService_ServiceDesc.ServiceName
 }
 
 const (

@@ -16,6 +16,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/admin"
 	"github.com/switchyard-dev/switchyard/internal/crud"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/legacy"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
@@ -26,6 +28,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/storehook"
+	"github.com/switchyard-dev/switchyard/internal/upgrade"
 	"github.com/switchyard-dev/switchyard/store"
 )
 
@@ -38,10 +41,11 @@ const openTimeout = 5 * time.Minute
 // node is the core of a node by itself: the task queues over the router over the store.
 type node struct {
 	*matching.Engine
-	storage *storage.Storage
-	cluster v1.ClusterServiceServer
-	keys    *followedKeys
-	quotas  *namespaces.Service
+	storage  *storage.Storage
+	cluster  v1.ClusterServiceServer
+	keys     *followedKeys
+	quotas   *namespaces.Service
+	upgrades *upgrade.Service
 }
 
 // openNode opens what the node runs.
@@ -61,13 +65,17 @@ func openNode(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *s
 func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
+	adopt, err := inspectData(ctx, c, functions, transport{})
+	if err != nil {
+		return nil, err
+	}
 	store, err := storage.Open(ctx, storage.Options{
 		Registry:    functions,
 		BucketCount: uint32(c.BucketCount),
 		ReplicaSet:  loneReplicaSet,
 		Logger:      logger,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return openEngine(ctx, c, m, nil, logger, reg)
+			return openEngine(ctx, c, m, nil, adopt, logger, reg)
 		},
 	})
 	if err != nil {
@@ -78,23 +86,24 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 			err = errors.Join(err, store.Close(ctx))
 		}
 	}()
-	// Only the first start makes the buckets.
-	if err := store.Bootstrap(ctx); err != nil && !errors.Is(err, shard.NonEmpty) {
-		return nil, fmt.Errorf("cannot create the buckets: %w", err)
+	if err := createStore(ctx, store); err != nil {
+		return nil, err
 	}
+	level := new(feature.Gate)
+	upgrade.Levels(level, store)
 	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{store}})
 	if err != nil {
 		return nil, err
 	}
 	o := matchingOptions(c, logger, reg)
-	o.Router, o.Quota = r, quotas.QueueQuota
+	o.Router, o.Quota, o.Level = r, quotas.QueueQuota, level
 	o.AdmitTasks, o.OnDispatch = quotas.AdmitTasks, spans.onDispatch()
 	o.Partitions = max(o.Partitions, 1)
 	queues, err := matching.New(o)
 	if err != nil {
 		return nil, err
 	}
-	operators, err := admin.New(admin.Options{Router: r, Internal: functions.Internal, RepairQueue: queues.RepairQueue, Logger: logger})
+	operators, err := admin.New(admin.Options{Router: r, Level: level, Internal: functions.Internal, RepairQueue: queues.RepairQueue, Logger: logger})
 	if err != nil {
 		return nil, errors.Join(err, queues.Stop(ctx))
 	}
@@ -107,13 +116,29 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 	}
 	access.follow()
 	quotas.Start(r, queues.Queues)
-	return &node{Engine: queues, storage: store, cluster: operators, keys: access, quotas: quotas}, nil
+	upgrades := upgrade.New(upgrade.Options{Gate: level, Storage: store, Router: r, Logger: logger})
+	return &node{Engine: queues, storage: store, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades}, nil
+}
+
+// createStore makes the buckets of a single node at its first start, at the newest feature level.
+func createStore(ctx context.Context, store *storage.Storage) error {
+	// The level comes first, so that a crash in between does not leave what looks like the store of an earlier release.
+	if store.BucketCounts()[shard.Absent] == int(store.BucketCount()) && !store.Status().Migrating {
+		if err := store.RaiseLevel(ctx, feature.Newest); err != nil {
+			return fmt.Errorf("cannot record the feature level: %w", err)
+		}
+	}
+	if err := store.Bootstrap(ctx); err != nil && !errors.Is(err, shard.NonEmpty) {
+		return fmt.Errorf("cannot create the buckets: %w", err)
+	}
+	return nil
 }
 
 // functions are what can be called in the store of a node.
 func functions(quotas *namespaces.Service, register []func(*store.Functions)) *storage.Registry {
 	r := storage.NewRegistry()
 	matching.RegisterFunctions(r)
+	legacy.RegisterFunctions(r)
 	keys.Register(r)
 	quotas.Register(r)
 	own := storehook.Functions(r).(*store.Functions)
@@ -153,7 +178,7 @@ func matchingOptions(c Config, logger *slog.Logger, reg prometheus.Registerer) m
 
 // openEngine opens the engine of the store and registers its metrics. tr leads to the other
 // members of its group, nil for a group of one.
-func openEngine(ctx context.Context, c Config, m engine.Machine, tr *raftrpc.Transport, logger *slog.Logger, reg prometheus.Registerer) (engine.Engine, error) {
+func openEngine(ctx context.Context, c Config, m engine.Machine, tr *raftrpc.Transport, adopt *raftengine.Description, logger *slog.Logger, reg prometheus.Registerer) (engine.Engine, error) {
 	durability := raftengine.Fsync
 	if c.Durability == DurabilityInterval {
 		durability = raftengine.Interval
@@ -165,6 +190,7 @@ func openEngine(ctx context.Context, c Config, m engine.Machine, tr *raftrpc.Tra
 		Machine:          m,
 		ClusterID:        c.Cluster.ID,
 		Transport:        tr,
+		Adopt:            adopt,
 		BucketCount:      uint32(c.BucketCount),
 		Durability:       durability,
 		SyncInterval:     c.SyncInterval,
@@ -189,6 +215,9 @@ func openEngine(ctx context.Context, c Config, m engine.Machine, tr *raftrpc.Tra
 // Cluster implements core.
 func (n *node) Cluster() v1.ClusterServiceServer { return n.cluster }
 
+// Upgrades implements core.
+func (n *node) Upgrades() *upgrade.Service { return n.upgrades }
+
 // Keys implements core.
 func (n *node) Keys() *keys.Service { return n.keys.Service }
 
@@ -200,7 +229,7 @@ func (n *node) Status() error {
 	s := n.storage.Status()
 	switch s.State {
 	case engine.Master:
-		return nil
+		return n.upgrades.Ready()
 	case engine.Failed:
 		return s.Err
 	case engine.Closed:
@@ -222,6 +251,7 @@ func stalled(s engine.Status) error {
 
 // Stop implements core.
 func (n *node) Stop(ctx context.Context) error {
+	n.upgrades.Stop()
 	n.keys.stop()
 	n.quotas.Stop()
 	return errors.Join(n.Engine.Stop(ctx), n.storage.Close(ctx))

@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"strings"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -174,11 +175,14 @@ type operators struct {
 	server *Server
 }
 
-func (s *Server) operators() v1.ClusterServiceServer {
-	if s.core.Cluster() == nil {
-		return nil
+// registerOperators makes r serve the operators' calls that the core has.
+func (s *Server) registerOperators(r grpc.ServiceRegistrar) {
+	if cluster := s.core.Cluster(); cluster != nil {
+		v1.RegisterClusterServiceServer(r, operators{cluster, s})
 	}
-	return operators{s.core.Cluster(), s}
+	if upgrades := s.core.Upgrades(); upgrades != nil {
+		v1.RegisterUpgradeServiceServer(r, upgrades)
+	}
 }
 
 // ReloadConfig implements v1.ClusterServiceServer.

@@ -31,6 +31,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/logthrottle"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/upgrade"
 	"github.com/switchyard-dev/switchyard/store"
 )
 
@@ -49,6 +50,8 @@ type core interface {
 	Ready(now time.Time) error
 	// Cluster answers operators; nil for nobody.
 	Cluster() v1.ClusterServiceServer
+	// Upgrades has the feature level; nil for a core that is always at the newest.
+	Upgrades() *upgrade.Service
 	// Keys decide who may do what; nil lets everybody do everything.
 	Keys() *keys.Service
 	// Namespaces has the quotas; nil for none.
@@ -186,6 +189,10 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	// Clients can cause what is logged from here on.
 	logger = logthrottle.New(logger)
 	front := frontend.Options{Backend: node, Identify: gate.identify, AdminOnly: gate.adminOnly, Audit: gate.auditCall, Limits: config.Limits, Logger: logger, Registerer: registry}
+	if upgrades := node.Upgrades(); upgrades != nil {
+		front.Level = upgrades.Gate()
+		registry.MustRegister(upgrades.Collectors()...)
+	}
 	front.Reserved = func(ctx context.Context) bool { return originOf(ctx).listener.reserved }
 	if quotas := node.Namespaces(); quotas != nil {
 		front.Namespaces = quotas
@@ -196,7 +203,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s.grpc = newGRPCServer(s.frontend, s.operators(), gate, s.health, logger)
+	s.grpc = newGRPCServer(s.frontend, s.registerOperators, gate, s.health, logger)
 	s.link = newLinkServer(s.frontend, gate, logger)
 	pages, err := s.newConsole(gate, logger)
 	if err != nil {

@@ -15,6 +15,18 @@ const (
 	CallGone = "CALL_GONE"
 )
 
+// Errors of versions and upgrades.
+const (
+	// FeatureNotEnabled: the feature needs a higher feature level than the
+	// cluster has. An operator has to finish the upgrade.
+	FeatureNotEnabled = "FEATURE_NOT_ENABLED"
+	// UnknownFeature: the server's version does not have the feature.
+	UnknownFeature = "UNKNOWN_FEATURE"
+	// UpgradeBlocked: the feature level was not raised, because a node may not
+	// support the new one.
+	UpgradeBlocked = "UPGRADE_BLOCKED"
+)
+
 // Errors between nodes.
 const (
 	// InvalidPartition: the partition number is out of range.
@@ -287,6 +299,9 @@ var table = []struct {
 	{BatchTooLarge, codes.InvalidArgument},
 	{BatchEmpty, codes.InvalidArgument},
 	{UnknownMethod, codes.Unimplemented},
+	{FeatureNotEnabled, codes.FailedPrecondition},
+	{UnknownFeature, codes.Unimplemented},
+	{UpgradeBlocked, codes.FailedPrecondition},
 	{NamespaceNotFound, codes.NotFound},
 	{NamespaceAlreadyExists, codes.AlreadyExists},
 	{NamespaceNotEmpty, codes.FailedPrecondition},

@@ -9,18 +9,20 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
+	"github.com/switchyard-dev/switchyard/server"
 )
 
 func newCheckCommand(a *app) *cobra.Command {
 	var repair, yes bool
 	c := &cobra.Command{
 		Use:   "check DIR",
-		Short: "Check the log and the tables in a data directory",
+		Short: "Check the format, the log and the tables of a data directory",
 		Long: `Verify every checksum in a server's data directory: those of the write-ahead log,
 of the file with the term and the vote of this member, and of the tables of the
 rows and the snapshot. This changes nothing. An incomplete write at the end of
 the log is normal after a power cut, and the server removes it at startup. Any
-other damage is an error (exit code 1).
+other damage is an error (exit code 1). So is a format that this version cannot
+read; the command makes the same checks as a server before it starts.
 
 --repair cuts the log off where the damage begins. Everything that was
 acknowledged after that point is LOST. The removed part is kept in files that
@@ -34,11 +36,16 @@ Nodes of a cluster cannot be repaired this way: the other members rebuild them.`
 			if err != nil {
 				return err
 			}
+			// This comes first, because files of a later version can look damaged.
+			format, err := server.CheckDataFormat(filepath.Join(dir, ".."))
+			if err != nil {
+				return a.reportFormat(dir, format, err)
+			}
 			log, err := raftengine.CheckLog(dir)
 			if err != nil {
 				return err
 			}
-			report := &checked{Report: log}
+			report := newChecked(log, format)
 			if err := wal.CheckStable(dir, nil, log.LastIndex > 0); errors.Is(err, wal.ErrCorrupt) {
 				report.VoteDamage = err.Error()
 			} else if err != nil {
@@ -82,6 +89,39 @@ type checked struct {
 	// RowsDamage and SnapshotDamage say the same about the rows and the newest snapshot.
 	RowsDamage     string `json:"rows_damage,omitempty"`
 	SnapshotDamage string `json:"snapshot_damage,omitempty"`
+	// Level, WrittenBy and NeedsMigration are as in server.DataFormat. Unsupported says why this version cannot use the data.
+	Level          int    `json:"level,omitempty"`
+	WrittenBy      string `json:"written_by,omitempty"`
+	NeedsMigration bool   `json:"needs_migration"`
+	Unsupported    string `json:"unsupported,omitempty"`
+}
+
+func newChecked(log *wal.Report, f server.DataFormat) *checked {
+	return &checked{Report: log, Level: f.Level, WrittenBy: f.WrittenBy, NeedsMigration: f.NeedsMigration}
+}
+
+// reportFormat ends the check of a directory that this version cannot use, with the error that a server would give.
+func (a *app) reportFormat(log string, format server.DataFormat, refusal error) error {
+	if a.json() {
+		report := newChecked(&wal.Report{Dir: log}, format)
+		report.Unsupported = refusal.Error()
+		if err := a.printJSON(report); err != nil {
+			return err
+		}
+	}
+	return &exitError{code: exitFailed, err: refusal}
+}
+
+// format describes the format for people, if it is known.
+func (r *checked) format() string {
+	if r.Level == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("feature level %d, last used by Switchyard %s", r.Level, printable(r.WrittenBy, 80))
+	if r.NeedsMigration {
+		text += "; the next start migrates it, after which earlier versions cannot open it"
+	}
+	return text
 }
 
 // findLog returns the directory of the log: dir itself, or one below it.
@@ -120,6 +160,7 @@ func (a *app) printCheck(r *checked) error {
 		state = "intact; it was not closed cleanly"
 	}
 	t.field("State", state)
+	t.field("Format", r.format())
 	t.field("Damage", r.Damage)
 	t.field("Vote", r.VoteDamage)
 	t.field("Rows", r.RowsDamage)

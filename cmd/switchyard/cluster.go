@@ -40,7 +40,8 @@ these commands to any node. docs/operations.md explains how to set up the nodes.
   switchyard cluster add-set store-4 --members 3`,
 	}
 	asGroup(c)
-	c.AddCommand(newClusterInitCommand(a), newClusterMembersCommand(a), newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a))
+	c.AddCommand(newClusterInitCommand(a), newClusterMembersCommand(a), newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a),
+		newClusterUpgradeCommand(a))
 	return c
 }
 
@@ -55,6 +56,8 @@ type nodeView struct {
 	MemberState string   `json:"member_state,omitempty"`
 	Uptime      float64  `json:"uptime_seconds,omitempty"`
 	SyncTime    float64  `json:"sync_seconds,omitempty"`
+	Version     string   `json:"version,omitempty"`
+	MaxLevel    uint32   `json:"max_level,omitempty"`
 }
 
 type eventView struct {
@@ -67,7 +70,7 @@ func newClusterMembersCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "members",
 		Aliases: []string{"nodes"},
-		Short:   "List the nodes with their roles, addresses and states",
+		Short:   "List the nodes with their roles, addresses, states and versions",
 		Long: `List all live nodes, and members of replica sets whose nodes are gone.
 
 STATE is active, starting, draining (about to leave) or gone. A node with a
@@ -97,18 +100,19 @@ func (a *app) printNodes(resp *v1.DescribeClusterResponse) error {
 		nodes := []nodeView{}
 		for _, n := range resp.GetNodes() {
 			nodes = append(nodes, nodeView{n.GetName(), n.GetRoles(), n.GetZone(), n.GetPublicAddress(), n.GetInternalAddress(), n.GetReplicaSet(), n.GetState(), n.GetMemberState(),
-				n.GetUptime().AsDuration().Seconds(), n.GetSyncTime().AsDuration().Seconds()})
+				n.GetUptime().AsDuration().Seconds(), n.GetSyncTime().AsDuration().Seconds(), n.GetVersion(), n.GetMaxLevel()})
 		}
 		events := []eventView{}
 		for _, e := range resp.GetEvents() {
 			events = append(events, eventView{viewTime(e.GetTime()), e.GetKind(), e.GetText()})
 		}
-		return a.printJSON(map[string]any{"cluster_id": resp.GetClusterId(), "bucket_count": resp.GetBucketCount(), "answered_by": resp.GetSelf(), "nodes": nodes, "events": events})
+		return a.printJSON(map[string]any{"cluster_id": resp.GetClusterId(), "bucket_count": resp.GetBucketCount(), "answered_by": resp.GetSelf(), "nodes": nodes, "events": events,
+			"level": resp.GetLevel(), "newest_level": resp.GetNewestLevel()})
 	}
-	t := a.newTable("NODE", "STATE", "ROLES", "REPLICA SET", "MEMBER", "ZONE", "PUBLIC", "INTERNAL")
+	t := a.newTable("NODE", "STATE", "ROLES", "REPLICA SET", "MEMBER", "ZONE", "PUBLIC", "INTERNAL", "VERSION")
 	for _, n := range resp.GetNodes() {
 		t.row(orDash(n.GetName()), n.GetState(), orDash(strings.Join(n.GetRoles(), ",")), orDash(n.GetReplicaSet()), orDash(n.GetMemberState()),
-			orDash(n.GetZone()), orDash(n.GetPublicAddress()), orDash(n.GetInternalAddress()))
+			orDash(n.GetZone()), orDash(n.GetPublicAddress()), orDash(n.GetInternalAddress()), orDash(n.GetVersion()))
 	}
 	return t.flush()
 }

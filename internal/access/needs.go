@@ -17,6 +17,8 @@ const (
 	ToNamespace
 	// ToCluster: the cluster.
 	ToCluster
+	// ToNothing: it needs no right, only a valid credential.
+	ToNothing
 )
 
 // Need is what a method needs.
@@ -111,6 +113,11 @@ var Needs = map[string]Need{
 	// Functions read and write any of a program's own rows.
 	v1.ClusterService_CallFunction_FullMethodName: {Admin, ToCluster},
 	v1.ClusterService_MapFunction_FullMethodName:  {Admin, ToCluster},
+
+	v1.ServerService_GetServerInfo_FullMethodName: {0, ToNothing},
+
+	v1.UpgradeService_DescribeUpgrade_FullMethodName: {Operate, ToCluster},
+	v1.UpgradeService_FinishUpgrade_FullMethodName:   {Admin, ToCluster},
 
 	v1.AccessService_CreateKey_FullMethodName: {Admin, ToCluster},
 	v1.AccessService_ListKeys_FullMethodName:  {Admin, ToCluster},

@@ -63,6 +63,9 @@ func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapCluster
 			s.journal.changed("Replica set %s was created", p.Name)
 			s.log.Info("replica set created", "replica_set", p.Name, "members", len(p.Members), "buckets", len(p.Buckets), "weight", p.Weight)
 		}
+		if s.created != nil {
+			s.created(ctx)
+		}
 		return resp, nil
 	})
 }

@@ -11,11 +11,13 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/version"
 )
 
 // States of a member, besides those of its engine.
@@ -202,6 +204,7 @@ func targetCounts(info router.Info) map[string]int {
 func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequest) (*v1.DescribeClusterResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeClusterResponse, error) {
 		resp := &v1.DescribeClusterResponse{ClusterId: s.clusterID, BucketCount: s.router.BucketCount(), Warnings: disagreements(s.nodes(), time.Now())}
+		resp.Level, resp.NewestLevel = uint32(s.level.Level()), uint32(feature.Newest)
 		if s.members != nil {
 			resp.Self = s.members.Self().Name
 		}
@@ -218,7 +221,8 @@ func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequ
 				if node == nil {
 					node = &v1.ClusterNode{Name: m.GetId(), Roles: []string{"storage"}, Zone: m.GetZone(), InternalAddress: m.GetAddress(), ReplicaSet: set.GetName(), State: "gone"}
 					if s.members == nil {
-						node.State = "active" // there is no other node than this one
+						// There is no other node than this one.
+						node.State, node.Version, node.MaxLevel = "active", version.String(), uint32(feature.Newest)
 					}
 					byName[m.GetId()] = node
 				}
@@ -249,7 +253,7 @@ func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequ
 func clusterNode(n membership.Node, now time.Time) *v1.ClusterNode {
 	out := &v1.ClusterNode{
 		Name: n.Name, Zone: n.Zone, PublicAddress: n.PublicAddress, InternalAddress: n.InternalAddress, ReplicaSet: n.ReplicaSet,
-		State: "active",
+		State: "active", Version: n.Version(), MaxLevel: uint32(n.Supports()),
 	}
 	if n.Roles != 0 {
 		out.Roles = strings.Split(n.Roles.String(), ",")

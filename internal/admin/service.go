@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -38,6 +39,10 @@ type Options struct {
 	Internal func(function string) bool
 	// RepairQueue carries out the call of that name. A service without queues leaves it nil, and answers UNIMPLEMENTED.
 	RepairQueue RepairFunc
+	// Level is the node's feature level; nil for the newest.
+	Level *feature.Gate
+	// Created, if not nil, is called when the store of a cluster has been created.
+	Created func(context.Context)
 	// Logger takes what was changed. Default: nothing.
 	Logger *slog.Logger
 }
@@ -55,6 +60,8 @@ type Service struct {
 	forget    func(string)
 	internal  func(string) bool
 	repair    RepairFunc
+	level     *feature.Gate
+	created   func(context.Context)
 	log       *slog.Logger
 	journal   journal
 
@@ -73,6 +80,7 @@ func New(o Options) (*Service, error) {
 		o.Forget = func(string) {}
 	}
 	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, repair: o.RepairQueue, log: o.Logger,
+		level: o.Level, created: o.Created,
 		retrier:     o.Router.Retries().Doubling("admin", retryPause, retryPause),
 		sendRetrier: o.Router.Retries().Doubling("admin", sendPause, sendPause)}, nil
 }

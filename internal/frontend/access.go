@@ -44,7 +44,7 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 		}
 	}
 	id, err := f.identify(ctx)
-	if err != nil || id == access.Everybody {
+	if err != nil || id == access.Everybody || needs[m].Scope == access.ToNothing {
 		return id, err
 	}
 	namespace, queue := "", ""

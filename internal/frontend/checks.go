@@ -57,8 +57,17 @@ const DefaultNamespace = "default"
 // limits checks requests against the limits in force.
 type limits struct{ api.Limits }
 
-// checkName checks a queue or namespace name.
+// checkName checks a name that may be new.
 func (l *limits) checkName(r, field, name string) error {
+	if name == "." || name == ".." {
+		return invalid(r, field, "%s is %q, which has a special meaning in URL paths", field, name)
+	}
+	return l.checkStoredName(r, field, name)
+}
+
+// checkStoredName checks the name of a queue or namespace in a request. It accepts "." and "..", under which
+// an earlier release may have stored tasks. The backend creates no queue with such a name.
+func (l *limits) checkStoredName(r, field, name string) error {
 	switch {
 	case name == "":
 		return invalid(r, field, "%s is empty", field)
@@ -66,9 +75,6 @@ func (l *limits) checkName(r, field, name string) error {
 		return tooLarge(r, field, l.NameBytes, "%s has %d bytes, but at most %d are allowed", field, len(name), l.NameBytes)
 	case name[0] == '_':
 		return invalid(r, field, "%s %q starts with an underscore; these names are reserved", field, name)
-	}
-	if name == "." || name == ".." {
-		return invalid(r, field, "%s is %q, which has a special meaning in URL paths", field, name)
 	}
 	for i := 0; i < len(name); i++ {
 		if charClass[name[i]]&charName == 0 {
@@ -85,7 +91,7 @@ func (l *limits) namespace(name *string) error {
 		*name = DefaultNamespace
 		return nil
 	}
-	return l.checkName(reason.InvalidNamespace, "namespace", *name)
+	return l.checkStoredName(reason.InvalidNamespace, "namespace", *name)
 }
 
 // address fills in the default namespace and checks both names.
@@ -93,7 +99,7 @@ func (l *limits) address(namespace *string, queue string) error {
 	if err := l.namespace(namespace); err != nil {
 		return err
 	}
-	return l.checkName(reason.InvalidQueueName, "queue", queue)
+	return l.checkStoredName(reason.InvalidQueueName, "queue", queue)
 }
 
 // parseID says whether id is a UUID in its usual form of 36 characters, and

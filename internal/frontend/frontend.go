@@ -18,6 +18,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 // Options is what a Frontend is made of.
@@ -28,6 +29,8 @@ type Options struct {
 	Namespaces v1.NamespaceServiceServer
 	// Limits; the zero value means api.DefaultLimits.
 	Limits api.Limits
+	// Level is the feature level, above which features are refused; nil for the newest.
+	Level *feature.Gate
 	// Identify returns who makes a call, access.Everybody when nobody has to say it, or an error.
 	// With nil, everybody may do everything.
 	Identify func(context.Context) (*access.Identity, error)
@@ -52,7 +55,9 @@ type Frontend struct {
 	v1.UnimplementedCallServiceServer
 	v1.UnimplementedScheduleServiceServer
 	v1.UnimplementedNamespaceServiceServer
+	v1.UnimplementedServerServiceServer
 
+	level      *feature.Gate
 	namespaces v1.NamespaceServiceServer
 	adminOnly  func(context.Context) error
 	reserved   func(context.Context) bool
@@ -91,7 +96,7 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
+	f := &Frontend{backend: o.Backend, level: o.Level, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
 	f.SetLimits(o.Limits)
 	if f.namespaces = o.Namespaces; f.namespaces == nil {
 		f.namespaces = v1.UnimplementedNamespaceServiceServer{}

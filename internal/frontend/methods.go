@@ -51,6 +51,7 @@ const (
 	mDescribeNamespace
 	mListNamespaces
 	mDeleteNamespace
+	mGetServerInfo
 	methodCount
 )
 
@@ -66,4 +67,5 @@ var methodNames = [methodCount]string{
 	"UpdateTasks", "GetOperation", "ListOperations", "StopOperation",
 	"ExplainQueue", "GetQueueHistory", "ListQueueHistories",
 	"CreateNamespace", "UpdateNamespace", "DescribeNamespace", "ListNamespaces", "DeleteNamespace",
+	"GetServerInfo",
 }

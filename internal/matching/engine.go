@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/alarm"
 	"github.com/switchyard-dev/switchyard/internal/matching/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -78,6 +79,8 @@ type Options struct {
 	IdleTime time.Duration
 	// MaxPartitions is the most partitions in memory. Default 100,000.
 	MaxPartitions int
+	// Level is the feature level whose rows the partitions may write; nil for the newest.
+	Level *feature.Gate
 	// Limits of each partition.
 	Limits partition.Limits
 }

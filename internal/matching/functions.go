@@ -69,8 +69,8 @@ func take(tx *storage.Tx, args []byte) ([]byte, error) {
 		return nil, err
 	}
 	if ok {
-		if err := rows.KnownMeta(old); err != nil {
-			return nil, engine.Fatal(err)
+		if err := storedMeta(old); err != nil {
+			return nil, err
 		}
 		if err := m.Decode(old); err != nil {
 			return nil, err
@@ -81,6 +81,21 @@ func take(tx *storage.Tx, args []byte) ([]byte, error) {
 	row := m.Append(nil)
 	return row, tx.Put(rows.SpaceMeta, hash, key, row)
 }
+
+// storedMeta returns the error of a function that has found a meta row of another version.
+func storedMeta(row []byte) error {
+	switch err := rows.KnownMeta(row); err {
+	case nil:
+		return nil
+	case rows.ErrNotMigrated:
+		return errNotMigrated
+	default:
+		return engine.Fatal(err)
+	}
+}
+
+var errNotMigrated = reason.New(codes.Unavailable, reason.NotReady, nil,
+	"this partition of the queue is waiting for its migration from an earlier release; retry")
 
 var errMoved = reason.New(codes.Unavailable, reason.PartitionMoved, nil,
 	"another node has taken over this partition of the queue; retry")
@@ -100,8 +115,8 @@ func checkRange(tx *storage.Tx, w *rows.Write) (batch uint64, err error) {
 	if !ok {
 		return 0, errMoved
 	}
-	if err := rows.KnownMeta(row); err != nil {
-		return 0, engine.Fatal(err)
+	if err := storedMeta(row); err != nil {
+		return 0, err
 	}
 	uid, rangeID, batch, ok := rows.MetaIdentity(row)
 	if !ok || uid != w.UID || rangeID != w.RangeID {

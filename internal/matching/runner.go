@@ -187,6 +187,7 @@ func (o *runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicE
 
 		now := o.engine.monotonic()
 		o.unreported.beginTurn(now, c.Leases())
+		c.UseLevel(o.engine.options.Level.Level())
 		c.Advance(now, o.engine.now())
 		for i, ev := range t.results {
 			o.handle(c, ev)

@@ -186,14 +186,14 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration, check func(c
 			if align > 0 && slices.ContainsFunc(others, func(d difference) bool { return d.acts }) {
 				start = wholeSecond(g.wall().Add(align)) // else there is nobody who has to change its mind
 			}
-			if s.waits = g.m.announce(func(n *Node) { n.Start = start }); s.waits == nil {
+			if s.waits = g.m.Announce(func(n *Node) { n.Start = start }); s.waits == nil {
 				begun = time.Now()
 			}
 		case begun.IsZero():
 			s.waits = whyWaits(from, len(others) > 0)
 		case g.m.Self().Start != 0 && time.Since(begun) > align+time.Second:
 			// It has begun. From now on no clock that is set, here or elsewhere, can put that off.
-			if err := g.m.announce(func(n *Node) { n.Start = 0 }); err != nil {
+			if err := g.m.Announce(func(n *Node) { n.Start = 0 }); err != nil {
 				g.m.log.Warn("cluster: other nodes may still see this node as starting", "err", err)
 			}
 		}

@@ -144,7 +144,7 @@ func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 	g.m.mu.Unlock()
 	for _, p := range peers {
 		err := g.check(p)
-		if err == nil && (p.State == memberlist.StateAlive || p.State == memberlist.StateSuspect) {
+		if err == nil && running(p) {
 			err = g.checkName(p)
 		}
 		if err != nil {
@@ -153,6 +153,10 @@ func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 		}
 	}
 	return nil
+}
+
+func running(p *memberlist.Node) bool {
+	return p.State == memberlist.StateAlive || p.State == memberlist.StateSuspect
 }
 
 // check says why a node can't be of this cluster.
@@ -168,7 +172,14 @@ func (g *gossip) check(peer *memberlist.Node) error {
 	if n.Name == g.m.self.Name && n.ClusterID == g.m.self.ClusterID {
 		return nil // an older version of itself, or a namesake, which has its own check
 	}
-	return g.m.refuses(n)
+	if err := g.m.refuses(n); err != nil {
+		return err
+	}
+	// Gossip still lists a node for a while after it was stopped for its upgrade.
+	if err := g.m.refusesLevel(n); err != nil && running(peer) {
+		return err
+	}
+	return nil
 }
 
 // checkName finds a namesake of this node.

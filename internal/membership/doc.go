@@ -13,7 +13,7 @@
 //
 // If a node has another cluster ID or another number of buckets, both sides reject it with a
 // RefusedError that says why, and ignore its data. A node is also rejected if its name is already
-// in use by a running node at another address.
+// in use by a running node at another address, or if it does not support the cluster's feature level.
 //
 // # Joining and leaving
 //

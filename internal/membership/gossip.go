@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/logthrottle"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -58,6 +59,8 @@ type Options struct {
 	// Check, if set, returns why this node cannot work with the nodes in view, which include itself.
 	// The node begins to act only once it has returned nil.
 	Check func(context.Context, []Node) error
+	// Level, if set, is raised to the feature level of any other node, and keeps out those that do not support it.
+	Level *feature.Gate
 	// Logger; default slog.Default().
 	Logger *slog.Logger
 
@@ -113,7 +116,7 @@ type gossip struct {
 
 // Start begins to gossip and asks the seeds once. That none is reached is no error: it
 // asks on until Close. It returns a *RefusedError when the others refuse this node because
-// of its cluster or its number of buckets.
+// of its cluster, its number of buckets or its version.
 func Start(ctx context.Context, o Options) (*Membership, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -131,6 +134,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	}
 	o.Self.Start = NotYet
 	m := newMembership(o.Self, o.Logger)
+	m.gate = o.Level
 	g := &gossip{
 		m: m, heard: make(chan struct{}, 1), moved: make(chan struct{}, 1), seeds: o.Seeds, rejoin: o.Rejoin,
 		address: map[string]string{}, vanished: map[string]vanished{}, seen: map[string]time.Time{}, told: map[string]toldTime{},
@@ -213,13 +217,10 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 	c.DeadNodeReclaimTime = time.Nanosecond // a node may come back elsewhere once it is dead
 	c.Delegate, c.Events, c.Alive, c.Merge, c.Conflict, c.Ping = g, g, g, g, g, g
 	c.RequireNodeNames = false
-	if o.Secret != "" {
-		if len(o.Secret) < MinSecret {
-			return nil, fmt.Errorf("membership: the secret has %d bytes, but needs at least %d", len(o.Secret), MinSecret)
-		}
-		key := sha256.Sum256([]byte(o.Secret))
-		c.SecretKey = key[:]
+	if o.Secret != "" && len(o.Secret) < MinSecret {
+		return nil, fmt.Errorf("membership: the secret has %d bytes, but needs at least %d", len(o.Secret), MinSecret)
 	}
+	c.SecretKey = secretKey(o.Secret)
 	nc := &memberlist.NetTransportConfig{BindAddrs: []string{host}, BindPort: port, Logger: c.Logger}
 	tries := 1
 	if port == 0 {
@@ -251,6 +252,14 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 	}
 	c.Transport, err = bound(inner, cmp.Or(o.MaxConns, DefaultMaxConns), c.TCPTimeout, o.Logger)
 	return c, err
+}
+
+func secretKey(secret string) []byte {
+	if secret == "" {
+		return nil
+	}
+	key := sha256.Sum256([]byte(secret))
+	return key[:]
 }
 
 // resolveTime is how long Start waits for a name to get an address. The name of a container may get one only after the

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 // ErrClosed is returned once a Membership is closed.
@@ -24,6 +26,7 @@ type Membership struct {
 	view   atomic.Pointer[View]
 	joined chan struct{} // closed when this node knows the cluster
 	gossip *gossip       // nil with a fixed list
+	gate   *feature.Gate // see Options.Level
 
 	mu       sync.Mutex
 	self     Node
@@ -114,7 +117,7 @@ func (m *Membership) Update(ctx context.Context, change func(*Node)) error {
 }
 
 // announce is Update that does not wait until the others are told.
-func (m *Membership) announce(change func(*Node)) error {
+func (m *Membership) Announce(change func(*Node)) error {
 	if err := m.change(change); err != nil || m.gossip == nil {
 		return err
 	}
@@ -163,7 +166,7 @@ func (m *Membership) Drain(ctx context.Context, at time.Time) error {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		return m.announce(func(n *Node) { n.Stop = longAgo })
+		return m.Announce(func(n *Node) { n.Stop = longAgo })
 	case <-ctx.Done():
 		return fmt.Errorf("membership: waiting to be drained: %w", ctx.Err())
 	}
@@ -259,7 +262,10 @@ func (m *Membership) refresh() {
 	}
 	nodes := make([]Node, 0, len(m.alive))
 	for _, n := range m.alive {
-		nodes = append(nodes, n)
+		// A node can have joined just before the level rose.
+		if m.refusesLevel(n) == nil {
+			nodes = append(nodes, n)
+		}
 	}
 	now := time.Now()
 	old, v := m.view.Load(), newView(nodes, now)
@@ -287,6 +293,9 @@ func (m *Membership) refresh() {
 func (m *Membership) set(n Node) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.gate != nil {
+		m.gate.Raise(min(n.Levels.Current, m.self.Supports()))
+	}
 	m.alive[n.Name] = n
 	m.refresh() // first: who hears that it has joined looks whether it is alone
 	if n.Name != m.self.Name {

@@ -1,18 +1,30 @@
 package membership
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 // metaVersion is the first byte of what gossip carries for a node. Later versions may add
 // fields at the end, which older nodes leave out.
 const metaVersion = 1
 
+// keepOut stands in front of that once the cluster is above feature.Base. The releases up to there know no levels, but they
+// refuse a cluster whose metadata begins with it.
+const keepOut = 0
+
 var errMeta = errors.New("membership: cannot decode node metadata")
 
 // appendMeta appends all of a node but its name.
 func (n Node) appendMeta(b []byte) []byte {
+	if n.Levels.Current > feature.Base {
+		b = append(b, keepOut)
+	}
 	b = append(b, metaVersion, byte(n.Roles))
 	b = binary.AppendUvarint(b, uint64(n.BucketCount))
 	b = binary.AppendUvarint(b, uint64(n.Start))
@@ -25,12 +37,17 @@ func (n Node) appendMeta(b []byte) []byte {
 		return b
 	}
 	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(n.Spread.Size)), uint64(n.Spread.From))
-	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(n.Spread.Start)), uint64(n.Spread.End))
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(n.Spread.Start)), uint64(n.Spread.End))
+	if n.Levels == (Levels{}) {
+		return b
+	}
+	return n.Levels.append(b, memberlist.MetaMaxSize)
 }
 
 // nodeOf is the reverse. Roles that are not known here are left out.
 func nodeOf(name string, meta []byte) (Node, error) {
 	n := Node{Name: name}
+	meta = bytes.TrimPrefix(meta, []byte{keepOut})
 	if len(meta) < 2 || meta[0] < metaVersion {
 		return Node{}, errMeta
 	}
@@ -46,6 +63,9 @@ func nodeOf(name string, meta []byte) (Node, error) {
 	n.SplitFrom = uint32(splitFrom)
 	if len(r.b) > 0 {
 		n.Spread = Spread{true, uint16(r.uvarint()), uint16(r.uvarint()), int64(r.uvarint()), int64(r.uvarint())}
+	}
+	if len(r.b) > 0 {
+		n.Levels.read(&r)
 	}
 	if r.bad || count != uint64(n.BucketCount) || splitFrom != uint64(n.SplitFrom) || n.check() != nil {
 		return Node{}, errMeta

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/hashicorp/memberlist"
 )
 
 // Role is a set of things that a node does.
@@ -69,6 +71,7 @@ type Node struct {
 	Zone string
 	// Spread is how the node places partitions. All nodes must do it alike.
 	Spread Spread
+	Levels Levels
 	// Start and Stop are the unix seconds from which on, and until which, the node acts in
 	// its roles; 0 for always. All nodes see the change at the same second, if their clocks
 	// are right. Once a second is over a node tells it in a way that no clock can doubt.
@@ -142,6 +145,7 @@ func (n Node) check() error {
 		{"name", n.Name, MaxName}, {"cluster id", n.ClusterID, MaxClusterID},
 		{"public address", n.PublicAddress, MaxAddress}, {"internal address", n.InternalAddress, MaxAddress},
 		{"replica set", n.ReplicaSet, MaxName}, {"member id", n.Member, MaxName}, {"zone", n.Zone, MaxName},
+		{"version", n.Levels.Version, memberlist.MetaMaxSize},
 	} {
 		if len(f.value) > f.most {
 			return fmt.Errorf("membership: the %s %.20q... is %d bytes; the limit is %d", f.what, f.value, len(f.value), f.most)

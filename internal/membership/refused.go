@@ -12,6 +12,9 @@ const (
 	WrongBucketCount Cause = "wrong bucket_count"
 	// NameTaken passes when the other node of that name is gone or is known to be dead.
 	NameTaken Cause = "name taken"
+	// SelfTooOld and OtherTooOld say which of two nodes does not support the feature level.
+	SelfTooOld  Cause = "this node is too old"
+	OtherTooOld Cause = "the other node is too old"
 	// Unreadable is a node that is not one of Switchyard's, or of a version too old.
 	Unreadable Cause = "unreadable"
 )

@@ -206,7 +206,10 @@ type ClusterNode struct {
 	// For how long its member has been running. Absent if it has none, or that does not answer.
 	Uptime *durationpb.Duration `protobuf:"bytes,11,opt,name=uptime,proto3" json:"uptime,omitempty"`
 	// Moving average of the duration of a sync of its member's log. Absent if there has been none.
-	SyncTime      *durationpb.Duration `protobuf:"bytes,12,opt,name=sync_time,json=syncTime,proto3" json:"sync_time,omitempty"`
+	SyncTime *durationpb.Duration `protobuf:"bytes,12,opt,name=sync_time,json=syncTime,proto3" json:"sync_time,omitempty"`
+	// The version of its program, and the highest feature level that this supports. Empty if the node is gone.
+	Version       string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
+	MaxLevel      uint32 `protobuf:"varint,14,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -325,6 +328,20 @@ func (x *ClusterNode) GetSyncTime() *durationpb.Duration {
 	return nil
 }
 
+func (x *ClusterNode) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *ClusterNode) GetMaxLevel() uint32 {
+	if x != nil {
+		return x.MaxLevel
+	}
+	return 0
+}
+
 // ClusterEvent is something that has happened to a cluster.
 type ClusterEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -401,7 +418,10 @@ type DescribeClusterResponse struct {
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The latest events, newest first; at most 100. Members report their starts and elections. The
 	// others are those that the answering node has seen since it started.
-	Events        []*ClusterEvent `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`
+	Events []*ClusterEvent `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`
+	// The feature level of the cluster, and the highest one that the answering node supports.
+	Level         uint32 `protobuf:"varint,7,opt,name=level,proto3" json:"level,omitempty"`
+	NewestLevel   uint32 `protobuf:"varint,8,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -476,6 +496,20 @@ func (x *DescribeClusterResponse) GetEvents() []*ClusterEvent {
 		return x.Events
 	}
 	return nil
+}
+
+func (x *DescribeClusterResponse) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+func (x *DescribeClusterResponse) GetNewestLevel() uint32 {
+	if x != nil {
+		return x.NewestLevel
+	}
+	return 0
 }
 
 // PlannedReplicaSet describes a replica set that BootstrapCluster creates.
@@ -4272,7 +4306,7 @@ var File_switchyard_v1_cluster_proto protoreflect.FileDescriptor
 const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x1bswitchyard/v1/cluster.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1bswitchyard/v1/storage.proto\"\x18\n" +
-	"\x16DescribeClusterRequest\"\xc4\x03\n" +
+	"\x16DescribeClusterRequest\"\xfb\x03\n" +
 	"\vClusterNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12\x12\n" +
@@ -4287,11 +4321,13 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x04stop\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x04stop\x121\n" +
 	"\x06uptime\x18\v \x01(\v2\x19.google.protobuf.DurationR\x06uptime\x126\n" +
-	"\tsync_time\x18\f \x01(\v2\x19.google.protobuf.DurationR\bsyncTime\"f\n" +
+	"\tsync_time\x18\f \x01(\v2\x19.google.protobuf.DurationR\bsyncTime\x12\x18\n" +
+	"\aversion\x18\r \x01(\tR\aversion\x12\x1b\n" +
+	"\tmax_level\x18\x0e \x01(\rR\bmaxLevel\"f\n" +
 	"\fClusterEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text\"\xf2\x01\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\xab\x02\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -4299,7 +4335,9 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x05nodes\x18\x03 \x03(\v2\x1a.switchyard.v1.ClusterNodeR\x05nodes\x12\x12\n" +
 	"\x04self\x18\x04 \x01(\tR\x04self\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x123\n" +
-	"\x06events\x18\x06 \x03(\v2\x1b.switchyard.v1.ClusterEventR\x06events\"\xe3\x01\n" +
+	"\x06events\x18\x06 \x03(\v2\x1b.switchyard.v1.ClusterEventR\x06events\x12\x14\n" +
+	"\x05level\x18\a \x01(\rR\x05level\x12!\n" +
+	"\fnewest_level\x18\b \x01(\rR\vnewestLevel\"\xe3\x01\n" +
 	"\x11PlannedReplicaSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x01R\x06weight\x126\n" +

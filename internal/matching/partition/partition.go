@@ -3,6 +3,7 @@ package partition
 import (
 	"math/rand/v2"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -188,6 +189,11 @@ func (c *Partition) setShare(share float64) {
 	if share != c.ready.rates.share {
 		c.ready.setRates(c.queue.Fairness, share)
 	}
+}
+
+// UseLevel says which forms of rows the partition may write from now on. The runner calls it before each turn.
+func (c *Partition) UseLevel(level feature.Level) {
+	c.m.Tagged = c.m.Tagged || level >= feature.ExtensibleRows
 }
 
 // Advance sets the clocks. The runner calls it before each turn. now is monotonic, wall may jump; both are in unix

@@ -2,6 +2,7 @@ package queues
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -111,7 +112,19 @@ func ErrNoRoom(queue string) error {
 		"the disks of the store are nearly full, so it accepts no new tasks; process or purge tasks, or free space on the disks")
 }
 
+// checkNewName refuses a name that HTTP cannot reach. The frontend lets it pass, because queues of an earlier release may
+// have it.
+func checkNewName(r, field, name string) error {
+	if name != "." && name != ".." {
+		return nil
+	}
+	return reason.New(codes.InvalidArgument, r, map[string]string{"field": field}, "%s is %q, which has a special meaning in URL paths", field, name)
+}
+
 func (q *Queues) CreateRow(ctx context.Context, namespace, queue string, c *v1.QueueConfig) (*v1.StoredQueue, error) {
+	if err := cmp.Or(checkNewName(reason.InvalidNamespace, "namespace", namespace), checkNewName(reason.InvalidQueueName, "queue", queue)); err != nil {
+		return nil, err
+	}
 	now := Timestamp(q.now())
 	if c == nil {
 		c = &v1.QueueConfig{}

@@ -55,7 +55,7 @@ func (b *Batch) PutAttempt(uid, seq uint64, a *Attempt) {
 	b.Args = appendAttemptKey(b.Args, uid, seq, a.Number)
 	b.EndKey(k)
 	v := b.BeginValue()
-	b.Args = appendFields(append(b.Args, FormatV1), a)
+	b.Args = appendRecord(b.Args, a)
 	b.EndValue(v)
 }
 

@@ -27,6 +27,7 @@ type Body struct {
 	Headers     []Header
 	Payload     []byte
 	Format      uint8 // of the payload: a v1.PayloadFormat, up to MaxFormat
+	Extensions  Extensions
 }
 
 // Header is a key with its value, both chosen by the producer.
@@ -83,9 +84,11 @@ func (t *Body) Append(b []byte) []byte {
 	if t.Ties != nil {
 		version = formatV3
 	}
+	if t.Extensions != "" {
+		version = extendedBody
+	}
 	// The fields that the partition reads for every task come first, at fixed offsets or close to them, so that
-	// BodyID, BodyAddedAt, BodyExpiresAt and BodyShare do not have to decode the rest. Moving a field here needs a new
-	// version.
+	// BodyID, BodyAddedAt, BodyExpiresAt and BodyShare do not have to decode the rest. A new field is an extension.
 	b = append(b, version, flags)
 	b = append(b, t.ID[:]...)
 	b = binary.BigEndian.AppendUint64(b, uint64(t.AddedAt))
@@ -101,6 +104,9 @@ func (t *Body) Append(b []byte) []byte {
 		// The length fits into a byte, because package matching cuts keys to MaxFairKey.
 		b = append(b, byte(len(t.FairKey)))
 		b = append(b, t.FairKey...)
+	}
+	if version == extendedBody {
+		b = appendFlag(appendString(b, string(t.Extensions)), t.Ties != nil)
 	}
 	if t.Ties != nil {
 		b = t.Ties.Append(b)
@@ -133,7 +139,7 @@ func (t *Body) Append(b []byte) []byte {
 // read single fields may be called only if it has succeeded.
 func BodyID(b []byte) (id routing.TaskID, err error) {
 	// All versions start with the same 26 bytes, which end with the id and the time of the add.
-	if len(b) < 26 || b[0] < FormatV1 || b[0] > formatV3 {
+	if len(b) < 26 || b[0] < FormatV1 || b[0] > extendedBody {
 		return id, Corrupt("task body")
 	}
 	copy(id[:], b[2:18])
@@ -201,7 +207,7 @@ func BodyKind(b []byte) []byte {
 		r.Bytes(1 + 4)
 		r.Bytes(int(r.Byte()))
 	}
-	if b[0] == formatV3 {
+	if _, tied := r.beforeTies(b[0]); tied {
 		skipTies(&r)
 	}
 	if b[1]&BodyMaxAttempts != 0 {
@@ -218,10 +224,18 @@ func BodyKind(b []byte) []byte {
 	return r.strBytes()
 }
 
+// beforeTies reads what a body of a version has between its fairness key and its ties, and reports whether ties follow.
+func (r *Reader) beforeTies(version byte) (extensions []byte, tied bool) {
+	if version != extendedBody {
+		return nil, version == formatV3
+	}
+	return r.strBytes(), r.Byte() != 0
+}
+
 // Decode replaces t by the stored body b. The payload aliases b.
 func (t *Body) Decode(b []byte) error {
 	*t = Body{}
-	if len(b) < 2 || b[0] < FormatV1 || b[0] > formatV3 {
+	if len(b) < 2 || b[0] < FormatV1 || b[0] > extendedBody {
 		return Corrupt("task body")
 	}
 	flags := b[1]
@@ -239,7 +253,8 @@ func (t *Body) Decode(b []byte) error {
 		t.Weight = math.Float32frombits(r.U32())
 		t.FairKey = string(r.Bytes(int(r.Byte())))
 	}
-	if b[0] == formatV3 {
+	extensions, tied := r.beforeTies(b[0])
+	if t.Extensions = r.extensions(extensions); tied {
 		t.Ties = readTies(&r)
 	}
 	if flags&BodyMaxAttempts != 0 {

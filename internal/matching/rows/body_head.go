@@ -23,7 +23,7 @@ func (h *Head) read(b []byte) error {
 		r.Bytes(1 + 4) // priority and weight
 		h.FairKey = r.Bytes(int(r.Byte()))
 	}
-	if version == formatV3 {
+	if _, tied := r.beforeTies(version); tied {
 		h.Key = skipTies(&r)
 	}
 	if flags&BodyMaxAttempts != 0 {

@@ -1,9 +1,7 @@
 package rows
 
 import (
-	"encoding/binary"
 	"fmt"
-	"math/bits"
 	"time"
 )
 
@@ -39,6 +37,10 @@ type Meta struct {
 	// a worker has taken any other task it is Never, which is later than any time.
 	WorkedAt int64
 	Spared   Spared
+	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
+	// has Extensions: those of its tagged fields that have no field here.
+	Tagged     bool
+	Extensions Extensions
 }
 
 // lettersWorkedFor is for how long a partition counts as worked on after a worker has taken a dead letter. Somebody may just
@@ -120,136 +122,6 @@ func (c Counts) Waiting() int64 { return c.Fresh + c.Scheduled + c.Held }
 
 func (c Counts) String() string {
 	return fmt.Sprintf("%d fresh, %d scheduled, %d held, %d leased and %d dead tasks", c.Fresh, c.Scheduled, c.Held, c.Leased, c.Dead)
-}
-
-const (
-	// MetaVersion is the first byte of a meta row.
-	MetaVersion = 6
-	// metaWithoutTimers is the version of a row without TimerCounts.
-	metaWithoutTimers = 5
-	// metaWithoutHeld is the version of a row that counts no held tasks.
-	metaWithoutHeld = 4
-	// metaWithoutBytes is the version of a row whose Bytes are 0, such as the one that matching.take creates.
-	metaWithoutBytes = 3
-	// metaFixed is the length of the fields that fence: version, uid, range id and batch.
-	metaFixed = 1 + 3*8
-)
-
-// Append appends the stored form of m.
-func (m *Meta) Append(b []byte) []byte {
-	version := byte(metaWithoutHeld)
-	if m.Counts.Scheduled != 0 && !m.Timers.Unknown {
-		version = MetaVersion
-	} else if m.Counts.Held != 0 {
-		version = metaWithoutTimers
-	} else if m.Bytes == 0 {
-		version = metaWithoutBytes
-	}
-	// The fields that fence have fixed positions, because MetaIdentity reads them for every write without decoding
-	// the rest.
-	b = append(b, version)
-	b = binary.BigEndian.AppendUint64(b, m.UID)
-	b = binary.BigEndian.AppendUint64(b, m.RangeID)
-	b = binary.BigEndian.AppendUint64(b, m.Batch)
-	b = binary.AppendUvarint(b, m.NextSeq)
-	b = binary.AppendVarint(b, m.LastAdded)
-	// The number of fresh tasks is the sum over the priorities and is not stored again.
-	b = binary.AppendVarint(b, m.Counts.Scheduled)
-	b = binary.AppendVarint(b, m.Counts.Leased)
-	b = binary.AppendVarint(b, m.Counts.Dead)
-	if version >= metaWithoutTimers {
-		b = binary.AppendVarint(b, m.Counts.Held)
-	}
-	if version == MetaVersion {
-		b = m.Timers.append(b)
-	}
-	if version >= metaWithoutHeld {
-		b = binary.AppendVarint(b, m.Bytes)
-	}
-	b = append(b, m.Used)
-	for used := m.Used; used != 0; used &= used - 1 {
-		l := &m.Priorities[bits.TrailingZeros8(used)]
-		b = binary.AppendVarint(b, l.Fresh)
-		b = binary.AppendUvarint(b, l.Base)
-		b = binary.AppendUvarint(b, l.Last)
-		b = binary.AppendUvarint(b, l.Low)
-	}
-	if b = m.Spared.append(b); m.FirstLetter != 0 {
-		b = binary.AppendUvarint(b, m.FirstLetter)
-		if m.WorkedAt != 0 {
-			b = binary.AppendVarint(b, m.WorkedAt)
-		}
-	}
-	return b
-}
-
-// KnownMeta returns an error for a meta row of a version that this program does not know. Callers in the store must
-// treat it as fatal for the member, since other members may know the version and apply the command.
-func KnownMeta(b []byte) error {
-	// An empty row is damaged, not newer. Decode reports it, which fails the call but does not stop the member.
-	if len(b) > 0 && (b[0] > MetaVersion || b[0] < metaWithoutBytes) {
-		return fmt.Errorf("matching: partition meta has version %d, this program reads version %d: use the one that wrote it", b[0], MetaVersion)
-	}
-	return nil
-}
-
-// Decode replaces m by the row b.
-func (m *Meta) Decode(b []byte) error {
-	*m = Meta{}
-	if len(b) == 0 {
-		return Corrupt("partition meta")
-	}
-	if err := KnownMeta(b); err != nil {
-		return err
-	}
-	r := Reader{Rest: b[1:]}
-	m.UID, m.RangeID, m.Batch = r.U64(), r.U64(), r.U64()
-	m.NextSeq, m.LastAdded = r.uvarint(), r.varint()
-	m.Counts.Scheduled, m.Counts.Leased, m.Counts.Dead = r.varint(), r.varint(), r.varint()
-	if b[0] >= metaWithoutTimers {
-		m.Counts.Held = r.varint()
-	}
-	if b[0] == MetaVersion {
-		if m.Timers.read(&r); m.Counts.Scheduled == 0 {
-			return Corrupt("partition meta")
-		}
-	} else {
-		m.Timers.Unknown = m.Counts.Scheduled != 0
-	}
-	if b[0] >= metaWithoutHeld {
-		m.Bytes = r.varint()
-	}
-	// A bit for a priority that does not exist would index Priorities out of range below.
-	if m.Used = r.Byte(); m.Used >= 1<<len(m.Priorities) {
-		return Corrupt("partition meta")
-	}
-	for used := m.Used; used != 0; used &= used - 1 {
-		l := &m.Priorities[bits.TrailingZeros8(used)]
-		l.Fresh, l.Base, l.Last, l.Low = r.varint(), r.uvarint(), r.uvarint(), r.uvarint()
-		m.Counts.Fresh += l.Fresh
-	}
-	if !m.Spared.read(&r) {
-		return Corrupt("partition meta")
-	}
-	if len(r.Rest) > 0 {
-		if m.FirstLetter = r.uvarint(); m.FirstLetter == 0 {
-			return Corrupt("partition meta")
-		}
-	}
-	if len(r.Rest) > 0 {
-		if m.WorkedAt = r.varint(); m.WorkedAt == 0 {
-			return Corrupt("partition meta")
-		}
-	}
-	return r.end("partition meta")
-}
-
-// MetaIdentity reads only the fields that fence. ok is false if the row is too short or of an unknown version.
-func MetaIdentity(b []byte) (uid, rangeID, batch uint64, ok bool) {
-	if len(b) < metaFixed || KnownMeta(b) != nil {
-		return 0, 0, 0, false
-	}
-	return binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:]), binary.BigEndian.Uint64(b[17:]), true
 }
 
 // Count adds n, which may be negative, to the number of fresh tasks of a priority.

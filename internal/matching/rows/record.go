@@ -12,20 +12,36 @@ import (
 // Record is a value whose stored form is a list of its fields. One list serves both directions, which suits rows that
 // are not on the path of plain tasks.
 type Record interface {
-	// Fields returns pointers to the fields, in their order on disk.
+	// Fields returns pointers to the fields, in their order on disk. The list of a stored record never changes, except
+	// that it may gain an *Extensions at its end, which has all later fields.
 	Fields() []any
 }
 
 // Encode returns the stored form of a record.
-func Encode(r Record) []byte { return appendFields([]byte{FormatV1}, r) }
+func Encode(r Record) []byte { return appendRecord(nil, r) }
 
-func appendFields(b []byte, r Record) []byte {
-	for _, f := range r.Fields() {
+func appendRecord(b []byte, r Record) []byte {
+	fields, extensions := split(r)
+	if extensions == nil || *extensions == "" {
+		return appendFields(append(b, FormatV1), fields)
+	}
+	return append(appendFields(append(b, extendedRecord), fields), *extensions...)
+}
+
+// split returns the untagged fields of a record, and its extensions if it can have any.
+func split(r Record) ([]any, *Extensions) {
+	fields := r.Fields()
+	if extensions, ok := fields[len(fields)-1].(*Extensions); ok {
+		return fields[:len(fields)-1], extensions
+	}
+	return fields, nil
+}
+
+func appendFields(b []byte, fields []any) []byte {
+	for _, f := range fields {
 		switch f := f.(type) {
 		case *bool:
-			if b = append(b, 0); *f {
-				b[len(b)-1] = 1
-			}
+			b = appendFlag(b, *f)
 		case *uint8:
 			b = append(b, *f)
 		case *int32:
@@ -41,7 +57,7 @@ func appendFields(b []byte, r Record) []byte {
 		default:
 			// A nested record shares the version of the outer one. Any other type is a bug in Fields, which no data can
 			// cause.
-			b = appendFields(b, f.(Record))
+			b = appendFields(b, f.(Record).Fields())
 		}
 	}
 	return b
@@ -51,15 +67,23 @@ func appendFields(b []byte, r Record) []byte {
 func Decode(b []byte, into Record) error {
 	r := Reader{Rest: b}
 	version := r.Byte()
-	// Fields have no tags, so leftover bytes are the only sign that the row was written with another list.
-	if r.fields(into); r.Bad || len(r.Rest) > 0 || version != FormatV1 {
+	fields, extensions := split(into)
+	r.fields(fields)
+	extended := version == extendedRecord && extensions != nil
+	if extended {
+		*extensions = r.lastExtensions()
+	} else if extensions != nil {
+		*extensions = ""
+	}
+	// These fields have no tags, so leftover bytes are the only sign that the row was written with another list.
+	if r.Bad || len(r.Rest) > 0 || version != FormatV1 && !extended {
 		return Corrupt(fmt.Sprintf("%T", into))
 	}
 	return nil
 }
 
-func (r *Reader) fields(into Record) {
-	for _, f := range into.Fields() {
+func (r *Reader) fields(into []any) {
+	for _, f := range into {
 		switch f := f.(type) {
 		case *bool:
 			*f = r.Byte() != 0
@@ -76,7 +100,7 @@ func (r *Reader) fields(into Record) {
 		case *routing.TaskID:
 			copy(f[:], r.Bytes(len(f)))
 		default:
-			r.fields(f.(Record))
+			r.fields(f.(Record).Fields())
 		}
 	}
 }

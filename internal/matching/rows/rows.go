@@ -58,10 +58,10 @@ var PartitionSpaces = []keyspace.Space{
 const (
 	// FormatV1 is the only version of most rows.
 	FormatV1 = 1
-	// formatV2 extends version 1 of three rows: leases and ids add the pass of a location in the backlog, bodies
-	// add priority, fairness key and weight. In the timer index, it marks a task as admitted.
+	// formatV2 extends version 1 of two rows: ids add the pass of a location in the backlog, bodies add priority,
+	// fairness key and weight. In the timer index, it marks a task as admitted.
 	formatV2 = 2
-	// formatV3 adds the size of the body to version 2 of a lease, and ties to version 2 of a body.
+	// formatV3 is the shortest version of a lease, and adds ties to version 2 of a body.
 	formatV3 = 3
 	// formatV4 adds ties to a lease.
 	formatV4 = 4
@@ -69,6 +69,11 @@ const (
 	formatV5 = 5
 	// formatV6 puts the heartbeat that a worker has promised in front of any other version of a lease.
 	formatV6 = 6
+
+	// These are the last versions of their rows. They have Extensions, and are written only if there are any.
+	extendedBody   = 4
+	extendedLease  = 7
+	extendedRecord = 2
 )
 
 // Priorities run from 1, which goes first, to MaxPriority. Arrays that are indexed by priority leave element 0

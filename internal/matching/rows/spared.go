@@ -40,8 +40,11 @@ func (s Spared) append(b []byte) []byte {
 	if s == (Spared{}) {
 		return b
 	}
-	b = binary.AppendVarint(append(b, 0), s.Returned)
-	return binary.AppendVarint(binary.AppendUvarint(b, s.Before), s.Moved)
+	return s.appendCounts(append(b, 0))
+}
+
+func (s Spared) appendCounts(b []byte) []byte {
+	return binary.AppendVarint(binary.AppendUvarint(binary.AppendVarint(b, s.Returned), s.Before), s.Moved)
 }
 
 // read reports whether what it has found, if anything, is valid.
@@ -50,6 +53,10 @@ func (s *Spared) read(r *Reader) bool {
 		return true
 	}
 	r.Byte()
+	return s.readCounts(r)
+}
+
+func (s *Spared) readCounts(r *Reader) bool {
 	s.Returned, s.Before, s.Moved = r.varint(), r.uvarint(), r.varint()
 	return *s != Spared{} && s.Returned >= 0 && s.Moved >= 0 && (s.Returned == 0) == (s.Before == 0)
 }

@@ -33,6 +33,8 @@ type Lease struct {
 	LastError string // of the previous attempt, for a release to restore
 	Policy    AttemptPolicy
 	Ties      *Ties
+
+	Extensions Extensions
 }
 
 // AttemptPolicy is the part of a task's body that decides what happens after a failed attempt.
@@ -68,17 +70,8 @@ func (p *AttemptPolicy) read(r *Reader) {
 
 // Append appends the stored form of l.
 func (l *Lease) Append(b []byte) []byte {
-	if l.Heartbeat != 0 {
-		b = binary.AppendUvarint(append(b, formatV6), uint64(l.Heartbeat))
-	}
-	// The start follows from the deadline until that is moved, so most leases need no bytes for it.
-	if moved := l.Deadline - l.Duration - l.StartedAt; moved != 0 {
-		b = binary.AppendVarint(append(b, formatV5), moved)
-	}
-	if l.Ties == nil {
-		b = append(b, formatV3)
-	} else {
-		b = l.Ties.Append(append(b, formatV4))
+	if b = l.appendVersion(b); l.Ties != nil {
+		b = l.Ties.Append(b)
 	}
 	b = append(b, l.Loc.byte())
 	b = binary.AppendUvarint(b, l.Loc.Pass)
@@ -93,34 +86,56 @@ func (l *Lease) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(l.Attempt))
 	b = l.Policy.Append(b)
 	b = appendString(b, l.Identity)
-	return appendString(b, l.LastError)
+	return append(appendString(b, l.LastError), l.Extensions...)
+}
+
+// appendVersion appends the version, and the fields that come with it.
+func (l *Lease) appendVersion(b []byte) []byte {
+	// The start follows from the deadline until that is moved, so most leases need no bytes for it.
+	moved := l.Deadline - l.Duration - l.StartedAt
+	if l.Extensions != "" {
+		b = binary.AppendUvarint(append(b, extendedLease), uint64(l.Heartbeat))
+		return appendFlag(binary.AppendVarint(b, moved), l.Ties != nil)
+	}
+	if l.Heartbeat != 0 {
+		b = binary.AppendUvarint(append(b, formatV6), uint64(l.Heartbeat))
+	}
+	if moved != 0 {
+		b = binary.AppendVarint(append(b, formatV5), moved)
+	}
+	if l.Ties != nil {
+		return append(b, formatV4)
+	}
+	return append(b, formatV3)
+}
+
+// readVersion is the reverse of appendVersion. version is the last one, if there are several.
+func (l *Lease) readVersion(r *Reader) (version byte, moved int64, tied bool) {
+	if version = r.Byte(); version == extendedLease {
+		l.Heartbeat = int32(r.uvarint())
+		return version, r.varint(), r.Byte() != 0
+	}
+	if version == formatV6 {
+		l.Heartbeat, version = int32(r.uvarint()), r.Byte()
+	}
+	if version == formatV5 {
+		moved, version = r.varint(), r.Byte()
+	}
+	r.Bad = r.Bad || version != formatV3 && version != formatV4
+	return version, moved, version == formatV4
 }
 
 func (l *Lease) decode(b []byte) error {
 	*l = Lease{}
 	r := Reader{Rest: b}
-	version := r.Byte()
-	if version == formatV6 {
-		l.Heartbeat, version = int32(r.uvarint()), r.Byte()
-	}
-	var moved int64
-	if version == formatV5 {
-		moved, version = r.varint(), r.Byte()
-	}
-	if version < FormatV1 || version > formatV4 {
-		return Corrupt("lease")
-	}
-	if version == formatV4 {
+	version, moved, tied := l.readVersion(&r)
+	if tied {
 		l.Ties = readTies(&r)
 	}
 	// The pass must be set after the location, which is replaced as a whole.
 	l.Loc = locationOf(r.Byte())
-	if version >= formatV2 {
-		l.Loc.Pass = r.uvarint()
-	}
-	if version >= formatV3 {
-		l.Size = int32(r.uvarint())
-	}
+	l.Loc.Pass = r.uvarint()
+	l.Size = int32(r.uvarint())
 	copy(l.ID[:], r.Bytes(16))
 	l.AddedAt = int64(r.U64())
 	l.Deadline = int64(r.U64())
@@ -132,6 +147,9 @@ func (l *Lease) decode(b []byte) error {
 	l.Policy.read(&r)
 	l.Identity = r.str()
 	l.LastError = r.str()
+	if version == extendedLease {
+		l.Extensions = r.lastExtensions()
+	}
 	return r.end("lease")
 }
 

@@ -86,38 +86,42 @@ func skipTies(r *Reader) (key []byte) {
 	return key
 }
 
-// atTies returns a reader at the ties of a body that has some.
-func atTies(body []byte) Reader {
-	r := Reader{Rest: body}
+// atTies returns a reader at the ties of a body, and whether it has some.
+func atTies(body []byte) (r Reader, tied bool) {
+	// Plain tasks pay one comparison and no bytes.
+	if body[0] < formatV3 {
+		return r, false
+	}
+	r.Rest = body
 	// The ties follow the priority, the weight and the fairness key, so they can be reached without decoding the rest.
 	r.Bytes(shareAt(body) + 5)
 	r.Bytes(int(r.Byte()))
-	return r
+	_, tied = r.beforeTies(body[0])
+	return r, tied
 }
 
 // BodyTies reads the ties of a stored body. It returns nil for a plain task.
 func BodyTies(body []byte) *Ties {
-	// Only tasks with ties use this format. Plain ones pay one comparison and no bytes.
-	if body[0] != formatV3 {
+	r, tied := atTies(body)
+	if !tied {
 		return nil
 	}
-	r := atTies(body)
 	return readTies(&r)
 }
 
 // BodyKey reads the key of a stored body, if it has one. The result aliases body.
 func BodyKey(body []byte) []byte {
-	if body[0] != formatV3 {
+	r, tied := atTies(body)
+	if !tied {
 		return nil
 	}
-	r := atTies(body)
 	r.Bytes(8 + 1)
 	return r.Bytes(int(r.Byte()))
 }
 
 // NumberBody copies the sequence number and the lane of t into a body that has ties.
 func NumberBody(body []byte, t *Ties) {
-	at := atTies(body).Rest
-	binary.BigEndian.PutUint64(at, t.Sequence)
-	at[8] = t.Lane
+	at, _ := atTies(body)
+	binary.BigEndian.PutUint64(at.Rest, t.Sequence)
+	at.Rest[8] = t.Lane
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
@@ -319,6 +320,10 @@ type Status struct {
 	// Incomplete is set while this member has no intact copy of all rows: they are damaged, or it began
 	// without data and has not caught up.
 	Incomplete bool
+	// Level is the feature level that a program needs in order to open this member's data. Migrating is set while the
+	// rows may still be those of an earlier one.
+	Level     feature.Level
+	Migrating bool
 	// Copy names the copy when the rows were taken over from another member at some time, and is
 	// empty when this member has applied every command itself.
 	Copy string

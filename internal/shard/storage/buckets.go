@@ -265,7 +265,7 @@ func (s *Storage) room(b shard.BucketID) error {
 	return nil
 }
 
-// applySystem carries out a system function. Each function changes the state in memory only after
+// applySystem carries out one of the systemFunctions. Each function changes the state in memory only after
 // everything that can fail, and after Flush has made the rows of earlier commands visible: a
 // reader that finds the new state must also find the rows that belong to it.
 func (s *Storage) applySystem(etx engine.Tx, cmd *engine.Command) ([]byte, error) {
@@ -286,6 +286,8 @@ func (s *Storage) applySystem(etx engine.Tx, cmd *engine.Command) ([]byte, error
 		return s.applyTable(tx, cmd.Label)
 	case fnMetadata:
 		return nil, s.applyMetadata(tx, cmd.Args)
+	case fnLevel:
+		return nil, s.applyLevel(tx, cmd)
 	case fnNothing:
 		// Older versions ignore the arguments of fnNothing, which is why a look can be one.
 		if len(cmd.Args) > 0 {

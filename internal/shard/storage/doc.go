@@ -45,5 +45,6 @@
 //	mapcall.go                          calls on many buckets
 //	requests.go                         applying a write once, however often it is sent
 //	observe.go                          listeners for bucket states, and the history behind replication lag
+//	level.go, inspect.go                the feature level; whether this program can use stored data
 //	metadata.go, members.go             the replica set: names, weight, lock, members
 package storage

@@ -65,18 +65,31 @@ var (
 	errUnreadable = errors.New("its arguments cannot be read")
 )
 
+// logged returns the function that carries out a command of the log.
+func (s *Storage) logged(cmd *engine.Command) (writeFunc, error) {
+	fn, ok := s.writes[cmd.Function]
+	var err error
+	if !ok {
+		err = errNoFunction
+	} else if fn.known != nil {
+		// The member that logged the call accepted these arguments, but it may have run another version.
+		err = fn.known(cmd.Args)
+	}
+	if err == nil {
+		return fn, nil
+	}
+	if old, ok := s.opts.Registry.retired[cmd.Function]; ok && old.known(cmd.Args) == nil {
+		return old, nil
+	}
+	return fn, err
+}
+
 // callWrite carries out a call of a registered function.
 func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, err error) {
 	s.served.Add(1)
-	fn, ok := s.writes[cmd.Function]
-	if !ok {
-		return nil, unknownCommand(cmd, errNoFunction)
-	}
-	// The member that logged the call accepted these arguments, but it may run a newer version.
-	if fn.known != nil {
-		if err := fn.known(cmd.Args); err != nil {
-			return nil, unknownCommand(cmd, err)
-		}
+	fn, err := s.logged(cmd)
+	if err != nil {
+		return nil, unknownCommand(cmd, err)
 	}
 	// The function is deterministic, so it panics on every member, and the call fails the same way
 	// everywhere. The engine discards what it has written.
@@ -110,7 +123,8 @@ func (s *Storage) enter(tx *Tx, etx engine.Tx, cmd *engine.Command) error {
 	}
 	// This is the only check of the state that counts for a write. It happens at the command's
 	// place in the log, so no seal or handover can come between the check and the write.
-	if err := s.table.load(cmd.Bucket).state().CheckWrite(cmd.Bucket, ""); err != nil {
+	state := s.table.load(cmd.Bucket).state()
+	if err := state.CheckWrite(cmd.Bucket, ""); err != nil && !(state == shard.ReadOnly && s.writes[cmd.Function].migration) {
 		return withDestination(err, s.table.destination(cmd.Bucket))
 	}
 	// If the bucket is being copied, the function's keys are noted as it writes them, and so before

@@ -35,6 +35,8 @@ type writeFunc struct {
 	known func(args []byte) error
 	// user is set if it is, or may call, a function of a user.
 	user bool
+	// migration is set if it may write to a READONLY bucket.
+	migration bool
 }
 
 // Registry holds functions by name. The built-in kv functions are in every one.
@@ -47,6 +49,7 @@ type Registry struct {
 	// Storages read these without the lock, once the registry is frozen.
 	setWrites map[string]SetWriteFunc
 	setReads  map[string]SetReadFunc
+	retired   map[string]writeFunc
 	listeners []func(shard.BucketID, shard.State)
 
 	internal map[string]bool // see MarkInternal
@@ -55,7 +58,7 @@ type Registry struct {
 
 // NewRegistry returns a registry with the built-in functions.
 func NewRegistry() *Registry {
-	r := &Registry{writes: map[string]writeFunc{}, reads: map[string]ReadFunc{}, setWrites: map[string]SetWriteFunc{}, setReads: map[string]SetReadFunc{}}
+	r := &Registry{writes: map[string]writeFunc{}, reads: map[string]ReadFunc{}, setWrites: map[string]SetWriteFunc{}, setReads: map[string]SetReadFunc{}, retired: map[string]writeFunc{}}
 	registerKV(r)
 	return r
 }
@@ -75,6 +78,26 @@ func (r *Registry) RegisterVersioned(name string, fn WriteFunc, known func(args 
 	defer r.mu.Unlock()
 	r.claim(name, fn == nil)
 	r.writes[name] = writeFunc{call: fn, known: known, user: r.internal != nil}
+}
+
+// RegisterRetired adds what an earlier release did for arguments that today's function of that name does not know. It
+// serves only commands that are in the log already: new calls with such arguments are refused.
+func (r *Registry) RegisterRetired(name string, fn WriteFunc, known func(args []byte) error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.frozen {
+		panic(fmt.Sprintf("storage: function %q was registered after a storage was opened", name))
+	}
+	r.retired[name] = writeFunc{call: fn, known: known}
+}
+
+// RegisterMigration is RegisterVersioned for a function that changes the format of rows and not what they say. It also
+// runs on buckets that are READONLY.
+func (r *Registry) RegisterMigration(name string, fn WriteFunc, known func(args []byte) error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.claim(name, fn == nil)
+	r.writes[name] = writeFunc{call: fn, known: known, migration: true}
 }
 
 // RegisterRead adds a read function; see Register.
@@ -125,6 +148,20 @@ func (r *Registry) Internal(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.internal[name] || strings.HasPrefix(name, "_")
+}
+
+// Reserved reports whether a name looks like that of a function that some version of Switchyard could have: it is
+// the storage's own, or shares the part before its first dot with one that was marked by MarkInternal.
+func (r *Registry) Reserved(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	family, _, _ := strings.Cut(name, ".")
+	for known := range r.internal {
+		if strings.HasPrefix(known, family+".") {
+			return true
+		}
+	}
+	return strings.HasPrefix(name, "_")
 }
 
 // claim checks the name of a new function, and notes it if it is a user's.

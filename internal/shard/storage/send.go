@@ -149,6 +149,9 @@ func (s *Storage) checkSend(buckets []shard.BucketID, destination string) error 
 		return bad(shard.NoSuchReplicaSet, "unknown replica set")
 	case s.Locked():
 		return bad(shard.ReplicaSetIsLocked, "")
+	case s.Status().Migrating:
+		// The destination may have finished its own migration.
+		return bad(shard.ReplicaSetIsLocked, "its rows are being migrated from an earlier release")
 	}
 	// Two items for one bucket would share a capture, and each would miss the keys that the
 	// other has taken.

@@ -21,6 +21,9 @@ var Switchyard = Rules{
 		// What the spans of clients and nodes share, and their way to a collector.
 		"internal/spanattr":    0,
 		"internal/traceexport": 0,
+		// Feature levels, and the version of the program.
+		"internal/feature": 0,
+		"internal/version": 0,
 		// The part of the store's vocabulary that has no dependencies.
 		"internal/shard/keyspace": 0,
 
@@ -93,6 +96,10 @@ var Switchyard = Rules{
 		// How nodes share the quotas of a namespace; and where these are kept and enforced.
 		"internal/quota":      1,
 		"internal/namespaces": 5,
+
+		// The formats of the first release; and the way from one feature level to the next.
+		"internal/legacy":  5,
+		"internal/upgrade": 5,
 
 		"internal/frontend": 5,
 		"internal/admin":    5,
@@ -206,6 +213,7 @@ var Switchyard = Rules{
 		"internal/matching/partition/partitiontest": {
 			"internal/matching/unique", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
 		},
+		"internal/upgrade":         {"internal/legacy"},
 		"internal/namespaces":      {"internal/frontend"},
 		"internal/test/grpctest":   {"internal/certs"},
 		"internal/measure/loadgen": {"."},
@@ -219,7 +227,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/matching/forecast", "internal/matching/errorgroup", "internal/matching/search", "internal/matching/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/feature", "internal/matching/forecast", "internal/matching/errorgroup", "internal/matching/search", "internal/matching/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
@@ -177,7 +178,7 @@ func (e *Engine) openNothing(ctx context.Context) error {
 	}
 	e.ail.group = known.Group
 	e.meta.Store(&meta{
-		Format: formatVersion, ClusterID: e.opts.ClusterID, BucketCount: e.opts.BucketCount, MemberID: known.MemberID,
+		Format: min(max(known.Format, firstFormat), int(feature.Newest)), ClusterID: e.opts.ClusterID, BucketCount: e.opts.BucketCount, MemberID: known.MemberID,
 		// No master has this group, so all refuse to add this member or to replace it.
 		Group: "damaged data of " + known.MemberID, Started: true, Several: true, Others: known.Others,
 	})

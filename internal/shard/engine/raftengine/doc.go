@@ -29,7 +29,7 @@
 //
 // # The directory
 //
-//	meta.json       format version, ids of the cluster, the replica set and this member
+//	meta.json       feature level (level.go), ids of the cluster, the replica set and this member
 //	meta.copy.json  the same, in case meta.json is damaged
 //	LOCK            held while a process uses the directory
 //	log/            the Raft log, Raft's term and vote, and a note of how far the log is known to be committed
@@ -38,6 +38,8 @@
 //	reserve         space that is given up when the disk is full
 //	damaged/        data in quarantine
 //	do-not-start    says why nobody may use the data before a person has decided
+//
+// Inspect reads a directory without changing it, and says whether this program knows all its formats.
 //
 // # When something breaks
 //

@@ -153,6 +153,9 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 				relErr = errors.Join(relErr, rbErr)
 			}
 		}
+		if f.cmd.Bucket == 0 {
+			relErr = errors.Join(relErr, f.e.noteLevel())
+		}
 		// An error of this member's disk is not a result. The others may have succeeded, so
 		// continuing would make the rows differ.
 		if err := errors.Join(relErr, f.tx.fault(err)); err != nil {

@@ -151,6 +151,6 @@ func (x *modelExplorer) change(now members, self ident, servers []observed) (d d
 	if !ok {
 		return due{}
 	}
-	d.members, d.due = now.changed(a.do, identOf(string(a.id), x.all), a.address != "" && !raftrpc.WantsVote(a.address))
+	d.members, d.due = now.changed(a.do, identOf(string(a.id), x.all), a.address != "" && !raftrpc.WantsVote(raft.Server{Address: a.address}))
 	return d
 }

@@ -143,7 +143,7 @@ func (f *fsm) restart(db *pebble.DB, at position) error {
 	if err := resetMachine(f.e.opts.Machine, db); err != nil {
 		return fmt.Errorf("cannot use the received snapshot: %w", err)
 	}
-	return nil
+	return f.e.noteLevel()
 }
 
 // removeStrayRows removes the directories of rows that a crash has left beside the one in use, and a

@@ -18,10 +18,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/internal/version"
 )
-
-// formatVersion is the version of the directory as a whole. A newer one is refused.
-const formatVersion = 1
 
 const (
 	metaName     = "meta.json"
@@ -31,7 +29,13 @@ const (
 
 // meta is the content of meta.json, which describes the directory.
 type meta struct {
-	Format      int    `json:"format"`
+	// Format is the version of the directory as a whole; see firstFormat.
+	Format int `json:"format"`
+	// WrittenBy is the version of the program that has used the directory last, for the error of one that cannot. It is
+	// no part of Sum, and is not set in the first format, where earlier releases would leave it out of date.
+	WrittenBy string `json:"written_by,omitempty"`
+	// Migrating is set from the adoption of a directory of feature.First until the rows record a level.
+	Migrating   bool   `json:"migrating,omitempty"`
 	ClusterID   string `json:"cluster_id"`
 	BucketCount uint32 `json:"bucket_count"`
 	// MemberID is this member's identity in its Raft group.
@@ -92,6 +96,9 @@ func (m *meta) sum() uint32 {
 	if m.Damage != "" {
 		text += fmt.Sprintf("|damage %t %s", m.Trying, m.Damage)
 	}
+	if m.Migrating {
+		text += "|migrating"
+	}
 	return crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli))
 }
 
@@ -112,6 +119,11 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 		o.Logger.Warn("restoring a damaged file from its copy", "file", path, "damage", err)
 		m, err = twin, nil
 	}
+	if o.Adopt != nil && (err != nil || m.Format == firstFormat) {
+		if m, err = o.adopt(dir, m); err != nil {
+			return nil, err
+		}
+	}
 	if errors.Is(err, errDamaged) {
 		return nil, badDirectory(dir, "%s: %w", metaName, err)
 	}
@@ -119,8 +131,8 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 		return nil, badDirectory(dir, "%s cannot be used: %w", metaName, err)
 	}
 	// The version comes first, because a newer one may give the other fields another meaning.
-	if m.Format > formatVersion {
-		return nil, badDirectory(dir, "it has format version %d, but this version of Switchyard supports %d; use the version that wrote it, or a newer one", m.Format, formatVersion)
+	if err := m.checkFormat(); err != nil {
+		return nil, badDirectory(dir, "%w", err)
 	}
 	// The name becomes part of a path, and what is found there may be deleted.
 	if strings.ContainsAny(m.Rows, `/\`) || m.Rows != "" && !strings.HasPrefix(m.Rows, rowsDir) {
@@ -136,6 +148,9 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 	// it checks the number itself once the member has caught up.
 	if _, doubles := o.Machine.(engine.Splitter); o.BucketCount != m.BucketCount && !(doubles && engine.Doubled(o.BucketCount, m.BucketCount)) {
 		return nil, badDirectory(dir, "it was created with bucket_count %d and cannot be used with %d", m.BucketCount, o.BucketCount)
+	}
+	if m.Format != firstFormat {
+		m.WrittenBy = version.String()
 	}
 	if m == twin || twinErr != nil || *m != *twin || !m.CopyFirst {
 		// A crash came between the two, or one of them is damaged. The copy must not name rows that this
@@ -181,7 +196,7 @@ func readMeta(fsys vfs.FS, path string) (*meta, error) {
 	}
 	// A newer version may sum up fields that this one does not know. openMeta refuses it with a
 	// better message.
-	if m.Format <= formatVersion && m.Sum != m.sum() {
+	if m.checkFormat() == nil && m.Sum != m.sum() {
 		return nil, damage(errors.New("its checksum does not match"))
 	}
 	return &m, nil
@@ -195,7 +210,7 @@ func newMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 			return nil, badDirectory(dir, "%s is missing although %s is not empty; %s", metaName, sub, o.advice(nil))
 		}
 	}
-	m := &meta{Format: formatVersion, ClusterID: o.ClusterID, BucketCount: o.BucketCount}
+	m := &meta{Format: firstFormat, ClusterID: o.ClusterID, BucketCount: o.BucketCount}
 	if o.Transport != nil {
 		// The cluster id comes with the first message of a master, or with Bootstrap.
 		m.MemberID = raftrpc.NewIdentity(o.Transport.ID())

@@ -15,7 +15,7 @@ func TestMeta_copyIsNeverBehind(t *testing.T) {
 	o := &Options{BucketCount: 16, Logger: slog.New(slog.DiscardHandler)}
 	for steps := 0; ; steps++ {
 		disk := vfs.NewMem()
-		before := meta{Format: formatVersion, BucketCount: 16, MemberID: "a", Started: true}
+		before := meta{Format: firstFormat, BucketCount: 16, MemberID: "a", Started: true}
 		if err := before.write(disk, ""); err != nil {
 			t.Fatal(err)
 		}
@@ -62,7 +62,7 @@ func TestMeta_copyIsNeverBehind(t *testing.T) {
 func TestMeta_startMakesTheCopyFollow(t *testing.T) {
 	disk := vfs.NewMem()
 	o := &Options{BucketCount: 16, Logger: slog.New(slog.DiscardHandler)}
-	now := meta{Format: formatVersion, BucketCount: 16, MemberID: "a", Started: true}
+	now := meta{Format: firstFormat, BucketCount: 16, MemberID: "a", Started: true}
 	if err := now.write(disk, ""); err != nil {
 		t.Fatal(err)
 	}

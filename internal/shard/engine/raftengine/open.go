@@ -175,6 +175,9 @@ func (e *Engine) open(ctx context.Context) error {
 	if err := resetMachine(e.opts.Machine, r.db); err != nil {
 		return err
 	}
+	if err := e.noteLevel(); err != nil {
+		return &shard.Error{Code: shard.StoreFailed, Err: err}
+	}
 	stretches, err := loadStretches(r.db, at)
 	if err != nil {
 		return &shard.Error{Code: shard.StoreFailed, Err: err}

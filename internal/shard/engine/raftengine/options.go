@@ -46,6 +46,8 @@ type Options struct {
 	// BucketCount is the cluster's number of buckets, 1 to MaxBucketCount, default 3000. A new
 	// directory records it, and an existing one must have the same.
 	BucketCount uint32
+	// Adopt, if set, begins the migration of a directory of feature.First. It takes the place of what meta.json says.
+	Adopt *Description
 	// Durability and SyncInterval (default 100 ms) say when a command counts as logged.
 	Durability   Durability
 	SyncInterval time.Duration

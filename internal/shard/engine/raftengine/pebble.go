@@ -10,6 +10,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
+// rowsFormat is Pebble's format of the rows. Pebble raises the format of a store when it opens it, and for good. So this is
+// not simply its newest one: an update of the library would then keep a node from going back to an earlier release.
+const rowsFormat = pebble.FormatValueSeparation
+
 // pebbleOptions are tuned for rows that are written once, read once in order, and then deleted,
 // 100,000 and more of them a second.
 func (e *Engine) pebbleOptions(fsys vfs.FS, r *rows) *pebble.Options {
@@ -17,7 +21,7 @@ func (e *Engine) pebbleOptions(fsys vfs.FS, r *rows) *pebble.Options {
 	po := &pebble.Options{
 		FS:                 fsys,
 		Logger:             pebbleLog{e},
-		FormatMajorVersion: pebble.FormatNewest,
+		FormatMajorVersion: rowsFormat,
 		DisableWAL:         true, // the Raft log is the write-ahead log
 		// Pebble takes the memtables out of the cache: the current one, and one that it keeps for reuse.
 		// Without room for them, a store that has seen many writes would cache nothing.

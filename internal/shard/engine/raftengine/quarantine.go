@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -64,8 +62,7 @@ func rowsDamage(fsys vfs.FS, dir string, err error) error {
 	}
 	// These rows are intact. If they counted as damaged, going back to an earlier version would
 	// empty one member after the other.
-	version, markerErr := atomicfs.ReadMarker(fsys, dir, "format-version")
-	if v, parseErr := strconv.ParseUint(version, 10, 64); markerErr == nil && parseErr == nil && v > uint64(pebble.FormatNewest) {
+	if _, newer := newerRows(fsys, dir); newer {
 		return fmt.Errorf("%w; use the version of Switchyard that wrote them, or a newer one", err)
 	}
 	return damage(err)

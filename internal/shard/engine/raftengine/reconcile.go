@@ -56,7 +56,7 @@ func nextChange(self raft.ServerID, servers []observed) (a memberChange, due boo
 		named[raftrpc.NameOf(string(s.ID))]++
 	}
 	for _, s := range servers {
-		votes, wanted := s.Suffrage == raft.Voter, raftrpc.WantsVote(s.Address)
+		votes, wanted := s.Suffrage == raft.Voter, raftrpc.WantsVote(s.Server)
 		switch {
 		case s.ID == self:
 		case raftrpc.NameOf(string(s.ID)) == raftrpc.NameOf(string(self)):
@@ -258,7 +258,7 @@ func (e *Engine) observe(c *reconciler) []observed {
 			})
 			continue
 		}
-		if s.Suffrage != raft.Voter && raftrpc.WantsVote(s.Address) {
+		if s.Suffrage != raft.Voter && raftrpc.WantsVote(s) {
 			r := c.rounds[s.ID]
 			if r == nil {
 				r = new(rounds)

@@ -116,14 +116,14 @@ func (r *recovery) readMeta(dir string) (meta, error) {
 			if r.opts.Member == "" || r.opts.BucketCount == 0 {
 				return meta{}, inDirectory(dir, "neither %s nor %s can be read (%w); pass the node's configuration with --config", metaName, metaCopyName, err)
 			}
-			m = &meta{Format: formatVersion, ClusterID: r.opts.ClusterID, BucketCount: r.opts.BucketCount, MemberID: r.opts.Member}
+			m = &meta{Format: firstFormat, ClusterID: r.opts.ClusterID, BucketCount: r.opts.BucketCount, MemberID: r.opts.Member}
 		}
 		if m.Rows, err = r.latestRows(dir); err != nil {
 			return meta{}, err
 		}
 	}
-	if m.Format > formatVersion {
-		return meta{}, inDirectory(dir, "it has format version %d, but this version of Switchyard supports %d", m.Format, formatVersion)
+	if err := m.checkFormat(); err != nil {
+		return meta{}, inDirectory(dir, "%w", err)
 	}
 	return *m, nil
 }
@@ -173,7 +173,7 @@ func (r *recovery) openRows(dir string, readOnly bool) (*pebble.DB, error) {
 		fsys = unlockedFS{fsys}
 	}
 	db, err := pebble.Open(dir, &pebble.Options{
-		FS: fsys, Logger: noLog{}, FormatMajorVersion: pebble.FormatNewest, DisableWAL: true, ReadOnly: readOnly, ErrorIfNotExists: readOnly,
+		FS: fsys, Logger: noLog{}, FormatMajorVersion: rowsFormat, DisableWAL: true, ReadOnly: readOnly, ErrorIfNotExists: readOnly,
 		// Reads return the corruption too. Without a listener, Pebble makes it fatal for the process.
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
 	})

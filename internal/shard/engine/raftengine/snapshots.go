@@ -127,6 +127,8 @@ func (s *snapshotStore) dropBeyond(index uint64) error {
 	return errors.Join(s.remove(id), syncDir(s.fs, s.dir))
 }
 
+var errNewerSnapshot = errors.New("written by a newer version")
+
 func (s *snapshotStore) read(name string) (*raft.SnapshotMeta, error) {
 	f, err := s.fs.Open(s.fs.PathJoin(s.dir, name, snapshotMeta))
 	if err != nil {
@@ -139,7 +141,7 @@ func (s *snapshotStore) read(name string) (*raft.SnapshotMeta, error) {
 	}
 	if sf.Version > snapshotVersion {
 		// This is deliberately not reported as damage: a downgrade must not get intact data quarantined.
-		return nil, fmt.Errorf("it has format version %d, but this version of Switchyard supports %d", sf.Version, snapshotVersion)
+		return nil, fmt.Errorf("%w: it has format version %d, but this version of Switchyard supports %d", errNewerSnapshot, sf.Version, snapshotVersion)
 	}
 	return snapshotMetaOf(name, sf.Index, sf.Term, sf.Members, sf.MembersFrom), nil
 }

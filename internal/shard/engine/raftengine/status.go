@@ -18,6 +18,7 @@ func (e *Engine) Status() engine.Status {
 		State: engine.Replica, Applied: e.fsm.applied.Load(), Logged: e.raft.LastIndex(), Committed: e.raft.CommitIndex(),
 		SnapshotAt: e.snaps.newestIndex(), Copy: e.copy(), LogBytes: e.logged.Load(), Member: e.id(), Members: e.memberList(),
 		Group: e.Group(), Former: parseMembers(e.meta.Load().Former),
+		Level: e.meta.Load().level(), Migrating: e.meta.Load().Migrating,
 		Started: e.began, Elected: *e.metrics.elections.Load(), SyncTime: time.Duration(e.metrics.syncAverage.Load()),
 	}
 	l := e.leadership()
@@ -80,7 +81,7 @@ func (e *Engine) copy() string {
 func (e *Engine) outside() string {
 	for _, s := range e.servers() {
 		if string(s.ID) == e.Identity() {
-			if s.Suffrage != raft.Voter && raftrpc.WantsVote(s.Address) {
+			if s.Suffrage != raft.Voter && raftrpc.WantsVote(s) {
 				return engine.WarningCatchingUp
 			}
 			return ""

@@ -63,4 +63,10 @@ func AddressOf(a raft.ServerAddress) string {
 }
 
 // WantsVote tells whether a member is to vote once it can.
-func WantsVote(a raft.ServerAddress) bool { return !strings.HasSuffix(string(a), noVoteMark) }
+func WantsVote(s raft.Server) bool {
+	// A bare address is from a release in which members kept the vote that they were given.
+	if !strings.Contains(string(s.Address), identityMark) {
+		return s.Suffrage == raft.Voter
+	}
+	return !strings.HasSuffix(string(s.Address), noVoteMark)
+}

@@ -13,7 +13,7 @@ func scanFrames(fs FS, dir string, badSide sideFile) (*segmentFiles, *chain, err
 		return nil, nil, fmt.Errorf("write-ahead log: cannot list its directory: %w", err)
 	}
 	open := func(path string) (File, error) { return fs.Open(path, false) }
-	c, err := scanToDamage(dir, files, open, badSide)
+	c, err := (&chain{dir: dir, badSide: badSide}).scanToDamage(files, open)
 	if err != nil || c.damaged == nil {
 		return files, c, err
 	}

@@ -97,14 +97,15 @@ type chain struct {
 	buf      []byte    // read into
 	sides    sideFiles // of the entries within bounds
 	badSide  sideFile  // known to be damaged, so the scan ends at its frame
+	// visit, if set, is called with each valid frame and the bounds after it.
+	visit func(h *frameHeader, frame []byte, next bounds)
 }
 
 // openFunc opens a segment for the scan.
 type openFunc func(path string) (File, error)
 
 // scanToDamage is scanFrames up to the first damage.
-func scanToDamage(dir string, files *segmentFiles, open openFunc, badSide sideFile) (*chain, error) {
-	c := &chain{dir: dir, badSide: badSide}
+func (c *chain) scanToDamage(files *segmentFiles, open openFunc) (*chain, error) {
 	segs := files.segs
 	// A gap in the numbers: what lies before it was being deleted when the process ended, or else it is found missing below.
 	for i := len(segs) - 1; i > 0; i-- {
@@ -310,6 +311,9 @@ func (c *chain) frames(s *scanned, w *window) error {
 			c.damage, c.damaged = c.badSide.damage(c.dir), s
 			c.damage.NextIndex = h.first
 			return nil
+		}
+		if c.visit != nil {
+			c.visit(&h, b, next)
 		}
 		c.accept(s, &h, next)
 	}

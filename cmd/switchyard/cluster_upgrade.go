@@ -1,0 +1,163 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+func newClusterUpgradeCommand(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "upgrade",
+		Short: "Show the versions of the nodes, and finish an upgrade",
+		Long: `A cluster, or a single server, stores a feature level. Its nodes write only what
+that level has, so you can replace their programs one at a time, and go back.
+Once all of them run the new version, finish the upgrade: that raises the level
+and turns the new features on. docs/upgrading.md has the whole procedure.`,
+		Example: `  switchyard cluster upgrade status
+  switchyard cluster upgrade finish`,
+	}
+	asGroup(c)
+	c.AddCommand(newUpgradeStatusCommand(a), newUpgradeFinishCommand(a))
+	return c
+}
+
+// callUpgrade opens a connection for one call, with the deadline that calls have.
+func (a *app) callUpgrade(parent context.Context, fn func(context.Context, v1.UpgradeServiceClient) error) error {
+	ctx, cancel := context.WithTimeout(parent, a.timeout)
+	defer cancel()
+	err := a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(ctx, v1.NewUpgradeServiceClient(conn)) })
+	if reason.Of(err) == reason.UnknownMethod {
+		return &exitError{code: exitRefused, err: fmt.Errorf("the node at %s runs a version without feature levels; upgrade it, or ask a node that has been upgraded", a.address)}
+	}
+	return err
+}
+
+type upgradeView struct {
+	Level       uint32            `json:"level"`
+	NewestLevel uint32            `json:"newest_level"`
+	Pending     bool              `json:"pending"`
+	CanFinish   bool              `json:"can_finish"`
+	Obstacles   []string          `json:"obstacles"`
+	Nodes       []nodeVersionView `json:"nodes"`
+}
+
+type nodeVersionView struct {
+	Name     string     `json:"name"`
+	Version  string     `json:"version"`
+	MaxLevel uint32     `json:"max_level"`
+	State    string     `json:"state"`
+	LastSeen *time.Time `json:"last_seen,omitempty"`
+}
+
+func viewUpgrade(resp *v1.DescribeUpgradeResponse) upgradeView {
+	v := upgradeView{Level: resp.GetLevel(), NewestLevel: resp.GetNewestLevel(), Obstacles: append([]string{}, resp.GetObstacles()...)}
+	v.Pending = v.Level < v.NewestLevel
+	v.CanFinish = v.Pending && len(v.Obstacles) == 0
+	for _, n := range resp.GetNodes() {
+		node := nodeVersionView{n.GetName(), n.GetVersion(), n.GetMaxLevel(), "running", viewTime(n.GetLastSeen())}
+		if n.GetDown() {
+			node.State = "down"
+		}
+		v.Nodes = append(v.Nodes, node)
+	}
+	return v
+}
+
+func newUpgradeStatusCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "status",
+		Short: "Show the feature level, the version of each node, and what is left to do",
+		Long: `Show the feature level, the version of each node, and what is left to do.
+
+MAX LEVEL is the highest feature level that a node supports. A node that is down
+is listed with the version that it ran last. If only its gossip address is
+known, that stands for its name.`,
+		Example: `  switchyard cluster upgrade status
+  switchyard cluster upgrade status -o json | jq .can_finish`,
+		Args: exactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.callUpgrade(c.Context(), func(ctx context.Context, uc v1.UpgradeServiceClient) error {
+				resp, err := uc.DescribeUpgrade(ctx, &v1.DescribeUpgradeRequest{})
+				if err != nil {
+					return err
+				}
+				return a.printUpgrade(viewUpgrade(resp))
+			})
+		},
+	}
+}
+
+func (a *app) printUpgrade(v upgradeView) error {
+	if a.json() {
+		return a.printJSON(v)
+	}
+	t := a.newTable("NODE", "STATE", "VERSION", "MAX LEVEL")
+	for _, n := range v.Nodes {
+		level := "-"
+		if n.MaxLevel != 0 {
+			level = strconv.Itoa(int(n.MaxLevel))
+		}
+		t.row(orDash(n.Name), n.State, orDash(n.Version), level)
+	}
+	if err := t.flush(); err != nil {
+		return err
+	}
+	text := fmt.Sprintf("\nThe feature level is %d, the newest that the answering node supports.\n", v.Level)
+	if v.CanFinish {
+		text = fmt.Sprintf("\nThe feature level is %d. All nodes support level %d. To raise it for good, run: %s\n", v.Level, v.NewestLevel, a.serverCommand("cluster upgrade finish"))
+	} else if v.Pending {
+		text = fmt.Sprintf("\nThe feature level is %d. It cannot be raised to %d yet:\n", v.Level, v.NewestLevel)
+		for _, obstacle := range v.Obstacles {
+			text += "  " + printable(obstacle, 1000) + "\n"
+		}
+	}
+	_, err := fmt.Fprint(a.stdout, text)
+	return err
+}
+
+type finishedView struct {
+	PreviousLevel uint32 `json:"previous_level"`
+	Level         uint32 `json:"level"`
+}
+
+func newUpgradeFinishCommand(a *app) *cobra.Command {
+	var without []string
+	c := &cobra.Command{
+		Use:   "finish",
+		Short: "Raise the feature level; earlier versions are kept out from then on",
+		Long: `Raise the feature level to the newest one. This cannot be undone: earlier
+versions can neither join the cluster nor open its data any more.
+
+The command fails with exit code 4 unless every node supports that level. Nodes
+that are down count with the version that they ran last, and so do nodes without
+storage. It is safe to run the command again.`,
+		Example: `  switchyard cluster upgrade finish
+  switchyard cluster upgrade finish --without frontend-7`,
+		Args: exactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.callUpgrade(c.Context(), func(ctx context.Context, uc v1.UpgradeServiceClient) error {
+				resp, err := uc.FinishUpgrade(ctx, &v1.FinishUpgradeRequest{Without: without})
+				switch v := (finishedView{resp.GetPreviousLevel(), resp.GetLevel()}); {
+				case err != nil:
+				case a.json():
+					err = a.printJSON(v)
+				case v.PreviousLevel == v.Level:
+					_, err = fmt.Fprintf(a.stdout, "the feature level is already %d\n", v.Level)
+				default:
+					_, err = fmt.Fprintf(a.stdout, "raised the feature level from %d to %d\n", v.PreviousLevel, v.Level)
+				}
+				return err
+			})
+		},
+	}
+	c.Flags().StringSliceVar(&without, "without", nil, "do not count this `NODE`, which is down and gone for good; can be repeated")
+	return c
+}

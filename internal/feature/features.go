@@ -1,0 +1,43 @@
+package feature
+
+// FinishCommand is what an operator runs to raise the level.
+const FinishCommand = "switchyard cluster upgrade finish"
+
+// Feature is something that a client can ask a server about.
+type Feature struct {
+	// Name is how GetServerInfo lists it. Clients compare it, so it never changes.
+	Name string
+	// Level is the lowest level at which it can be used.
+	Level Level
+}
+
+// All are the features of this program, in the order of their levels.
+var All = []Feature{
+	{"calls", First},
+	{"fairness", First},
+	{"priorities", First},
+	{"sticky_queues", First},
+
+	{"dead_letter_queues", Base},
+	{"dependencies", Base},
+	{"error_groups", Base},
+	{"explain", Base},
+	{"keys", Base},
+	{"list_tasks", Base},
+	{"operations", Base},
+	{"quotas", Base},
+	{"schedules", Base},
+	{"unique_tasks", Base},
+
+	{"extensible_rows", ExtensibleRows},
+}
+
+// Named returns the feature of a name, if this program has it.
+func Named(name string) (Feature, bool) {
+	for _, f := range All {
+		if f.Name == name {
+			return f, true
+		}
+	}
+	return Feature{}, false
+}

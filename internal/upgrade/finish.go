@@ -1,0 +1,165 @@
+package upgrade
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+const (
+	// askTime bounds the wait for the answer of another node.
+	askTime = 3 * time.Second
+	// settleTime is how long it may take until all running nodes have a new level.
+	settleTime = 5 * time.Second
+	// finishTime bounds a finish that no master carries out.
+	finishTime = time.Minute
+)
+
+// survey is what all running nodes know together.
+type survey struct {
+	nodes []Record
+	// unsure says why that may not be everything, or why a new level could not be stored everywhere.
+	unsure []string
+}
+
+func (s *Service) survey(ctx context.Context) (v survey) {
+	all := Roster{}
+	all.Merge(s.records()...)
+	if s.o.Members == nil {
+		return survey{nodes: all.List()}
+	}
+	select {
+	case <-s.o.Members.Joined():
+	default:
+		v.unsure = append(v.unsure, "this node has not reached the others yet")
+	}
+	s.askOthers(ctx, func(ctx context.Context, peer v1.UpgradeServiceClient) (func(), error) {
+		resp, err := peer.DescribeUpgrade(ctx, &v1.DescribeUpgradeRequest{})
+		return func() { all.Merge(recordsOf(resp.GetNodes())...) }, err
+	}, func(n membership.Node, err error) {
+		v.unsure = append(v.unsure, fmt.Sprintf("node %s does not answer: %s", n.Name, status.Convert(err).Message()))
+	})
+	stored := false
+	for _, set := range s.o.Router.Info(ctx).ReplicaSets {
+		for _, m := range set.Group {
+			all.Merge(Record{Name: m.GetId(), Down: true})
+		}
+		if stored = stored || len(set.Group) > 0; set.Master == "" && (len(set.Group) > 0 || !answers(set)) {
+			v.unsure = append(v.unsure, fmt.Sprintf("replica set %s has no master", set.Name))
+		}
+	}
+	if !stored && len(v.unsure) == 0 {
+		v.unsure = append(v.unsure, "the cluster has no store yet")
+	}
+	v.nodes = all.List()
+	return v
+}
+
+// behind returns the nodes that are not known to support a level, except those that are down and named in without.
+func behind(nodes []Record, level feature.Level, without []string) []Record {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n Record) bool {
+		return n.Max >= level || n.Down && slices.Contains(without, n.Name)
+	})
+}
+
+// obstacles returns why the level cannot be raised, in sentences.
+func (v survey) obstacles(to feature.Level, without []string) (all []string) {
+	for _, n := range behind(v.nodes, to, without) {
+		const orLeaveOut = "; start it with this version, or pass --without %[1]s if it is gone for good"
+		switch {
+		case !n.Down:
+			all = append(all, fmt.Sprintf("node %s runs version %s; upgrade it", n.Name, n.Version))
+		case n.Max == 0:
+			all = append(all, fmt.Sprintf("node %s is down, and its version is not known"+orLeaveOut, n.Name))
+		default:
+			all = append(all, fmt.Sprintf("node %s is down, and last ran version %s"+orLeaveOut, n.Name, n.Version))
+		}
+	}
+	return append(all, v.unsure...)
+}
+
+// DescribeUpgrade implements v1.UpgradeServiceServer.
+func (s *Service) DescribeUpgrade(ctx context.Context, _ *v1.DescribeUpgradeRequest) (*v1.DescribeUpgradeResponse, error) {
+	v := s.survey(ctx)
+	resp := s.describe(v.nodes)
+	if s.o.Gate.Level() < feature.Newest {
+		resp.Obstacles = v.obstacles(feature.Newest, nil)
+	}
+	return resp, nil
+}
+
+// FinishUpgrade implements v1.UpgradeServiceServer.
+func (s *Service) FinishUpgrade(ctx context.Context, req *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error) {
+	const to = feature.Newest
+	if level := req.GetLevel(); level != 0 && level != uint32(to) {
+		return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "this node can raise the level only to %d, not to %d", to, level)
+	}
+	ctx, cancel := context.WithTimeout(ctx, finishTime)
+	defer cancel()
+	s.look()
+	from := s.o.Gate.Level()
+	if from < to {
+		v := s.survey(ctx)
+		for _, name := range req.GetWithout() {
+			if !slices.ContainsFunc(v.nodes, func(n Record) bool { return n.Name == name && n.Down }) {
+				return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "only nodes that are down can be left out, and %.100q is not one of them", name)
+			}
+		}
+		if obstacles := v.obstacles(to, req.GetWithout()); len(obstacles) > 0 {
+			return nil, reason.New(codes.FailedPrecondition, reason.UpgradeBlocked, nil, "the feature level stays at %d: %s", from, strings.Join(obstacles, ". Also, "))
+		}
+	}
+	if err := s.raiseAll(ctx, to); err != nil {
+		return nil, err
+	}
+	return &v1.FinishUpgradeResponse{PreviousLevel: uint32(from), Level: uint32(to)}, nil
+}
+
+// BeginAtNewest puts a store that has just been created at the newest level, if all nodes support that.
+func (s *Service) BeginAtNewest(ctx context.Context) {
+	// Nobody is asked whether it answers, because that would leave a new cluster behind for no good reason.
+	var err error
+	if older := behind(s.records(), feature.Newest, nil); len(older) > 0 {
+		err = fmt.Errorf("node %s does not support it", older[0].Name)
+	} else {
+		err = s.raiseAll(ctx, feature.Newest)
+	}
+	if err != nil {
+		s.o.Logger.Warn("the new store is not at the newest feature level; see: switchyard cluster upgrade status", "err", err)
+	}
+}
+
+// raiseAll asks the masters to record a level, and waits until the running nodes have it. One master is enough, since the
+// others follow by themselves. So a member that lags does not hold it up for long.
+func (s *Service) raiseAll(ctx context.Context, to feature.Level) error {
+	for began := time.Now(); ; {
+		lags := func(n membership.Node) bool {
+			return n.Levels.Current < to || n.Levels.Stored != 0 && n.Levels.Stored < to
+		}
+		if s.look(); s.o.Gate.Level() >= to && (!slices.ContainsFunc(s.nodes(), lags) || time.Since(began) > settleTime) {
+			return nil
+		}
+		failure := s.raise(ctx, to)
+		if s.o.Gate.Level() < to {
+			s.askOthers(ctx, func(ctx context.Context, peer v1.UpgradeServiceClient) (func(), error) {
+				_, err := peer.FinishUpgrade(ctx, &v1.FinishUpgradeRequest{Level: uint32(to)})
+				return func() {}, err
+			}, func(_ membership.Node, err error) { failure = err })
+		}
+		if !pace.Sleep(ctx, lookEvery/4) {
+			return reason.New(codes.Unavailable, reason.OutcomeUnknown, nil, "the new level may or may not have been stored (%v); run the command again", cmp.Or(failure, ctx.Err()))
+		}
+	}
+}

@@ -1,0 +1,2 @@
+// Package version says which version of Switchyard is running.
+package version
