@@ -86,7 +86,7 @@ interrupted.`,
 		&cobra.Group{ID: "cluster", Title: "Clusters:"},
 	)
 	for group, cmds := range map[string][]*cobra.Command{
-		"server":  {newDevCommand(a), newServerCommand(a), newReloadCommand(a), newCheckCommand(a), newRecoverCommand(a), newCertCommand(a), newAccessCommand(a)},
+		"server":  {newDevCommand(a), newServerCommand(a), newInfoCommand(a), newReloadCommand(a), newCheckCommand(a), newRecoverCommand(a), newCertCommand(a), newAccessCommand(a)},
 		"tasks":   {newAddCommand(a), newWorkCommand(a), newCallCommand(a), newTaskCommand(a), newOperationCommand(a), newScheduleCommand(a)},
 		"manage":  {newQueueCommand(a), newTopCommand(a), newExplainCommand(a), newNamespaceCommand(a), newBenchCommand(a), newSimulateCommand(a)},
 		"cluster": {newClusterCommand(a), newShardCommand(a)},

@@ -142,6 +142,15 @@ func (f *frame) Answering() (n int) {
 	return n
 }
 
+// UpgradePending reports whether all nodes that answer support a higher feature level than the cluster has.
+func (f *frame) UpgradePending() bool {
+	level := f.Cluster.GetLevel()
+	older := func(n *v1.ClusterNode) bool { return n.GetState() != "gone" && n.GetMaxLevel() <= level }
+	// A cluster without a store has no level yet.
+	stores := func(n *v1.ClusterNode) bool { return n.GetMemberState() == "master" }
+	return level < f.Cluster.GetNewestLevel() && !slices.ContainsFunc(f.Cluster.GetNodes(), older) && slices.ContainsFunc(f.Cluster.GetNodes(), stores)
+}
+
 // briefly returns a context for a call that a page can do without. It does not matter whether the page has time left.
 func (r *request) briefly() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(r.ctx), frameTime)

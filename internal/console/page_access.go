@@ -100,7 +100,7 @@ var auditVerbs = map[string]string{
 var auditPhrases = map[string]string{
 	"SignIn": "sign in", "BootstrapCluster": "create the store", "CheckStore": "check the store", "UpdateBuckets": "change the state of buckets",
 	"CancelMoves": "cancel moves of buckets", "ReloadConfig": "reload the configuration", "StartBucketSplit": "start to split the buckets",
-	"FinishBucketSplit": "complete the split of the buckets",
+	"FinishBucketSplit": "complete the split of the buckets", "FinishUpgrade": "finish the upgrade",
 }
 
 // What says what was done or tried. Without words for a method, it is its name.

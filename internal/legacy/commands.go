@@ -10,6 +10,9 @@ import (
 )
 
 const (
+	// fnDrop has the same arguments as today. Only the rows that it meets tell the releases apart.
+	fnDrop = "matching.drop"
+
 	argsVersion               = 1
 	spaceSticky storage.Space = 0x1f
 )
@@ -27,7 +30,7 @@ var commands = map[string]struct {
 }{
 	"matching.take":          {take, knownArgs},
 	"matching.write":         {write, knownBatch},
-	"matching.drop":          {drop, knownBatch},
+	fnDrop:                   {drop, knownHead},
 	"matching.queue.create":  {onRow(rows.SpaceQueues, createRow), knownArgs},
 	"matching.queue.swap":    {onRow(rows.SpaceQueues, swapRow), knownArgs},
 	"matching.queue.delete":  {onRow(rows.SpaceQueues, deleteRow), knownArgs},
@@ -64,6 +67,8 @@ func knownBatch(args []byte) error {
 	return nil
 }
 
+func knownHead(args []byte) error { return new(rows.Write).Decode(args) }
+
 // take raises the range id of a partition, or creates it. Arguments: version | hash 4 | uid 8 | key.
 func take(tx *storage.Tx, args []byte) error {
 	r := read(args[1:])
@@ -82,7 +87,7 @@ func take(tx *storage.Tx, args []byte) error {
 
 // fenced decodes a batch if it is from the partition's latest owner, and returns the number of the one before.
 func fenced(tx *storage.Tx, args []byte) (w rows.Write, last uint64, err error) {
-	_ = w.Decode(args) // knownBatch has accepted them
+	_ = w.Decode(args) // they are known
 	row, _, err := tx.Get(rows.SpaceMeta, w.Key)
 	r := read(row)
 	if err != nil || r.Byte() != metaVersion || r.U64() != w.UID || r.U64() != w.RangeID {

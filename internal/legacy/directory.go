@@ -106,7 +106,7 @@ func (f *Detector) InspectRows(r engine.Reader) (refusal error) {
 func (f *Detector) InspectCommand(cmd *engine.Command) error {
 	const maxValue = 16 << 20
 	if c, ok := commands[cmd.Function]; ok {
-		f.Found = f.Found || c.known(cmd.Args) == nil
+		f.Found = f.Found || cmd.Function != fnDrop && c.known(cmd.Args) == nil
 	} else if cmd.Bucket != 0 && len(cmd.Args) > maxValue && f.large == nil {
 		f.large = fmt.Errorf("its log has a call of %q with more than 16 MiB, which only 15dfdb1 can carry out; start that release and stop it with SIGTERM first", cmd.Function)
 	}

@@ -88,14 +88,11 @@ func storedMeta(row []byte) error {
 	case nil:
 		return nil
 	case rows.ErrNotMigrated:
-		return errNotMigrated
+		return storage.ErrNotMigrated
 	default:
 		return engine.Fatal(err)
 	}
 }
-
-var errNotMigrated = reason.New(codes.Unavailable, reason.NotReady, nil,
-	"this partition of the queue is waiting for its migration from an earlier release; retry")
 
 var errMoved = reason.New(codes.Unavailable, reason.PartitionMoved, nil,
 	"another node has taken over this partition of the queue; retry")

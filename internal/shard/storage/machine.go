@@ -78,10 +78,16 @@ func (s *Storage) logged(cmd *engine.Command) (writeFunc, error) {
 	if err == nil {
 		return fn, nil
 	}
-	if old, ok := s.opts.Registry.retired[cmd.Function]; ok && old.known(cmd.Args) == nil {
+	if old, ok := s.retired(cmd); ok {
 		return old, nil
 	}
 	return fn, err
+}
+
+// retired returns the function of an earlier release that knows the arguments of a command, if there is one.
+func (s *Storage) retired(cmd *engine.Command) (writeFunc, bool) {
+	old, ok := s.opts.Registry.retired[cmd.Function]
+	return old, ok && old.known(cmd.Args) == nil
 }
 
 // callWrite carries out a call of a registered function.
@@ -103,6 +109,11 @@ func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, 
 		return nil, err
 	}
 	result, err = guarded(cmd.Bucket, cmd.Function, fn.call, tx, cmd.Args)
+	if err == ErrNotMigrated {
+		if old, ok := s.retired(cmd); ok {
+			result, err = guarded(cmd.Bucket, cmd.Function, old.call, tx, cmd.Args)
+		}
+	}
 	// The function wanted to delete a range that is too large before its bucket is split. The hint
 	// to split this bucket first exists in memory only, so it does not make members differ.
 	if tx.pair != nil && errors.Is(err, shard.TransferIsInProgress) {

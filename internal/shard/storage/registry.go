@@ -7,6 +7,9 @@ import (
 	"strings"
 	"sync"
 
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
@@ -80,8 +83,12 @@ func (r *Registry) RegisterVersioned(name string, fn WriteFunc, known func(args 
 	r.writes[name] = writeFunc{call: fn, known: known, user: r.internal != nil}
 }
 
-// RegisterRetired adds what an earlier release did for arguments that today's function of that name does not know. It
-// serves only commands that are in the log already: new calls with such arguments are refused.
+// ErrNotMigrated is what a write function returns, before it has written anything, if it finds rows of an earlier release.
+var ErrNotMigrated error = reason.New(codes.Unavailable, reason.NotReady, nil, "the data is waiting for its migration from an earlier release; retry")
+
+// RegisterRetired adds what a function did in an earlier release. It carries out the commands in the log that today's
+// function of that name cannot: those whose arguments only known accepts, and those that meet ErrNotMigrated. New
+// calls with the old arguments are refused.
 func (r *Registry) RegisterRetired(name string, fn WriteFunc, known func(args []byte) error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard"
+)
+
+type infoView struct {
+	Version         string   `json:"version"`
+	Level           int      `json:"level"`
+	NewestLevel     int      `json:"newest_level"`
+	Features        []string `json:"features"`
+	PendingFeatures []string `json:"pending_features"`
+	// Limits has the settings below "limits" by name. Those of durations end in _seconds.
+	Limits map[string]float64 `json:"limits"`
+}
+
+func newInfoCommand(a *app) *cobra.Command {
+	var require []string
+	c := &cobra.Command{
+		Use:   "info",
+		Short: "Show the version, the features and the limits of a server",
+		Long: `Show the version, the features and the limits of a server. Pending features are
+those that wait for: switchyard cluster upgrade finish`,
+		Example: `  switchyard info
+  switchyard info --require schedules,keys >/dev/null && ./deploy.sh`,
+		Args: exactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			client, err := a.dial(switchyard.WithGRPC(failFast))
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			if err := a.reach(c.Context(), client); err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), a.timeout)
+			defer cancel()
+			info, err := client.ServerInfo(ctx, require...)
+			if err != nil {
+				return err
+			}
+			return a.printInfo(info)
+		},
+	}
+	c.Flags().StringSliceVar(&require, "require", nil, "fail unless this `FEATURE` can be used; can be repeated")
+	return c
+}
+
+func (a *app) printInfo(info switchyard.ServerInfo) error {
+	v := infoView{info.Version, info.Level, info.NewestLevel, append([]string{}, info.Features...), append([]string{}, info.PendingFeatures...), map[string]float64{}}
+	t := a.newTable()
+	t.field("Version", printable(v.Version, 80))
+	t.field("Feature level", fmt.Sprintf("%d of %d", v.Level, v.NewestLevel))
+	t.field("Features", printable(strings.Join(v.Features, ", "), unlimited))
+	t.field("Pending features", printable(strings.Join(v.PendingFeatures, ", "), unlimited))
+	limits := info.Limits.ProtoReflect()
+	for fields, i := limits.Descriptor().Fields(), 0; i < fields.Len(); i++ {
+		name, value := string(fields.Get(i).Name()), limits.Get(fields.Get(i))
+		if fields.Get(i).Kind() == protoreflect.MessageKind {
+			d := value.Message().Interface().(*durationpb.Duration).AsDuration()
+			v.Limits[name+"_seconds"] = d.Seconds()
+			t.field("limits."+name, d.String())
+		} else {
+			v.Limits[name] = float64(value.Int())
+			t.field("limits."+name, value.String())
+		}
+	}
+	if a.json() {
+		return a.printJSON(v)
+	}
+	return t.flush()
+}
