@@ -41,7 +41,7 @@ func (i ServerInfo) Has(feature string) bool { return slices.Contains(i.Features
 // fails with ErrUnknownMethod if the server is older than this call.
 func (c *Client) ServerInfo(ctx context.Context, require ...string) (ServerInfo, error) {
 	var out ServerInfo
-	err := c.do(ctx, "get server info", "", func(ctx context.Context, _ bool) error {
+	err := c.do(ctx, "get info", "of the server", func(ctx context.Context, _ bool) error {
 		r, err := v1.NewServerServiceClient(c.conn).GetServerInfo(ctx, &v1.GetServerInfoRequest{Require: require})
 		// Release 1c08e9f6 takes every method that it does not know for an operator's.
 		if why := reason.Of(err); why == reason.AdminOnly || why == reason.AccessDenied {
