@@ -144,6 +144,8 @@ var Switchyard = Rules{
 		"internal/test/grpctest": 0,
 		"internal/test/await":    0,
 		"internal/test/otlptest": 0,
+		// What the releases offered to programs, which must stay.
+		"internal/test/baseline": 0,
 		// Clients that try to exhaust a node.
 		"internal/test/hostile": 1,
 		// Clients whose requests are recorded, for tests that judge histories.
