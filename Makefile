@@ -16,7 +16,8 @@ PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/...
 
 # So do these, which have much to compute and take one step at a time: simulators, pure rules and models.
 SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./internal/measure/simulate/... \
-	./internal/matching/partition/... ./internal/matching/scaling ./internal/matching/keyhome ./internal/matching/slots ./internal/shard
+	./internal/matching/partition/... ./internal/matching/scaling ./internal/matching/keyhome ./internal/matching/slots ./internal/shard \
+	./internal/test/baseline/...
 
 # So do the tests that match SEQUENTIAL_TESTS in MIXED_PACKAGES. All their other tests keep the race detector.
 MIXED_PACKAGES   := ./balance ./internal/shard/engine/raftengine
@@ -219,8 +220,13 @@ check-bench: ## Build and vet the comparison with others (a module of its own, m
 proto: ## Generate api/ from proto/
 	$(TOOL) buf generate
 
-.PHONY: proto-baseline
-proto-baseline: ## Take proto/ as the new baseline for breaking changes
+# Every package with a directory testdata/baseline has tests that record into it.
+BASELINE_PACKAGES = $(patsubst %/testdata/baseline,%,$(shell find . -type d -path '*/testdata/baseline'))
+
+.PHONY: baselines
+baselines: ## At a release: add what is new to the baselines; fails if anything in them was removed or changed
+	$(TOOL) buf breaking --against proto/baseline.txtpb
+	$(GO) test -count=1 -run '^TestBaseline_' $(BASELINE_PACKAGES) -baseline.record
 	$(TOOL) buf build --exclude-source-info -o proto/baseline.txtpb
 
 .PHONY: format

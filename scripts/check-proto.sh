@@ -12,7 +12,7 @@ buf format --exit-code --diff >&2 || {
 	exit 1
 }
 buf breaking --against proto/baseline.txtpb || {
-	echo "a change above breaks clients; if that is meant, run: make proto-baseline" >&2
+	echo "clients rely on what was removed or changed above, so keep it and deprecate it instead" >&2
 	exit 1
 }
 
