@@ -8,5 +8,5 @@
 //
 // No group is stored. They are computed from the last errors of the tasks that exist, so they cannot disagree with
 // these. Only the marks of operators are stored, by the ID of the group. A change to the rules gives some groups new IDs
-// and so loses their marks; the IDs in the tests show when that happens.
+// and would lose their marks, so it needs a migration; the IDs in the tests show when that happens.
 package errorgroup
