@@ -27,6 +27,9 @@ SEQUENTIAL_TESTS := ^Test(Members|P2C|Panic|PeakEWMA|Ring|WeightClasses|Window)_
 SLOW_PACKAGES := ./examples/... ./internal/test/chaos ./internal/test/crashtest ./internal/measure/... \
 	./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/shard/rebalancer/routed
 
+# The version that a node announces, in case Go does not record it.
+STAMP = -ldflags '-X github.com/switchyard-dev/switchyard/internal/version.stamp=$(shell git describe --always --abbrev=8 --dirty=+dirty 2>/dev/null)'
+
 all-but = $$($(GO) list ./... | grep -v -F -x -f <($(GO) list $(1)))
 
 # Longer fuzzing: make fuzz FUZZTIME=1m, or FUZZTIME=10000000x for a number of runs. FUZZ=Port selects tests by name.
@@ -48,11 +51,11 @@ cluster: ## A cluster on this machine until Ctrl-C: make cluster SETS=1 MEMBERS=
 
 .PHONY: build
 build: ## Build bin/switchyard
-	$(GO) build -o $(BIN)/switchyard ./cmd/switchyard
+	$(GO) build $(STAMP) -o $(BIN)/switchyard ./cmd/switchyard
 
 .PHONY: install
 install: ## Install switchyard into GOBIN
-	$(GO) install ./cmd/switchyard
+	$(GO) install $(STAMP) ./cmd/switchyard
 
 # ---- tests -----------------------------------------------------------------
 

@@ -6,6 +6,9 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/version"
 )
 
 type versionView struct {
@@ -15,6 +18,8 @@ type versionView struct {
 	Modified bool   `json:"modified"`
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
+	// NewestLevel is the highest feature level that the program supports.
+	NewestLevel feature.Level `json:"newest_level"`
 }
 
 func newVersionCommand(a *app) *cobra.Command {
@@ -36,7 +41,7 @@ func newVersionCommand(a *app) *cobra.Command {
 				}
 				text += ")"
 			}
-			_, err := fmt.Fprintf(a.stdout, "%s %s %s\n", text, v.Go, v.Platform)
+			_, err := fmt.Fprintf(a.stdout, "%s %s %s, feature level %d\n", text, v.Go, v.Platform, v.NewestLevel)
 			return err
 		},
 	}
@@ -44,12 +49,12 @@ func newVersionCommand(a *app) *cobra.Command {
 
 // buildVersion is what the linker wrote into this binary.
 func buildVersion() versionView {
-	v := versionView{Version: "(devel)", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	v := versionView{Version: version.String(), NewestLevel: feature.Newest, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return v
 	}
-	if info.Main.Version != "" {
+	if info.Main.Version != "" && info.Main.Version != "(devel)" {
 		v.Version = info.Main.Version
 	}
 	for _, s := range info.Settings {

@@ -1,6 +1,7 @@
 package version
 
 import (
+	"cmp"
 	"regexp"
 	"runtime/debug"
 	"strings"
@@ -16,11 +17,14 @@ const (
 // String returns the tag from which the program was built, or else its commit, with "+dirty" if files had been changed.
 var String = sync.OnceValue(func() string {
 	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return unknown
+	if ok && of(info) != unknown {
+		return of(info)
 	}
-	return of(info)
+	return cmp.Or(stamp, unknown)
 })
+
+// stamp is set by the Makefile, since Go can be told not to record the commit.
+var stamp string
 
 // pseudo matches the end of the version that Go gives a commit without a tag.
 var pseudo = regexp.MustCompile(`\d{14}-([0-9a-f]{8})[0-9a-f]{4}(\+dirty)?$`)

@@ -48,5 +48,5 @@
 //
 // The formats are on disk, and the members of a replica set may run different versions of the program. A program
 // refuses a row whose version it does not know. A new field of a body, a lease, the meta row or a record is one of its
-// Extensions, and is written only from a new feature level on. testdata/versions.txt has the bytes of each version.
+// Extensions, and is written only from a new feature level on. testdata/baseline/rows.txt has the bytes of each version.
 package rows

@@ -105,6 +105,10 @@ func FuzzRows(f *testing.F) {
 	f.Add(b.Append(nil))
 	l := Lease{Identity: "w", Policy: AttemptPolicy{2, &RetryPolicy{1, 2, 3, 4}}}
 	f.Add(l.Append(nil))
+	for _, row := range versionsWithExtensions {
+		stored, _, _ := roundTrip(row)
+		f.Add(stored)
+	}
 	s := Scheduled{LastError: "x"}
 	f.Add(s.Append(nil))
 	var w Batch

@@ -1,0 +1,110 @@
+package rows
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// note is a record that has gained extensions.
+type note struct {
+	Text       string
+	Extensions Extensions
+}
+
+func (n *note) Fields() []any { return []any{&n.Text, &n.Extensions} }
+
+// earlierNote is the same record before that.
+type earlierNote struct{ Text string }
+
+func (n *earlierNote) Fields() []any { return []any{&n.Text} }
+
+var (
+	sampleExtensions = Extensions("").With(300, []byte("later")).With(100, []byte{})
+
+	extendBody  = func(b *Body) { b.Extensions = sampleExtensions }
+	extendLease = func(l *Lease) { l.Extensions = sampleExtensions }
+	tagged      = func(m *Meta) { m.Tagged = true }
+)
+
+// versionsWithExtensions are the samples of feature.ExtensibleRows for the baseline.
+var versionsWithExtensions = map[string]any{
+	"body 4":                  sample(plainBody, extendBody),
+	"body 4, with everything": sample(plainBody, options, share, tied, extendBody),
+	"lease 7":                 sample(plainLease, extendLease),
+	"lease 7, with all":       sample(plainLease, retried, tiedLease, extended, heartbeat, extendLease),
+	"meta 7":                  sample(plainMeta, tagged),
+	"meta 7, with timers":     sample(plainMeta, tagged, uncounted),
+	"meta 7, with everything": sample(plainMeta, tagged, sized, held, timers, letters, func(m *Meta) { m.Extensions = sampleExtensions }),
+	"record 2":                &note{"text", sampleExtensions},
+}
+
+func TestExtensions_behaveLikeAMap(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var e Extensions
+	model := map[Tag][]byte{}
+	for range 2000 {
+		tag := Tag(1 + 40*random.IntN(8))
+		if value := make([]byte, random.IntN(200)); random.IntN(3) > 0 {
+			e, model[tag] = e.With(tag, value), value
+		} else {
+			e = e.With(tag, nil)
+			delete(model, tag)
+		}
+		var sorted []byte
+		for _, tag := range slices.Sorted(maps.Keys(model)) {
+			sorted = appendExtension(sorted, tag, model[tag])
+		}
+		require.Equal(t, Extensions(sorted), e, "equal contents have equal bytes, which members compare")
+		probe := Tag(1 + 40*random.IntN(8))
+		value, ok := e.Get(probe)
+		require.Equal(t, model[probe] != nil, ok)
+		require.Equal(t, model[probe], value)
+	}
+}
+
+func TestExtensions_doNotMoveTheFieldsThatAreReadInPlace(t *testing.T) {
+	for _, changes := range [][]func(*Body){{}, {options}, {options, share}, {tied}, {options, share, tied}} {
+		without, with := sample(plainBody, changes...).Append(nil), sample(plainBody, append(changes, extendBody)...).Append(nil)
+		read := func(row []byte) []any {
+			var h Head
+			require.NoError(t, h.read(row))
+			id, err := BodyID(row)
+			priority, key, weight := BodyShare(row)
+			value, _ := h.Header("name")
+			return []any{id, err, priority, string(key), weight, BodyKind(row), BodyExpiresAt(row), BodyTies(row), BodyKey(row), h.Kind, h.Key, value, len(row) - h.size}
+		}
+		assert.Equal(t, read(without), read(with))
+		if BodyTies(with) != nil {
+			NumberBody(with, &Ties{Sequence: 77, Lane: 4})
+			assert.Equal(t, sample(*sampleTies, func(t *Ties) { t.Sequence, t.Lane = 77, 4 }), BodyTies(with))
+		}
+	}
+}
+
+func TestExtensions_aRecordKeepsItsBytesUntilItHasOne(t *testing.T) {
+	assert.Equal(t, Encode(&earlierNote{"text"}), Encode(&note{Text: "text"}))
+	reused := note{Extensions: sampleExtensions}
+	require.NoError(t, Decode(Encode(&earlierNote{"text"}), &reused))
+	assert.Equal(t, note{Text: "text"}, reused)
+	assert.ErrorIs(t, Decode(Encode(&note{"text", sampleExtensions}), &earlierNote{}), ErrCorrupt, "they would be lost in a rewrite")
+}
+
+func TestExtensions_thatAreCutOffOrOutOfOrderAreDamage(t *testing.T) {
+	one := func(tag Tag) Extensions { return Extensions("").With(tag, []byte("value")) }
+	for _, bad := range []Extensions{one(9)[:4], one(9) + one(9), one(9) + one(8), one(9) + one(1), "\x00\x00"} {
+		for _, row := range []any{
+			sample(plainBody, func(b *Body) { b.Extensions = bad }),
+			sample(plainLease, func(l *Lease) { l.Extensions = bad }),
+			sample(plainMeta, tagged, sized, func(m *Meta) { m.Extensions = bad }),
+			&note{"text", bad},
+		} {
+			_, _, err := roundTrip(row)
+			assert.ErrorIs(t, err, ErrCorrupt, "%T with %q", row, bad)
+		}
+	}
+}

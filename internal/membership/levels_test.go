@@ -1,0 +1,97 @@
+package membership
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/memberlist"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/feature"
+)
+
+// supports makes a node whose program supports a level, and that starts at another. Those of the first two levels announce
+// neither, and check nothing.
+func supports(most, current feature.Level) func(*Options) {
+	return func(o *Options) {
+		o.Self.Spread.Known = most > feature.First
+		if most > feature.Base {
+			o.Level = new(feature.Gate)
+			o.Level.Raise(current)
+			o.Self.Levels = Levels{Version: fmt.Sprint("v", most), Max: most, Current: current}
+		}
+	}
+}
+
+func TestLevels_decideWhoMayJoin(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		seed, joiner func(*Options)
+		refused      Cause
+		level        feature.Level
+	}{
+		{"beside 1c08e9f6", supports(2, 2), supports(3, 2), "", 2},
+		{"a node without data takes the cluster's level", supports(3, 3), supports(3, 2), "", 3},
+		{"beside a later version that has not finished", supports(4, 3), supports(3, 3), "", 3},
+		{"beside 15dfdb1", supports(1, 1), supports(3, 2), OtherTooOld, 0},
+		{"the cluster is further", supports(4, 4), supports(3, 3), SelfTooOld, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			m, err := start(t, "b", list(mustStart(t, "a", nil, c.seed)), c.joiner)
+			if refused := new(RefusedError); c.refused != "" {
+				require.ErrorAs(t, err, &refused)
+				assert.Equal(t, c.refused, refused.Cause)
+				return
+			}
+			require.NoError(t, err)
+			sees(t, m, "a", "b")
+			assert.Equal(t, c.level, m.gate.Level())
+		})
+	}
+}
+
+func TestLevels_anOlderSeedDoesNotKeepANodeFromStarting(t *testing.T) {
+	older, current := mustStart(t, "older", nil, supports(2, 2)), mustStart(t, "a", nil, supports(3, 3))
+	m := mustStart(t, "b", list(older, current), supports(3, 3))
+	sees(t, m, "a", "b")
+	require.ErrorContains(t, m.Refusal(), `node "older" runs version 1c08e9f6`)
+}
+
+func TestLevels_aNodeThatJoinedJustBeforeTheLevelRoseLeavesTheView(t *testing.T) {
+	a := mustStart(t, "a", nil, supports(3, 2))
+	mustStart(t, "older", list(a), supports(2, 2))
+	sees(t, a, "a", "older")
+	require.NoError(t, a.Announce(func(n *Node) { n.Levels.Current = 3 }))
+	sees(t, a, "a")
+}
+
+func TestLevels_fitIntoGossipBesideTheLongestNames(t *testing.T) {
+	name, address := strings.Repeat("n", MaxName), strings.Repeat("a", MaxAddress)
+	n := Node{
+		Name: name, ClusterID: strings.Repeat("c", MaxClusterID), BucketCount: 1 << 21, SplitFrom: 1 << 20, Start: NotYet, Stop: 1 << 32,
+		PublicAddress: address, InternalAddress: address, ReplicaSet: name, Member: name, Zone: name,
+		Spread: Spread{true, 1 << 15, 1 << 15, 1 << 32, 1 << 32}, Levels: Levels{strings.Repeat("v", 100), 3, 3, 3},
+	}
+	meta := n.appendMeta(nil)
+	require.LessOrEqual(t, len(meta), memberlist.MetaMaxSize)
+	assert.Less(t, meta[0], byte(metaVersion), "which the releases without levels refuse")
+	got, err := nodeOf(name, meta)
+	require.NoError(t, err)
+	assert.True(t, strings.HasPrefix(n.Levels.Version, got.Levels.Version))
+	got.Levels.Version = n.Levels.Version
+	assert.Equal(t, n, got)
+}
+
+func TestPeek_seesTheNodesAndIsNotSeen(t *testing.T) {
+	secret := func(o *Options) { o.Secret = "a secret of enough bytes" }
+	a := mustStart(t, "a", nil, secret)
+	mustStart(t, "b", list(a), secret)
+	sees(t, a, "a", "b")
+	nodes, err := Peek([]string{a.Address()}, "a secret of enough bytes")
+	require.NoError(t, err)
+	assert.ElementsMatch(t, []string{"a", "b"}, names(nodes))
+	assert.NoError(t, a.Refusal())
+	assert.Equal(t, []string{"a", "b"}, names(a.View().Nodes()))
+}
