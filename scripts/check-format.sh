@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-list() { find . -name '*.go' -not -path './.git/*' | grep -v -E '\.pb(\.gw)?\.go$'; }
+list() { find . -name '*.go' -not -path './.git/*' -not -path './bin/*' | grep -v -E '\.pb(\.gw)?\.go$'; }
 
 bad=$(list | xargs -r gofmt -l)
 if [ -n "$bad" ]; then

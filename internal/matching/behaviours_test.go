@@ -31,7 +31,7 @@ func TestBehaviours_the_tests_that_the_docs_name_are_there(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && (d.Name() == ".git" || d.Name() == "bench" && filepath.Dir(file) == repo) {
+		if d.IsDir() && (d.Name() == ".git" || (d.Name() == "bench" || d.Name() == "bin") && filepath.Dir(file) == repo) {
 			return filepath.SkipDir
 		}
 		if !strings.HasSuffix(file, "_test.go") {

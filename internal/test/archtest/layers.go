@@ -146,6 +146,7 @@ var Switchyard = Rules{
 		"internal/test/otlptest": 0,
 		// What the releases offered to programs, which must stay.
 		"internal/test/baseline": 0,
+		"internal/test/releases": 0,
 		// Clients that try to exhaust a node.
 		"internal/test/hostile": 1,
 		// Clients whose requests are recorded, for tests that judge histories.

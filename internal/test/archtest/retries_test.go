@@ -21,7 +21,7 @@ var ownPauses = []string{
 	// The client stack itself.
 	"retry", "balance",
 	// Neither the SDK nor a node.
-	".git", "bench", "cmd", "examples", "internal/test", "internal/measure", "internal/shard/engine/enginetest",
+	".git", "bench", "bin", "cmd", "examples", "internal/test", "internal/measure", "internal/shard/engine/enginetest",
 	// The rates of regular work, which does not follow a failure.
 	"internal/quota/ledger.go", "internal/shard/storage/move_pace.go",
 }

@@ -1,0 +1,19 @@
+package releases
+
+import (
+	"regexp"
+	"testing"
+)
+
+func TestCommits_areHashesAndBeginWithTheFirstRelease(t *testing.T) {
+	commits := Commits()
+	if len(commits) < 2 || commits[0] != "15dfdb1" {
+		t.Fatalf("got %q; a release is never taken off the list", commits)
+	}
+	hash := regexp.MustCompile(`^[0-9a-f]{7,40}$`)
+	for _, commit := range commits {
+		if !hash.MatchString(commit) {
+			t.Errorf("%q is not the hash of a commit", commit)
+		}
+	}
+}
