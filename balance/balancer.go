@@ -268,7 +268,7 @@ func (b *Balancer) rebuild() {
 	}
 	switch p := b.config.Policy.(type) {
 	case P2C:
-		if p.weightClasses {
+		if p.WeightClasses {
 			b.store(b.byClass(b.newP2C))
 		} else {
 			b.store(b.newP2C(b.nodes))

@@ -124,7 +124,7 @@ func (d *band) clamp(n int, forget bool) {
 // relap decides how many laps the deterministic aperture takes. Laps come in coarse
 // steps, so a lap is given up only if the load stays low without it.
 func (d *band) relap(b *Balancer, r *ring) bool {
-	if r.total == 0 {
+	if r.total == 0 || b.config.Policy.(Aperture).Fixed {
 		return false
 	}
 	extra := d.extra.Load()

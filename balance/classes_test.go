@@ -8,7 +8,7 @@ import (
 
 func TestWeightClasses_shareByWeightTimesMembers(t *testing.T) {
 	for name, policy := range map[string]Policy{
-		"p2c classes": P2C{weightClasses: true}, "p2c": P2C{}, "heap": Heap{}, "round robin": RoundRobin{},
+		"p2c classes": P2C{WeightClasses: true}, "p2c": P2C{}, "heap": Heap{}, "round robin": RoundRobin{},
 	} {
 		var list []Endpoint
 		sum := 0.0
@@ -39,7 +39,7 @@ func TestWeightClasses_shareByWeightTimesMembers(t *testing.T) {
 }
 
 func TestWeightClasses_loadPerWeightIsEven(t *testing.T) {
-	for name, policy := range map[string]Policy{"p2c classes": P2C{weightClasses: true}, "p2c": P2C{}, "heap": Heap{}} {
+	for name, policy := range map[string]Policy{"p2c classes": P2C{WeightClasses: true}, "p2c": P2C{}, "heap": Heap{}} {
 		list := endpoints(503)
 		for i := range 3 {
 			list[i].Weight = float64(i + 2)

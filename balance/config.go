@@ -96,9 +96,11 @@ type Config struct {
 	// Registry, if not nil, lists the balancer until it is closed.
 	Registry *Registry
 
-	// readsDecay makes PeakEWMA behave as in Finagle, where looking at an endpoint counts as an
-	// observation and takes weight from the next answer: for tests with Finagle's numbers.
-	readsDecay bool
+	// ReadsDecay makes PeakEWMA behave as in Finagle, where looking at an endpoint counts as an
+	// observation and takes weight from the next answer.
+	//
+	// Deprecated: Leave it unset, so that an answer counts by the time since the last one.
+	ReadsDecay bool
 
 	// These hooks are optional. They are never called concurrently, must return
 	// quickly, and must not call the balancer. OnAdd and OnRemove are called
@@ -120,9 +122,11 @@ type Policy interface {
 // then the lower load. It respects weights, and its cost does not depend on the
 // number of endpoints.
 type P2C struct {
-	// weightClasses shares requests among groups of equal weight first and then within the group,
-	// as Finagle does, instead of drawing by weight: for tests that compare the two.
-	weightClasses bool
+	// WeightClasses shares requests among groups of equal weight first and then within the group,
+	// as Finagle does.
+	//
+	// Deprecated: Leave it unset, so that endpoints are drawn by weight.
+	WeightClasses bool
 }
 
 // Heap selects the endpoint with the fewest outstanding requests, at random
@@ -167,9 +171,14 @@ type Aperture struct {
 	// asked to connect as soon as an endpoint enters the aperture.
 	Lazy bool
 
-	// forgetSize lets the random aperture start again at Min whenever it is rebuilt, as in Finagle,
-	// instead of keeping the size it learned: for tests that compare the two.
-	forgetSize bool
+	// Fixed keeps the deterministic aperture from growing with the load, as in Finagle.
+	//
+	// Deprecated: Set High to a load that is never reached.
+	Fixed bool
+	// ForgetSize lets the random aperture start again at Min whenever it is rebuilt, as in Finagle.
+	//
+	// Deprecated: Leave it unset, so that the aperture keeps the size that it has learned.
+	ForgetSize bool
 }
 
 // Peer is the position of a client: number ID out of Total, starting at 0. The

@@ -11,7 +11,7 @@ import (
 func ewmaRun(t *testing.T, n int, latency func(i int) int, readsDecay bool) map[*Node]int {
 	t.Helper()
 	now := time.Duration(0)
-	b, err := New(Config{Load: PeakEWMA, Decay: time.Hour, readsDecay: readsDecay, Clock: func() time.Duration { return now }, Rand: seeded(99), Panic: PanicAtMajority})
+	b, err := New(Config{Load: PeakEWMA, Decay: time.Hour, ReadsDecay: readsDecay, Clock: func() time.Duration { return now }, Rand: seeded(99), Panic: PanicAtMajority})
 	if err != nil {
 		t.Fatal(err)
 	}

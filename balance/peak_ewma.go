@@ -48,7 +48,7 @@ func (peakEWMA) score(b *Balancer, e *entry, word uint64, now time.Duration) flo
 	default:
 		s = math.Log(float64(noHistoryCost+out)) + float64(now)/b.tau
 	}
-	if b.config.readsDecay {
+	if b.config.ReadsDecay {
 		latest(&n.stamp, now)
 	}
 	if b.bias > 0 {

@@ -50,6 +50,11 @@ type Stats struct {
 	Laps             int     // deterministic: units of 1/Peer.Total covered
 	VectorHash       uint64  // the same in all clients that see the same endpoints
 	Peer             Peer
+
+	// Convicted is the former name of Ejected.
+	//
+	// Deprecated: Use Ejected.
+	Convicted int
 }
 
 // Operations counts finished pings or attempts to connect.
@@ -151,6 +156,7 @@ func (b *Balancer) Stats() Stats {
 		}
 		n.mu.Unlock()
 	}
+	s.Convicted = s.Ejected
 	if b.band != nil {
 		s.SmoothedLoad = b.band.average()
 	}

@@ -39,7 +39,7 @@ func (b *Balancer) newWindow(a Aperture) distributor {
 	for i := range d.upTo {
 		d.upTo[i] /= sum
 	}
-	b.band.clamp(len(nodes), a.forgetSize)
+	b.band.clamp(len(nodes), a.ForgetSize)
 	return d
 }
 

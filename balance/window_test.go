@@ -195,7 +195,7 @@ func TestWindow_smoothsTheLoad(t *testing.T) {
 
 func TestWindow_keepsItsSizeWhenRebuilt(t *testing.T) {
 	for forget, want := range map[bool]int{false: 35, true: 1} {
-		b, clock := newTest(t, Config{Policy: Aperture{forgetSize: forget}}, 100)
+		b, clock := newTest(t, Config{Policy: Aperture{ForgetSize: forget}}, 100)
 		held := hold(t, b, nil, 40)
 		steady(t, b, clock, held, 90*time.Second)
 		update(t, b, endpoints(101))

@@ -54,6 +54,7 @@ var balancerMetrics = []balancerMetric{
 	gauge("size", "Endpoints.", func(s *balance.Stats) float64 { return float64(s.Size) }),
 	gauge("load", "Outstanding requests.", func(s *balance.Stats) float64 { return float64(s.Outstanding) }),
 	gauge("ejected", "Endpoints ejected by failure accrual or fail-fast.", func(s *balance.Stats) float64 { return float64(s.Ejected) }),
+	gauge("convicted", "Deprecated: the former name of switchyard_client_balancer_ejected.", func(s *balance.Stats) float64 { return float64(s.Ejected) }),
 	gauge("weight_classes", "Number of distinct endpoint weights.", func(s *balance.Stats) float64 { return float64(s.WeightClasses) }),
 	total("adds", "Endpoints added.", func(s *balance.Stats) uint64 { return s.Adds }),
 	total("removes", "Endpoints removed.", func(s *balance.Stats) uint64 { return s.Removes }),

@@ -10,6 +10,7 @@ import (
 // concurrent use.
 type Retrier struct {
 	policy   Policy
+	rule     Rule
 	budget   *Budget
 	observer Observer
 	draw     func() float64
@@ -31,7 +32,7 @@ func NewRetrier(p Policy, budget *Budget, observer Observer, draw func() float64
 	if observer == nil {
 		observer = NoObserver{}
 	}
-	return &Retrier{p, budget, observer, draw}, nil
+	return &Retrier{p, p.rule(), budget, observer, draw}, nil
 }
 
 // Policy returns the policy.
@@ -96,7 +97,7 @@ func (r *Retrier) Begin(now, deadline time.Duration) Call {
 	}
 	return Call{
 		r: r, start: now, deadline: deadline, attempt: now, requeueLimit: -1,
-		requeueWait: r.policy.RequeueWait, rule: r.policy.Retry, connectWait: r.policy.ConnectWait,
+		requeueWait: r.policy.RequeueWait, rule: r.rule, connectWait: r.policy.ConnectWait,
 	}
 }
 

@@ -58,6 +58,19 @@ type Policy struct {
 
 	// Earn determines whether requests with this policy add to the budget.
 	Earn Earn
+
+	// MaxRetries limits how often a logical request is sent again after
+	// Retryable outcomes. It is 0 to 1000. Set either this and RetryWait, or
+	// Retry; in a policy from DefaultPolicy, whichever is changed applies.
+	//
+	// Deprecated: Set Retry to Retries(n).
+	MaxRetries int
+	// RetryWait determines the pause before each of MaxRetries. nil means no pause.
+	//
+	// Deprecated: Set Retry to Limit(Every(pauses), n).
+	RetryWait Schedule
+
+	preset bool // it began as DefaultPolicy or ReferencePolicy
 }
 
 // DefaultPolicy sends a request again at most 5 times after refusals, and at
@@ -70,10 +83,9 @@ func DefaultPolicy() Policy {
 		// The first requeue goes out at once, to another endpoint. Who is refused
 		// again meets a set that is full, and gives it time.
 		RequeueWait: Concat(Take(Constant(0), 1), ExponentialJittered(5*time.Millisecond, 200*time.Millisecond)),
-		Retry:       Retries(2),
 		MaxConnects: 25,
 		ConnectWait: Concat(Take(Constant(0), 5), ExponentialJittered(5*time.Millisecond, 200*time.Millisecond)),
-	}
+	}.withPresetRetries()
 }
 
 // ReferencePolicy is the default behaviour of Finagle's client, for comparison.
@@ -83,10 +95,9 @@ func DefaultPolicy() Policy {
 func ReferencePolicy() Policy {
 	return Policy{
 		MaxRequeues: 1000, RequeueShare: 0.2,
-		Retry:       Retries(2),
 		MaxConnects: 25,
 		Earn:        EarnOnSuccess,
-	}
+	}.withPresetRetries()
 }
 
 const maxTries = 1000
@@ -114,7 +125,7 @@ func (p Policy) Check() error {
 	case p.Earn > EarnNever:
 		return fmt.Errorf("retry: earn is %d; it must be EarnAlways, EarnOnSuccess or EarnNever", p.Earn)
 	}
-	return nil
+	return p.checkDeprecated()
 }
 
 // share is the most requeues that a balance allows one request.

@@ -53,6 +53,10 @@ var logger = grpclog.Component("switchyard_balance")
 //	lazy, keepOrder true or false
 //	peer            {"id": 3, "total": 20}; otherwise what SetPeer said
 //
+// The deprecated sentence and maxSentence stand for ejectionTime and
+// maxEjectionTime where those are missing. readsDecay, weightClasses, fixed and
+// forgetSize set the deprecated fields of package balance.
+//
 // Fields of other names are ignored with a warning in grpc-go's log, as gRPC asks
 // of policies.
 type Options struct {
@@ -207,6 +211,12 @@ func parseObject(raw json.RawMessage, prefix string, fields map[string]field) er
 	slices.Sort(names) // so that the same text gives the same error
 	for _, name := range names {
 		read, ok := fields[name]
+		if successor, former := formerNames[prefix+name]; former {
+			if object[successor] != nil {
+				continue // it is there for older clients
+			}
+			read, ok = fields[successor]
+		}
 		if !ok {
 			logger.Warningf("service config: unknown field %q ignored", prefix+name)
 			continue
@@ -245,7 +255,9 @@ func (k kind) parse(raw json.RawMessage) (*Options, error) {
 		fields["decay"] = duration(&c.Decay)
 	}
 	// A field of another policy would do nothing, so it is warned of like one that nobody knows.
+	var p2c balance.P2C
 	var aperture balance.Aperture
+	k.addDeprecated(fields, c, &p2c, &aperture)
 	switch k.policy.(type) {
 	case balance.P2C:
 		fields["successBias"] = into(&c.SuccessBias, "a number")
@@ -276,7 +288,7 @@ func (k kind) parse(raw json.RawMessage) (*Options, error) {
 	}
 	switch k.policy.(type) {
 	case balance.P2C:
-		c.Policy = balance.P2C{}
+		c.Policy = p2c
 	case balance.Aperture:
 		c.Policy = aperture
 	default:
