@@ -50,6 +50,7 @@ type setView struct {
 	Locked       bool              `json:"locked"`
 	Owned        uint32            `json:"owned"`
 	Target       *uint32           `json:"target,omitempty"`
+	Perfect      *uint32           `json:"perfect,omitempty"` // the former name of target
 	Buckets      map[string]uint32 `json:"buckets"`
 	StateBytes   int64             `json:"state_bytes"`
 	Members      []replicaView     `json:"members"`
@@ -59,7 +60,7 @@ type setView struct {
 func viewSet(s *v1.ReplicaSetStatus) setView {
 	v := setView{
 		Name: s.GetName(), Bootstrapped: s.GetBootstrapped(), Master: s.GetMaster(), Weight: s.GetWeight(), Locked: s.GetLocked(),
-		Target: s.Target, Buckets: s.GetBuckets(), StateBytes: s.GetStateBytes(), Members: []replicaView{}, Moves: []moveView{},
+		Target: s.Target, Perfect: s.Target, Buckets: s.GetBuckets(), StateBytes: s.GetStateBytes(), Members: []replicaView{}, Moves: []moveView{},
 	}
 	for state, n := range s.GetBuckets() {
 		if owns(state) {

@@ -119,6 +119,11 @@ var Needs = map[string]Need{
 	v1.UpgradeService_DescribeUpgrade_FullMethodName: {Operate, ToCluster},
 	v1.UpgradeService_FinishUpgrade_FullMethodName:   {Admin, ToCluster},
 
+	// The former names of the methods that split buckets.
+	v1.ClusterService_DescribeDoubling_FullMethodName: {Operate, ToCluster},
+	v1.ClusterService_StartDoubling_FullMethodName:    {Admin, ToCluster},
+	v1.ClusterService_FinishDoubling_FullMethodName:   {Admin, ToCluster},
+
 	v1.AccessService_CreateKey_FullMethodName: {Admin, ToCluster},
 	v1.AccessService_ListKeys_FullMethodName:  {Admin, ToCluster},
 	v1.AccessService_RevokeKey_FullMethodName: {Admin, ToCluster},

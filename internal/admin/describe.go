@@ -109,6 +109,7 @@ func (s *Service) describeStore(info router.Info) *v1.DescribeStoreResponse {
 		if n, ok := target[set.GetName()]; ok {
 			set.Target = new(uint32(n))
 		}
+		setFormerFields(set)
 		resp.ReplicaSets = append(resp.ReplicaSets, set)
 	}
 	return resp

@@ -98,9 +98,11 @@ var auditVerbs = map[string]string{
 
 // auditPhrases is the same for methods that need no object.
 var auditPhrases = map[string]string{
-	"SignIn": "sign in", "BootstrapCluster": "create the store", "CheckStore": "check the store", "UpdateBuckets": "change the state of buckets",
+	"SignIn": "sign in", "FinishUpgrade": "finish the upgrade", "BootstrapCluster": "create the store", "CheckStore": "check the store", "UpdateBuckets": "change the state of buckets",
 	"CancelMoves": "cancel moves of buckets", "ReloadConfig": "reload the configuration", "StartBucketSplit": "start to split the buckets",
-	"FinishBucketSplit": "complete the split of the buckets", "FinishUpgrade": "finish the upgrade",
+	"FinishBucketSplit": "complete the split of the buckets",
+	// Their former names.
+	"StartDoubling": "start to split the buckets", "FinishDoubling": "complete the split of the buckets",
 }
 
 // What says what was done or tried. Without words for a method, it is its name.

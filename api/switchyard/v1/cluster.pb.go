@@ -1098,7 +1098,11 @@ type ReplicaSetStatus struct {
 	// replica sets answer.
 	Target *uint32 `protobuf:"varint,10,opt,name=target,proto3,oneof" json:"target,omitempty"`
 	// The replica set is part of the store.
-	Bootstrapped  bool `protobuf:"varint,11,opt,name=bootstrapped,proto3" json:"bootstrapped,omitempty"`
+	Bootstrapped bool `protobuf:"varint,11,opt,name=bootstrapped,proto3" json:"bootstrapped,omitempty"`
+	// The former name of target, with the same value.
+	//
+	// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
+	Perfect       *uint32 `protobuf:"varint,12,opt,name=perfect,proto3,oneof" json:"perfect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1208,6 +1212,14 @@ func (x *ReplicaSetStatus) GetBootstrapped() bool {
 		return x.Bootstrapped
 	}
 	return false
+}
+
+// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
+func (x *ReplicaSetStatus) GetPerfect() uint32 {
+	if x != nil && x.Perfect != nil {
+		return *x.Perfect
+	}
+	return 0
 }
 
 // ReplicaStatus is the state of a member of a replica set.
@@ -3793,6 +3805,360 @@ func (x *FinishBucketSplitResponse) GetBucketCount() uint32 {
 	return 0
 }
 
+// The former name of StartBucketSplitRequest.
+//
+// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
+type StartDoublingRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartDoublingRequest) Reset() {
+	*x = StartDoublingRequest{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartDoublingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartDoublingRequest) ProtoMessage() {}
+
+func (x *StartDoublingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartDoublingRequest.ProtoReflect.Descriptor instead.
+func (*StartDoublingRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
+}
+
+// The former name of StartBucketSplitResponse.
+//
+// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
+type StartDoublingResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	BucketCount   uint32                 `protobuf:"varint,1,opt,name=bucket_count,json=bucketCount,proto3" json:"bucket_count,omitempty"`
+	Doubled       uint32                 `protobuf:"varint,2,opt,name=doubled,proto3" json:"doubled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartDoublingResponse) Reset() {
+	*x = StartDoublingResponse{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartDoublingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartDoublingResponse) ProtoMessage() {}
+
+func (x *StartDoublingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartDoublingResponse.ProtoReflect.Descriptor instead.
+func (*StartDoublingResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *StartDoublingResponse) GetBucketCount() uint32 {
+	if x != nil {
+		return x.BucketCount
+	}
+	return 0
+}
+
+func (x *StartDoublingResponse) GetDoubled() uint32 {
+	if x != nil {
+		return x.Doubled
+	}
+	return 0
+}
+
+// The former name of DescribeBucketSplitRequest.
+//
+// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
+type DescribeDoublingRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeDoublingRequest) Reset() {
+	*x = DescribeDoublingRequest{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeDoublingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeDoublingRequest) ProtoMessage() {}
+
+func (x *DescribeDoublingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeDoublingRequest.ProtoReflect.Descriptor instead.
+func (*DescribeDoublingRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
+}
+
+// The former name of DescribeBucketSplitResponse.
+//
+// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
+type DescribeDoublingResponse struct {
+	state         protoimpl.MessageState             `protogen:"open.v1"`
+	Phase         string                             `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
+	BucketCount   uint32                             `protobuf:"varint,2,opt,name=bucket_count,json=bucketCount,proto3" json:"bucket_count,omitempty"`
+	Buckets       uint32                             `protobuf:"varint,3,opt,name=buckets,proto3" json:"buckets,omitempty"`
+	Done          uint32                             `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"`
+	Rows          uint64                             `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`
+	MovedRows     uint64                             `protobuf:"varint,6,opt,name=moved_rows,json=movedRows,proto3" json:"moved_rows,omitempty"`
+	MovedBytes    uint64                             `protobuf:"varint,7,opt,name=moved_bytes,json=movedBytes,proto3" json:"moved_bytes,omitempty"`
+	MisplacedRows uint64                             `protobuf:"varint,8,opt,name=misplaced_rows,json=misplacedRows,proto3" json:"misplaced_rows,omitempty"`
+	WaitsFor      string                             `protobuf:"bytes,9,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	Members       []*DescribeDoublingResponse_Member `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
+	OldNodes      []string                           `protobuf:"bytes,11,rep,name=old_nodes,json=oldNodes,proto3" json:"old_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeDoublingResponse) Reset() {
+	*x = DescribeDoublingResponse{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeDoublingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeDoublingResponse) ProtoMessage() {}
+
+func (x *DescribeDoublingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeDoublingResponse.ProtoReflect.Descriptor instead.
+func (*DescribeDoublingResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *DescribeDoublingResponse) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *DescribeDoublingResponse) GetBucketCount() uint32 {
+	if x != nil {
+		return x.BucketCount
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse) GetBuckets() uint32 {
+	if x != nil {
+		return x.Buckets
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse) GetDone() uint32 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse) GetRows() uint64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse) GetMovedRows() uint64 {
+	if x != nil {
+		return x.MovedRows
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse) GetMovedBytes() uint64 {
+	if x != nil {
+		return x.MovedBytes
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse) GetMisplacedRows() uint64 {
+	if x != nil {
+		return x.MisplacedRows
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *DescribeDoublingResponse) GetMembers() []*DescribeDoublingResponse_Member {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *DescribeDoublingResponse) GetOldNodes() []string {
+	if x != nil {
+		return x.OldNodes
+	}
+	return nil
+}
+
+// The former name of FinishBucketSplitRequest.
+//
+// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
+type FinishDoublingRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Force         bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishDoublingRequest) Reset() {
+	*x = FinishDoublingRequest{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishDoublingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishDoublingRequest) ProtoMessage() {}
+
+func (x *FinishDoublingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishDoublingRequest.ProtoReflect.Descriptor instead.
+func (*FinishDoublingRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *FinishDoublingRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+// The former name of FinishBucketSplitResponse.
+//
+// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
+type FinishDoublingResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	BucketCount   uint32                 `protobuf:"varint,1,opt,name=bucket_count,json=bucketCount,proto3" json:"bucket_count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishDoublingResponse) Reset() {
+	*x = FinishDoublingResponse{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishDoublingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishDoublingResponse) ProtoMessage() {}
+
+func (x *FinishDoublingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishDoublingResponse.ProtoReflect.Descriptor instead.
+func (*FinishDoublingResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *FinishDoublingResponse) GetBucketCount() uint32 {
+	if x != nil {
+		return x.BucketCount
+	}
+	return 0
+}
+
 type RepairQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty means "default".
@@ -3808,7 +4174,7 @@ type RepairQueueRequest struct {
 
 func (x *RepairQueueRequest) Reset() {
 	*x = RepairQueueRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3820,7 +4186,7 @@ func (x *RepairQueueRequest) String() string {
 func (*RepairQueueRequest) ProtoMessage() {}
 
 func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3833,7 +4199,7 @@ func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairQueueRequest.ProtoReflect.Descriptor instead.
 func (*RepairQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RepairQueueRequest) GetNamespace() string {
@@ -3873,7 +4239,7 @@ type RepairQueueResponse struct {
 
 func (x *RepairQueueResponse) Reset() {
 	*x = RepairQueueResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3885,7 +4251,7 @@ func (x *RepairQueueResponse) String() string {
 func (*RepairQueueResponse) ProtoMessage() {}
 
 func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3898,7 +4264,7 @@ func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairQueueResponse.ProtoReflect.Descriptor instead.
 func (*RepairQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RepairQueueResponse) GetReport() *RepairReport {
@@ -3917,7 +4283,7 @@ type ReloadConfigRequest struct {
 
 func (x *ReloadConfigRequest) Reset() {
 	*x = ReloadConfigRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3929,7 +4295,7 @@ func (x *ReloadConfigRequest) String() string {
 func (*ReloadConfigRequest) ProtoMessage() {}
 
 func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3942,7 +4308,7 @@ func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigRequest.ProtoReflect.Descriptor instead.
 func (*ReloadConfigRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 // ReloadConfigResponse lists what a reload has changed.
@@ -3956,7 +4322,7 @@ type ReloadConfigResponse struct {
 
 func (x *ReloadConfigResponse) Reset() {
 	*x = ReloadConfigResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3968,7 +4334,7 @@ func (x *ReloadConfigResponse) String() string {
 func (*ReloadConfigResponse) ProtoMessage() {}
 
 func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3981,7 +4347,7 @@ func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigResponse.ProtoReflect.Descriptor instead.
 func (*ReloadConfigResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReloadConfigResponse) GetChanges() []*SettingChange {
@@ -4006,7 +4372,7 @@ type SettingChange struct {
 
 func (x *SettingChange) Reset() {
 	*x = SettingChange{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4018,7 +4384,7 @@ func (x *SettingChange) String() string {
 func (*SettingChange) ProtoMessage() {}
 
 func (x *SettingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4031,7 +4397,7 @@ func (x *SettingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingChange.ProtoReflect.Descriptor instead.
 func (*SettingChange) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SettingChange) GetSetting() string {
@@ -4069,7 +4435,7 @@ type ShardingKey_Part struct {
 
 func (x *ShardingKey_Part) Reset() {
 	*x = ShardingKey_Part{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4447,7 @@ func (x *ShardingKey_Part) String() string {
 func (*ShardingKey_Part) ProtoMessage() {}
 
 func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4163,7 +4529,7 @@ type MapFunctionResponse_Result struct {
 
 func (x *MapFunctionResponse_Result) Reset() {
 	*x = MapFunctionResponse_Result{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4175,7 +4541,7 @@ func (x *MapFunctionResponse_Result) String() string {
 func (*MapFunctionResponse_Result) ProtoMessage() {}
 
 func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4590,7 @@ type DescribeBucketSplitResponse_Member struct {
 
 func (x *DescribeBucketSplitResponse_Member) Reset() {
 	*x = DescribeBucketSplitResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4236,7 +4602,7 @@ func (x *DescribeBucketSplitResponse_Member) String() string {
 func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,6 +4661,98 @@ func (x *DescribeBucketSplitResponse_Member) GetOldCallers() uint32 {
 }
 
 func (x *DescribeBucketSplitResponse_Member) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type DescribeDoublingResponse_Member struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	ReplicaSet    string                 `protobuf:"bytes,2,opt,name=replica_set,json=replicaSet,proto3" json:"replica_set,omitempty"`
+	Master        bool                   `protobuf:"varint,3,opt,name=master,proto3" json:"master,omitempty"`
+	Phase         string                 `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`
+	Configured    uint32                 `protobuf:"varint,5,opt,name=configured,proto3" json:"configured,omitempty"`
+	OldCallers    uint32                 `protobuf:"varint,6,opt,name=old_callers,json=oldCallers,proto3" json:"old_callers,omitempty"`
+	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeDoublingResponse_Member) Reset() {
+	*x = DescribeDoublingResponse_Member{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeDoublingResponse_Member) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeDoublingResponse_Member) ProtoMessage() {}
+
+func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeDoublingResponse_Member.ProtoReflect.Descriptor instead.
+func (*DescribeDoublingResponse_Member) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59, 0}
+}
+
+func (x *DescribeDoublingResponse_Member) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DescribeDoublingResponse_Member) GetReplicaSet() string {
+	if x != nil {
+		return x.ReplicaSet
+	}
+	return ""
+}
+
+func (x *DescribeDoublingResponse_Member) GetMaster() bool {
+	if x != nil {
+		return x.Master
+	}
+	return false
+}
+
+func (x *DescribeDoublingResponse_Member) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *DescribeDoublingResponse_Member) GetConfigured() uint32 {
+	if x != nil {
+		return x.Configured
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse_Member) GetOldCallers() uint32 {
+	if x != nil {
+		return x.OldCallers
+	}
+	return 0
+}
+
+func (x *DescribeDoublingResponse_Member) GetError() string {
 	if x != nil {
 		return x.Error
 	}
@@ -4380,7 +4838,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1f\n" +
 	"\vreplica_set\x18\x03 \x01(\tR\n" +
 	"replicaSet\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\xe2\x03\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\"\x91\x04\n" +
 	"\x10ReplicaSetStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x16\n" +
@@ -4394,11 +4852,14 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"stateBytes\x12\x1b\n" +
 	"\x06target\x18\n" +
 	" \x01(\rH\x00R\x06target\x88\x01\x01\x12\"\n" +
-	"\fbootstrapped\x18\v \x01(\bR\fbootstrapped\x1a:\n" +
+	"\fbootstrapped\x18\v \x01(\bR\fbootstrapped\x12!\n" +
+	"\aperfect\x18\f \x01(\rB\x02\x18\x01H\x01R\aperfect\x88\x01\x01\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01B\t\n" +
-	"\a_target\"\xe4\x01\n" +
+	"\a_targetB\n" +
+	"\n" +
+	"\b_perfect\"\xe4\x01\n" +
 	"\rReplicaStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -4608,7 +5069,43 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x18FinishBucketSplitRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\">\n" +
 	"\x19FinishBucketSplitResponse\x12!\n" +
-	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\"\x8b\x01\n" +
+	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\"\x1a\n" +
+	"\x14StartDoublingRequest:\x02\x18\x01\"X\n" +
+	"\x15StartDoublingResponse\x12!\n" +
+	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\x12\x18\n" +
+	"\adoubled\x18\x02 \x01(\rR\adoubled:\x02\x18\x01\"\x1d\n" +
+	"\x17DescribeDoublingRequest:\x02\x18\x01\"\xc9\x04\n" +
+	"\x18DescribeDoublingResponse\x12\x14\n" +
+	"\x05phase\x18\x01 \x01(\tR\x05phase\x12!\n" +
+	"\fbucket_count\x18\x02 \x01(\rR\vbucketCount\x12\x18\n" +
+	"\abuckets\x18\x03 \x01(\rR\abuckets\x12\x12\n" +
+	"\x04done\x18\x04 \x01(\rR\x04done\x12\x12\n" +
+	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x1d\n" +
+	"\n" +
+	"moved_rows\x18\x06 \x01(\x04R\tmovedRows\x12\x1f\n" +
+	"\vmoved_bytes\x18\a \x01(\x04R\n" +
+	"movedBytes\x12%\n" +
+	"\x0emisplaced_rows\x18\b \x01(\x04R\rmisplacedRows\x12\x1b\n" +
+	"\twaits_for\x18\t \x01(\tR\bwaitsFor\x12H\n" +
+	"\amembers\x18\n" +
+	" \x03(\v2..switchyard.v1.DescribeDoublingResponse.MemberR\amembers\x12\x1b\n" +
+	"\told_nodes\x18\v \x03(\tR\boldNodes\x1a\xc2\x01\n" +
+	"\x06Member\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1f\n" +
+	"\vreplica_set\x18\x02 \x01(\tR\n" +
+	"replicaSet\x12\x16\n" +
+	"\x06master\x18\x03 \x01(\bR\x06master\x12\x14\n" +
+	"\x05phase\x18\x04 \x01(\tR\x05phase\x12\x1e\n" +
+	"\n" +
+	"configured\x18\x05 \x01(\rR\n" +
+	"configured\x12\x1f\n" +
+	"\vold_callers\x18\x06 \x01(\rR\n" +
+	"oldCallers\x12\x14\n" +
+	"\x05error\x18\a \x01(\tR\x05error:\x02\x18\x01\"1\n" +
+	"\x15FinishDoublingRequest\x12\x14\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force:\x02\x18\x01\"?\n" +
+	"\x16FinishDoublingResponse\x12!\n" +
+	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount:\x02\x18\x01\"\x8b\x01\n" +
 	"\x12RepairQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
@@ -4637,7 +5134,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fCALL_MODE_RE\x10\x04\x12\x11\n" +
 	"\rCALL_MODE_BRE\x10\x05\x12\x10\n" +
 	"\fCALL_MODE_MR\x10\x06\x12\x10\n" +
-	"\fCALL_MODE_LR\x10\a2\xdc\x11\n" +
+	"\fCALL_MODE_LR\x10\a2\x8b\x14\n" +
 	"\x0eClusterService\x12`\n" +
 	"\x0fDescribeCluster\x12%.switchyard.v1.DescribeClusterRequest\x1a&.switchyard.v1.DescribeClusterResponse\x12c\n" +
 	"\x10BootstrapCluster\x12&.switchyard.v1.BootstrapClusterRequest\x1a'.switchyard.v1.BootstrapClusterResponse\x12Z\n" +
@@ -4659,7 +5156,10 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x13DescribeRebalancing\x12).switchyard.v1.DescribeRebalancingRequest\x1a*.switchyard.v1.DescribeRebalancingResponse\x12c\n" +
 	"\x10StartBucketSplit\x12&.switchyard.v1.StartBucketSplitRequest\x1a'.switchyard.v1.StartBucketSplitResponse\x12l\n" +
 	"\x13DescribeBucketSplit\x12).switchyard.v1.DescribeBucketSplitRequest\x1a*.switchyard.v1.DescribeBucketSplitResponse\x12f\n" +
-	"\x11FinishBucketSplit\x12'.switchyard.v1.FinishBucketSplitRequest\x1a(.switchyard.v1.FinishBucketSplitResponse\x12W\n" +
+	"\x11FinishBucketSplit\x12'.switchyard.v1.FinishBucketSplitRequest\x1a(.switchyard.v1.FinishBucketSplitResponse\x12_\n" +
+	"\rStartDoubling\x12#.switchyard.v1.StartDoublingRequest\x1a$.switchyard.v1.StartDoublingResponse\"\x03\x88\x02\x01\x12h\n" +
+	"\x10DescribeDoubling\x12&.switchyard.v1.DescribeDoublingRequest\x1a'.switchyard.v1.DescribeDoublingResponse\"\x03\x88\x02\x01\x12b\n" +
+	"\x0eFinishDoubling\x12$.switchyard.v1.FinishDoublingRequest\x1a%.switchyard.v1.FinishDoublingResponse\"\x03\x88\x02\x01\x12W\n" +
 	"\fCallFunction\x12\".switchyard.v1.CallFunctionRequest\x1a#.switchyard.v1.CallFunctionResponse\x12V\n" +
 	"\vMapFunction\x12!.switchyard.v1.MapFunctionRequest\x1a\".switchyard.v1.MapFunctionResponse0\x01\x12S\n" +
 	"\n" +
@@ -4679,7 +5179,7 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
 	(CallMode)(0),                              // 1: switchyard.v1.CallMode
@@ -4739,121 +5239,135 @@ var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(*DescribeBucketSplitResponse)(nil),        // 55: switchyard.v1.DescribeBucketSplitResponse
 	(*FinishBucketSplitRequest)(nil),           // 56: switchyard.v1.FinishBucketSplitRequest
 	(*FinishBucketSplitResponse)(nil),          // 57: switchyard.v1.FinishBucketSplitResponse
-	(*RepairQueueRequest)(nil),                 // 58: switchyard.v1.RepairQueueRequest
-	(*RepairQueueResponse)(nil),                // 59: switchyard.v1.RepairQueueResponse
-	(*ReloadConfigRequest)(nil),                // 60: switchyard.v1.ReloadConfigRequest
-	(*ReloadConfigResponse)(nil),               // 61: switchyard.v1.ReloadConfigResponse
-	(*SettingChange)(nil),                      // 62: switchyard.v1.SettingChange
-	nil,                                        // 63: switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	nil,                                        // 64: switchyard.v1.ReplicaSetStatus.BucketsEntry
-	(*ShardingKey_Part)(nil),                   // 65: switchyard.v1.ShardingKey.Part
-	(*MapFunctionResponse_Result)(nil),         // 66: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeBucketSplitResponse_Member)(nil), // 67: switchyard.v1.DescribeBucketSplitResponse.Member
-	(*timestamppb.Timestamp)(nil),              // 68: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),                // 69: google.protobuf.Duration
-	(*StorageMember)(nil),                      // 70: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                         // 71: switchyard.v1.BucketMove
-	(BucketChange)(0),                          // 72: switchyard.v1.BucketChange
-	(*RepairReport)(nil),                       // 73: switchyard.v1.RepairReport
+	(*StartDoublingRequest)(nil),               // 58: switchyard.v1.StartDoublingRequest
+	(*StartDoublingResponse)(nil),              // 59: switchyard.v1.StartDoublingResponse
+	(*DescribeDoublingRequest)(nil),            // 60: switchyard.v1.DescribeDoublingRequest
+	(*DescribeDoublingResponse)(nil),           // 61: switchyard.v1.DescribeDoublingResponse
+	(*FinishDoublingRequest)(nil),              // 62: switchyard.v1.FinishDoublingRequest
+	(*FinishDoublingResponse)(nil),             // 63: switchyard.v1.FinishDoublingResponse
+	(*RepairQueueRequest)(nil),                 // 64: switchyard.v1.RepairQueueRequest
+	(*RepairQueueResponse)(nil),                // 65: switchyard.v1.RepairQueueResponse
+	(*ReloadConfigRequest)(nil),                // 66: switchyard.v1.ReloadConfigRequest
+	(*ReloadConfigResponse)(nil),               // 67: switchyard.v1.ReloadConfigResponse
+	(*SettingChange)(nil),                      // 68: switchyard.v1.SettingChange
+	nil,                                        // 69: switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	nil,                                        // 70: switchyard.v1.ReplicaSetStatus.BucketsEntry
+	(*ShardingKey_Part)(nil),                   // 71: switchyard.v1.ShardingKey.Part
+	(*MapFunctionResponse_Result)(nil),         // 72: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 73: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*DescribeDoublingResponse_Member)(nil),    // 74: switchyard.v1.DescribeDoublingResponse.Member
+	(*timestamppb.Timestamp)(nil),              // 75: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),                // 76: google.protobuf.Duration
+	(*StorageMember)(nil),                      // 77: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 78: switchyard.v1.BucketMove
+	(BucketChange)(0),                          // 79: switchyard.v1.BucketChange
+	(*RepairReport)(nil),                       // 80: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
-	68, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
-	68, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
-	69, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
-	69, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
-	68, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
+	75, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
+	75, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
+	76, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
+	76, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
+	75, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
 	3,  // 5: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
 	4,  // 6: switchyard.v1.DescribeClusterResponse.events:type_name -> switchyard.v1.ClusterEvent
-	70, // 7: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
+	77, // 7: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
 	7,  // 8: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
-	63, // 9: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	69, // 9: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
 	6,  // 10: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
 	6,  // 11: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
-	64, // 12: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
+	70, // 12: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
 	17, // 13: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
-	71, // 14: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
+	78, // 14: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
 	15, // 15: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
 	16, // 16: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
 	7,  // 17: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	20, // 18: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
-	65, // 19: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
+	71, // 19: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
 	0,  // 20: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
 	22, // 21: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
 	7,  // 22: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	26, // 23: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	71, // 24: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	78, // 24: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
 	7,  // 25: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	7,  // 26: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	72, // 27: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	69, // 28: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	69, // 29: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	79, // 27: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	76, // 28: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	76, // 29: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
 	1,  // 30: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
 	22, // 31: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
 	1,  // 32: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
 	7,  // 33: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	66, // 34: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	72, // 34: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
 	26, // 35: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
 	7,  // 36: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
 	7,  // 37: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
 	49, // 38: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
 	51, // 39: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	69, // 40: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	67, // 41: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	73, // 42: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
-	62, // 43: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
-	2,  // 44: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	8,  // 45: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	10, // 46: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	12, // 47: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	14, // 48: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	19, // 49: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	23, // 50: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	25, // 51: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	28, // 52: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	30, // 53: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	32, // 54: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	34, // 55: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	36, // 56: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	38, // 57: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	60, // 58: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
-	40, // 59: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	42, // 60: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	52, // 61: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	54, // 62: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	56, // 63: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	44, // 64: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	46, // 65: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	48, // 66: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	58, // 67: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
-	5,  // 68: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	9,  // 69: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	11, // 70: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	13, // 71: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	18, // 72: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	21, // 73: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	24, // 74: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	27, // 75: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	29, // 76: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	31, // 77: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	33, // 78: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	35, // 79: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	37, // 80: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	39, // 81: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	61, // 82: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
-	41, // 83: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	43, // 84: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	53, // 85: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	55, // 86: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	57, // 87: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	45, // 88: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	47, // 89: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	50, // 90: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	59, // 91: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
-	68, // [68:92] is the sub-list for method output_type
-	44, // [44:68] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	76, // 40: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	73, // 41: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	74, // 42: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
+	80, // 43: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	68, // 44: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
+	2,  // 45: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	8,  // 46: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	10, // 47: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	12, // 48: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	14, // 49: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	19, // 50: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	23, // 51: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	25, // 52: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	28, // 53: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	30, // 54: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	32, // 55: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	34, // 56: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	36, // 57: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	38, // 58: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	66, // 59: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
+	40, // 60: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	42, // 61: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	52, // 62: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	54, // 63: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	56, // 64: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	58, // 65: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
+	60, // 66: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
+	62, // 67: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
+	44, // 68: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	46, // 69: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	48, // 70: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	64, // 71: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	5,  // 72: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	9,  // 73: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	11, // 74: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	13, // 75: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	18, // 76: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	21, // 77: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	24, // 78: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	27, // 79: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	29, // 80: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	31, // 81: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	33, // 82: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	35, // 83: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	37, // 84: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	39, // 85: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	67, // 86: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
+	41, // 87: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	43, // 88: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	53, // 89: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	55, // 90: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	57, // 91: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	59, // 92: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
+	61, // 93: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
+	63, // 94: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
+	45, // 95: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	47, // 96: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	50, // 97: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	65, // 98: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	72, // [72:99] is the sub-list for method output_type
+	45, // [45:72] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }
@@ -4867,8 +5381,8 @@ func file_switchyard_v1_cluster_proto_init() {
 	file_switchyard_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[15].OneofWrappers = []any{}
 	file_switchyard_v1_cluster_proto_msgTypes[30].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[56].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[63].OneofWrappers = []any{
+	file_switchyard_v1_cluster_proto_msgTypes[62].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[69].OneofWrappers = []any{
 		(*ShardingKey_Part_Text)(nil),
 		(*ShardingKey_Part_Number)(nil),
 		(*ShardingKey_Part_Bytes)(nil),
@@ -4879,7 +5393,7 @@ func file_switchyard_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_cluster_proto_rawDesc), len(file_switchyard_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   66,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

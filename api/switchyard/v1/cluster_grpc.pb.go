@@ -39,6 +39,9 @@ const (
 	ClusterService_StartBucketSplit_FullMethodName    = "/switchyard.v1.ClusterService/StartBucketSplit"
 	ClusterService_DescribeBucketSplit_FullMethodName = "/switchyard.v1.ClusterService/DescribeBucketSplit"
 	ClusterService_FinishBucketSplit_FullMethodName   = "/switchyard.v1.ClusterService/FinishBucketSplit"
+	ClusterService_StartDoubling_FullMethodName       = "/switchyard.v1.ClusterService/StartDoubling"
+	ClusterService_DescribeDoubling_FullMethodName    = "/switchyard.v1.ClusterService/DescribeDoubling"
+	ClusterService_FinishDoubling_FullMethodName      = "/switchyard.v1.ClusterService/FinishDoubling"
 	ClusterService_CallFunction_FullMethodName        = "/switchyard.v1.ClusterService/CallFunction"
 	ClusterService_MapFunction_FullMethodName         = "/switchyard.v1.ClusterService/MapFunction"
 	ClusterService_CheckStore_FullMethodName          = "/switchyard.v1.ClusterService/CheckStore"
@@ -103,6 +106,15 @@ type ClusterServiceClient interface {
 	// FinishBucketSplit completes the split when every bucket is split and every node has the new
 	// bucket_count. Otherwise it fails with SPLIT_IS_IN_PROGRESS, which says what is missing.
 	FinishBucketSplit(ctx context.Context, in *FinishBucketSplitRequest, opts ...grpc.CallOption) (*FinishBucketSplitResponse, error)
+	// Deprecated: Do not use.
+	// StartDoubling is the former name of StartBucketSplit.
+	StartDoubling(ctx context.Context, in *StartDoublingRequest, opts ...grpc.CallOption) (*StartDoublingResponse, error)
+	// Deprecated: Do not use.
+	// DescribeDoubling is the former name of DescribeBucketSplit.
+	DescribeDoubling(ctx context.Context, in *DescribeDoublingRequest, opts ...grpc.CallOption) (*DescribeDoublingResponse, error)
+	// Deprecated: Do not use.
+	// FinishDoubling is the former name of FinishBucketSplit.
+	FinishDoubling(ctx context.Context, in *FinishDoublingRequest, opts ...grpc.CallOption) (*FinishDoublingResponse, error)
 	// CallFunction calls a function on a bucket.
 	CallFunction(ctx context.Context, in *CallFunctionRequest, opts ...grpc.CallOption) (*CallFunctionResponse, error)
 	// MapFunction calls a function on many buckets.
@@ -332,6 +344,39 @@ func (c *clusterServiceClient) FinishBucketSplit(ctx context.Context, in *Finish
 	return out, nil
 }
 
+// Deprecated: Do not use.
+func (c *clusterServiceClient) StartDoubling(ctx context.Context, in *StartDoublingRequest, opts ...grpc.CallOption) (*StartDoublingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StartDoublingResponse)
+	err := c.cc.Invoke(ctx, ClusterService_StartDoubling_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// Deprecated: Do not use.
+func (c *clusterServiceClient) DescribeDoubling(ctx context.Context, in *DescribeDoublingRequest, opts ...grpc.CallOption) (*DescribeDoublingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeDoublingResponse)
+	err := c.cc.Invoke(ctx, ClusterService_DescribeDoubling_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// Deprecated: Do not use.
+func (c *clusterServiceClient) FinishDoubling(ctx context.Context, in *FinishDoublingRequest, opts ...grpc.CallOption) (*FinishDoublingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinishDoublingResponse)
+	err := c.cc.Invoke(ctx, ClusterService_FinishDoubling_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) CallFunction(ctx context.Context, in *CallFunctionRequest, opts ...grpc.CallOption) (*CallFunctionResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CallFunctionResponse)
@@ -457,6 +502,15 @@ type ClusterServiceServer interface {
 	// FinishBucketSplit completes the split when every bucket is split and every node has the new
 	// bucket_count. Otherwise it fails with SPLIT_IS_IN_PROGRESS, which says what is missing.
 	FinishBucketSplit(context.Context, *FinishBucketSplitRequest) (*FinishBucketSplitResponse, error)
+	// Deprecated: Do not use.
+	// StartDoubling is the former name of StartBucketSplit.
+	StartDoubling(context.Context, *StartDoublingRequest) (*StartDoublingResponse, error)
+	// Deprecated: Do not use.
+	// DescribeDoubling is the former name of DescribeBucketSplit.
+	DescribeDoubling(context.Context, *DescribeDoublingRequest) (*DescribeDoublingResponse, error)
+	// Deprecated: Do not use.
+	// FinishDoubling is the former name of FinishBucketSplit.
+	FinishDoubling(context.Context, *FinishDoublingRequest) (*FinishDoublingResponse, error)
 	// CallFunction calls a function on a bucket.
 	CallFunction(context.Context, *CallFunctionRequest) (*CallFunctionResponse, error)
 	// MapFunction calls a function on many buckets.
@@ -536,6 +590,15 @@ func (UnimplementedClusterServiceServer) DescribeBucketSplit(context.Context, *D
 }
 func (UnimplementedClusterServiceServer) FinishBucketSplit(context.Context, *FinishBucketSplitRequest) (*FinishBucketSplitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishBucketSplit not implemented")
+}
+func (UnimplementedClusterServiceServer) StartDoubling(context.Context, *StartDoublingRequest) (*StartDoublingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StartDoubling not implemented")
+}
+func (UnimplementedClusterServiceServer) DescribeDoubling(context.Context, *DescribeDoublingRequest) (*DescribeDoublingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeDoubling not implemented")
+}
+func (UnimplementedClusterServiceServer) FinishDoubling(context.Context, *FinishDoublingRequest) (*FinishDoublingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinishDoubling not implemented")
 }
 func (UnimplementedClusterServiceServer) CallFunction(context.Context, *CallFunctionRequest) (*CallFunctionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CallFunction not implemented")
@@ -923,6 +986,60 @@ func _ClusterService_FinishBucketSplit_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_StartDoubling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StartDoublingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).StartDoubling(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_StartDoubling_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).StartDoubling(ctx, req.(*StartDoublingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_DescribeDoubling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeDoublingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).DescribeDoubling(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_DescribeDoubling_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).DescribeDoubling(ctx, req.(*DescribeDoublingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_FinishDoubling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinishDoublingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).FinishDoubling(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_FinishDoubling_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).FinishDoubling(ctx, req.(*FinishDoublingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_CallFunction_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CallFunctionRequest)
 	if err := dec(in); err != nil {
@@ -1056,6 +1173,18 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FinishBucketSplit",
 			Handler:    _ClusterService_FinishBucketSplit_Handler,
+		},
+		{
+			MethodName: "StartDoubling",
+			Handler:    _ClusterService_StartDoubling_Handler,
+		},
+		{
+			MethodName: "DescribeDoubling",
+			Handler:    _ClusterService_DescribeDoubling_Handler,
+		},
+		{
+			MethodName: "FinishDoubling",
+			Handler:    _ClusterService_FinishDoubling_Handler,
 		},
 		{
 			MethodName: "CallFunction",
