@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -320,7 +321,7 @@ func (q Queues) DeadTasks(ctx context.Context, name string) iter.Seq2[*TaskInfo,
 // Redrive selects the dead tasks that RedriveDead makes ready again.
 type Redrive struct {
 	// IDs selects tasks by ID. If one of them is not dead, none is redriven. An
-	// empty list selects nothing.
+	// empty list without All is an error.
 	IDs []string
 	// All selects all dead tasks. It cannot be combined with IDs.
 	All bool
@@ -341,6 +342,11 @@ type Redrive struct {
 func (q Queues) RedriveDead(ctx context.Context, name string, which Redrive) (int64, error) {
 	var redriven int64
 	const op = "redrive the dead tasks of queue"
+	// An older server would take this for all dead tasks, or for none.
+	if len(which.IDs) == 0 && !which.All {
+		return 0, callError(ctx, op, quote(name), reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"field": "ids"},
+			"no dead tasks are selected; set Redrive.IDs, or Redrive.All"))
+	}
 	var final error
 	err := q.c.do(ctx, op, quote(name), func(ctx context.Context, _ bool) error {
 		response, err := q.c.queues.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{

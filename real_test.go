@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -419,6 +420,9 @@ func TestReal_queues(t *testing.T) {
 	}
 	if dead != 120 {
 		t.Errorf("%d dead tasks listed", dead)
+	}
+	if _, err := queues.RedriveDead(ctx, "q", switchyard.Redrive{Limit: 20}); reason.Of(err) != reason.InvalidRequest || !strings.Contains(err.Error(), "Redrive.All") {
+		t.Errorf("a redrive that selects nothing: %v", err)
 	}
 	if n, err := queues.RedriveDead(ctx, "q", switchyard.Redrive{All: true, Limit: 20}); err != nil || n != 20 {
 		t.Errorf("redriven %d, %v", n, err)

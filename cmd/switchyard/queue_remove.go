@@ -212,9 +212,9 @@ if it sees some from another one. Other waiting tasks stay, and so do tasks that
 wait for others or that others wait for. Tasks that died because a dependency
 failed would run without it, so they are moved only if you give their IDs.
 
-Without IDs and without --all, nothing is redriven, so a script can pass a list
-that may be empty. If the queue has dead tasks or dead letters and none of them
-can be redriven, the exit code is 4.
+Give IDs or --all; with neither, the exit code is 2. --all succeeds if nothing is
+dead. If the queue has dead tasks or dead letters and none of them can be
+redriven, the exit code is 4.
 
 With --all alone, this is short for "task update --all --redrive", which can also
 filter the tasks and limit the rate.`,
@@ -228,18 +228,15 @@ filter the tasks and limit the rate.`,
 			if all && len(args) > 1 {
 				return usageOf(c, fmt.Errorf("give IDs or --all, not both"))
 			}
-			// This is no error, because a script may pass a list that is empty.
 			if !all && len(args) == 1 {
-				fmt.Fprintln(a.stderr, "Nothing is selected: give IDs, or --all. With --all --limit N, the N that have been dead longest are redriven.")
+				return usageOf(c, fmt.Errorf("nothing is selected: give IDs, or --all; with --all --limit N, the N that have been dead longest are redriven"))
 			}
 			if all {
 				if err := a.confirmOtherOrigins(c.Context(), yes, selection{queue: args[0]}, to); err != nil {
 					return err
 				}
 			}
-			if all || len(args) > 1 {
-				a.warnOfOrphans(c.Context(), selection{queue: args[0], ids: args[1:]}, to != "" && to != args[0])
-			}
+			a.warnOfOrphans(c.Context(), selection{queue: args[0], ids: args[1:]}, to != "" && to != args[0])
 			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
 				// A task that is not dead here may be a dead letter, in this queue or in its dead-letter queue.

@@ -221,6 +221,10 @@ func TestRequests_badRequestFailsAsAWhole(t *testing.T) {
 			_, err := f.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Queue: "q", Limit: -1})
 			return err
 		}, reason.InvalidLimit},
+		"redrive: neither ids nor all": {func() error {
+			_, err := f.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Queue: "q", Limit: 5})
+			return err
+		}, reason.InvalidRequest},
 		"redrive: ids and all": {func() error {
 			_, err := f.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Queue: "q", Ids: []string{"01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10"}, All: true})
 			return err

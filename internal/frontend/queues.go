@@ -112,7 +112,15 @@ func (f *Frontend) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTask
 				return err
 			}
 		}
-		return cmp.Or(checkLimit("limit", req.Limit), f.limits.Load().checkOtherQueue("to_queue", req.ToQueue))
+		if err := cmp.Or(checkLimit("limit", req.Limit), f.limits.Load().checkOtherQueue("to_queue", req.ToQueue)); err != nil {
+			return err
+		}
+		// Older clients mean all dead tasks by this, and newer ones none. Either answer would mislead some of them.
+		if len(req.Ids) == 0 && !req.All {
+			return invalid(reason.InvalidRequest, "ids",
+				`the request selects no dead tasks; send their ids, or "all": true (--all on the command line; upgrade a client that lacks it)`)
+		}
+		return nil
 	})
 }
 

@@ -2573,8 +2573,8 @@ type RedriveDeadTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// The tasks to redrive. If one of them is not dead, the call fails and redrives none. Without IDs
-	// and without all, nothing is redriven.
+	// The tasks to redrive. If one of them is not dead, the call fails and redrives none. A request
+	// with neither IDs nor all fails with INVALID_REQUEST.
 	Ids []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
 	// Maximum number of tasks; 0 means no limit. Those that have been dead longest are redriven.
 	Limit int64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`

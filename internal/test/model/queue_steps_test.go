@@ -173,6 +173,9 @@ func (r *run) redrive() error {
 				want = reason.TaskNotFound
 			}
 		}
+		if len(req.Ids) == 0 {
+			want = reason.InvalidRequest
+		}
 	}
 	now := time.Now()
 	resp, err := call(r, r.node().RedriveDeadTasks, req)
