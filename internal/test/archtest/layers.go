@@ -162,6 +162,8 @@ var Switchyard = Rules{
 		"internal/test/crashtest": 7,
 		"internal/test/faults":    7,
 
+		"internal/test/oldclients": 7,
+
 		// The client stack in virtual time, for tests, docs and `switchyard simulate`.
 		"internal/measure/simulate":        2,
 		"internal/measure/simulate/page":   0,
