@@ -161,6 +161,7 @@ var Switchyard = Rules{
 		// What drives the built program from outside: tests, and a program for whole clusters.
 		"internal/test/crashtest": 7,
 		"internal/test/faults":    7,
+		"internal/test/upgrade":   7,
 
 		"internal/test/oldclients": 7,
 

@@ -1,0 +1,148 @@
+package upgrade
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+)
+
+// report is what a release has said about a directory, and what is still to be done in it.
+type report struct {
+	Buckets int    `json:"buckets"`
+	Key     string `json:"key,omitempty"`
+	// Answers are what the release said. None of the questions changes anything.
+	Answers []exchange `json:"answers"`
+	// Steps try what no question shows, and make the tasks ready that wait for a time or for an operator.
+	Steps []exchange `json:"steps"`
+	Tasks []*task    `json:"tasks"`
+}
+
+// exchange is a call or a command, with the least that its answer must have.
+type exchange struct {
+	Command string          `json:"command,omitempty"`
+	Method  string          `json:"method,omitempty"`
+	Request json.RawMessage `json:"request,omitempty"`
+	Key     string          `json:"key,omitempty"` // instead of the report's
+	Answer  any             `json:"answer,omitempty"`
+	// Fleeting is for a task that has ended, which a queue remembers for only ten minutes.
+	Fleeting bool `json:"fleeting,omitempty"`
+}
+
+// task is a task that has yet to be completed.
+type task struct {
+	queue
+	ID      string         `json:"id"`
+	Content map[string]any `json:"content"`          // the least that its delivery must have
+	Lease   []byte         `json:"lease,omitempty"`  // the token, if a worker has it
+	After   []string       `json:"after,omitempty"`  // tasks that must be completed before it is delivered
+	Behind  string         `json:"behind,omitempty"` // the task that must be delivered before it
+	Later   bool           `json:"later,omitempty"`  // a step adds it
+}
+
+// withZeros writes the fields that have no value too, so that a 0 that becomes a 1 is a change and not an addition.
+var withZeros = protojson.MarshalOptions{EmitDefaultValues: true}
+
+// ask returns the answer to an exchange. That of a call which fails is its code.
+func (n *node) ask(e exchange, format protojson.MarshalOptions) any {
+	n.t.Helper()
+	if e.Command != "" {
+		return decode(n.t, n.run(e.Command+" -o json"))
+	}
+	answer, err := n.invoke(cmp.Or(e.Key, n.key), e.Method, string(e.Request))
+	if err != nil {
+		return refusal(status.Code(err))
+	}
+	return decode(n.t, format.Format(answer))
+}
+
+func refusal(code fmt.Stringer) any { return map[string]any{"refused": code.String()} }
+
+func encode(v any) string {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic(err)
+	}
+	return string(text)
+}
+
+// measured are the fields that depend on the time, or on what a server has seen since it started.
+var measured = []string{
+	"serverTime", "stats", "pollers", "priorities", "addRate", "rangeId", "loaded", "loadedTasks", "usage",
+	"nextFires", "lastUseTime", "lastUseAddress", "lastHour", "lastDay",
+}
+
+// decode parses JSON, leaves out what is measured, and replaces long texts by their hashes.
+func decode(t *testing.T, text string) any {
+	t.Helper()
+	var v any
+	require.NoError(t, json.Unmarshal([]byte(text), &v), text)
+	return lasting(v)
+}
+
+func lasting(v any) any {
+	switch v := v.(type) {
+	case map[string]any:
+		for name, field := range v {
+			v[name] = lasting(field)
+			if slices.Contains(measured, name) || field == "ERROR_STATUS_FAILING" || field == "ERROR_STATUS_QUIET" {
+				delete(v, name)
+			}
+		}
+	case []any:
+		for i := range v {
+			v[i] = lasting(v[i])
+		}
+	case string:
+		if len(v) > 200 {
+			return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(v)))
+		}
+	}
+	return v
+}
+
+// changes lists where is differs from was. Further fields are no change.
+func changes(path string, was, is any) (list []string) {
+	switch was := was.(type) {
+	case map[string]any:
+		if is, ok := is.(map[string]any); ok && was["refused"] == is["refused"] {
+			for _, name := range slices.Sorted(maps.Keys(was)) {
+				list = append(list, changes(path+"."+name, was[name], is[name])...)
+			}
+			return list
+		}
+	case []any:
+		if is, ok := is.([]any); ok && len(is) == len(was) {
+			for i := range was {
+				list = append(list, changes(fmt.Sprintf("%s[%d]", path, i), was[i], is[i])...)
+			}
+			return list
+		}
+	default:
+		if was == is {
+			return nil
+		}
+	}
+	return []string{fmt.Sprintf("%s was %.200s and is %.200s", path, encode(was), encode(is))}
+}
+
+func TestChanges_allowOnlyFurtherFields(t *testing.T) {
+	const was = `{"a": [{"b": 1}], "c": {}}`
+	for is, want := range map[string]int{
+		`{"a": [{"b": 1, "new": 2}], "c": {"new": 3}}`:   0,
+		`{"a": [{"b": 2}], "c": {}}`:                     1,
+		`{"a": [{}], "c": {}}`:                           1,
+		`{"a": [{"b": 1}, {"b": 1}]}`:                    2,
+		`{"a": [{"b": 1}], "c": {"refused": "Aborted"}}`: 1,
+	} {
+		assert.Len(t, changes("", decode(t, was), decode(t, is)), want, is)
+	}
+}

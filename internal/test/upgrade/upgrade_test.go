@@ -1,0 +1,115 @@
+package upgrade
+
+import (
+	"flag"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/internal/test/releases"
+)
+
+var fromHistory = flag.Bool("releases", false, "also let the program of each release fill a new directory; needs git history")
+
+func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("left out by -short: starts real processes")
+	}
+	program := filepath.Join(t.TempDir(), "switchyard")
+	out, err := exec.Command("go", "build", "-o", program, "../../../cmd/switchyard").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	for _, commit := range releases.Commits() {
+		t.Run(commit, func(t *testing.T) {
+			archive, r := stored(t, commit)
+			t.Run("as it is", func(t *testing.T) { open(t, program, commit, archive, r).verify() })
+			t.Run("finished", func(t *testing.T) { open(t, program, commit, archive, r).finish().verify() })
+			t.Run("just written", func(t *testing.T) {
+				if !*fromHistory {
+					t.Skip("needs -releases")
+				}
+				archive, r := fill(t, commit)
+				// Only such a directory must still know the tasks that have ended.
+				for i := range r.Answers {
+					r.Answers[i].Fleeting = false
+				}
+				open(t, program, commit, archive, r).finish().verify()
+			})
+		})
+	}
+}
+
+// upgraded is today's program on the directory of a release.
+type upgraded struct {
+	*node
+	report
+	commit string
+}
+
+func open(t *testing.T, program, commit string, archive []byte, r report) upgraded {
+	u := upgraded{newNode(t, program), r, commit}
+	u.buckets, u.key = r.Buckets, r.Key
+	unpack(t, archive, u.dir)
+	u.run("check data")
+	u.start()
+	return u
+}
+
+// finish raises the feature level, and restarts the server.
+func (u upgraded) finish() upgraded {
+	status := func() map[string]any { return decode(u.t, u.run("cluster upgrade status -o json")).(map[string]any) }
+	// The newest release is at the newest level until something needs another.
+	before := status()
+	assert.Equal(u.t, before["level"] != before["newest_level"], before["pending"], "%v", before)
+	u.run("cluster upgrade finish")
+	u.stop()
+	u.start()
+	after := status()
+	assert.Equal(u.t, after["newest_level"], after["level"])
+	return u
+}
+
+func (u upgraded) verify() {
+	for _, e := range u.Answers {
+		answer := u.ask(e, withZeros)
+		if e.Fleeting && changes("", refusal(codes.NotFound), answer) == nil {
+			continue
+		}
+		if u.commit == releases.Commits()[0] {
+			countRetriesAsDelayed(answer)
+		}
+		assert.Empty(u.t, changes("", e.Answer, answer), "%s%s %s", e.Command, e.Method, e.Request)
+	}
+	for _, e := range u.Steps {
+		require.Empty(u.t, changes("", e.Answer, u.ask(e, withZeros)), "%s%s %s", e.Command, e.Method, e.Request)
+	}
+	u.drain(u.Tasks)
+	u.run("shard check")
+	u.stop()
+	u.run("check data")
+}
+
+// countRetriesAsDelayed gives the counts in an answer the meaning that they had in the first release.
+func countRetriesAsDelayed(v any) {
+	switch v := v.(type) {
+	case []any:
+		for _, item := range v {
+			countRetriesAsDelayed(item)
+		}
+	case map[string]any:
+		for _, field := range v {
+			countRetriesAsDelayed(field)
+		}
+		delayed, noDelayed := strconv.Atoi(fmt.Sprint(v["delayed"]))
+		retrying, noRetrying := strconv.Atoi(fmt.Sprint(v["retrying"]))
+		if noDelayed == nil && noRetrying == nil {
+			v["delayed"] = strconv.Itoa(delayed + retrying)
+		}
+	}
+}
