@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/google/uuid"
+
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -80,20 +82,24 @@ func (f *filler) unique(namespace string) {
 func (f *filler) schedules(namespace string) {
 	q := f.create(namespace, "timed", "")
 	const content = `{"kind":"report","payload":"AQ==","headers":{"a":"b"},"priority":2}`
+	adds := func(id string) *task {
+		t := &task{queue: q, ID: id, Content: decode(f.t, content).(map[string]any)}
+		f.Tasks = append(f.Tasks, t)
+		return t
+	}
 	for i, spec := range []string{
 		`"cron":"30 3 1 * *","timeZone":"Europe/Berlin","startAt":"2070-01-01T00:00:00Z","endAt":"2080-01-01T00:00:00Z","jitter":"60s","overlap":"OVERLAP_SKIP"`,
 		`"every":"86400s","missed":"MISSED_ALL","maxMissed":3,"grace":"120s"`,
 	} {
 		name := fmt.Sprint("schedule-", i)
 		f.call("ScheduleService/PutSchedule", q.request(`"name":%q,"spec":{%s,"task":%s}`, name, spec, content))
-		run := func(turn int) string {
-			id := fmt.Sprintf("01968d5c-1f2a-7b3c-8d4e-%x%04d", namespace[:2]+"id", 10*i+turn)
-			f.Tasks = append(f.Tasks, &task{queue: q, ID: id, Content: decode(f.t, content).(map[string]any), Later: turn > 0})
-			return q.request(`"name":%q,"taskId":%q`, name, id)
-		}
-		f.call("ScheduleService/RunSchedule", run(0))
-		f.step("ScheduleService/RunSchedule", run(1), `{}`)
+		adds(f.call("ScheduleService/RunSchedule", q.request(`"name":%q`, name)).(*v1.RunScheduleResponse).TaskId)
 	}
+	// The first has to know that its last task still waits.
+	f.step("ScheduleService/RunSchedule", q.request(`"name":"schedule-0"`), `{"refused":"FailedPrecondition"}`)
+	id := uuid.Must(uuid.NewV7()).String()
+	f.step("ScheduleService/RunSchedule", q.request(`"name":"schedule-1","taskId":%q`, id), `{}`)
+	adds(id).Later = true
 	f.call("ScheduleService/PauseSchedule", q.request(`"name":"schedule-1"`))
 	f.question("ScheduleService/ListSchedules", q.request(""))
 }
@@ -124,10 +130,10 @@ func (f *filler) dependencies(namespace string) {
 	member(final)
 	f.finish(parents)
 
-	// A task that has died of its parent comes back with it.
 	orphan := waiting(`"kind":"orphan"`, f.add(parents, `"kind":"parent"`))
 	f.dead(f.fail(parents, `"error":"takes its child along","notRetryable":true`))
 	f.reaches(orphan, v1.TaskState_TASK_STATE_DEAD)
+	f.dead(orphan)
 
 	member(final)
 	member(final)

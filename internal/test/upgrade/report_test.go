@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -77,7 +78,7 @@ func encode(v any) string {
 // measured are the fields that depend on the time, or on what a server has seen since it started.
 var measured = []string{
 	"serverTime", "stats", "pollers", "priorities", "addRate", "rangeId", "loaded", "loadedTasks", "usage",
-	"nextFires", "lastUseTime", "lastUseAddress", "lastHour", "lastDay",
+	"nextFires", "lastUseTime", "lastUseAddress", "lastHour", "lastDay", "leaseRenewedAt",
 }
 
 // decode parses JSON, leaves out what is measured, and replaces long texts by their hashes.
@@ -91,6 +92,9 @@ func decode(t *testing.T, text string) any {
 func lasting(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
+		if v["queue"] != nil {
+			delete(v, "scaling") // the state of the scaler, not its settings
+		}
 		for name, field := range v {
 			v[name] = lasting(field)
 			if slices.Contains(measured, name) || field == "ERROR_STATUS_FAILING" || field == "ERROR_STATUS_QUIET" {
@@ -127,7 +131,8 @@ func changes(path string, was, is any) (list []string) {
 			return list
 		}
 	default:
-		if was == is {
+		// The time in which no server ran does not count towards a lease.
+		if was == is || strings.HasSuffix(path, ".leaseDeadline") && is != nil && fmt.Sprint(is) > fmt.Sprint(was) {
 			return nil
 		}
 	}

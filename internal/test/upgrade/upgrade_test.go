@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -64,9 +65,11 @@ func open(t *testing.T, program, commit string, archive []byte, r report) upgrad
 // finish raises the feature level, and restarts the server.
 func (u upgraded) finish() upgraded {
 	status := func() map[string]any { return decode(u.t, u.run("cluster upgrade status -o json")).(map[string]any) }
-	// The newest release is at the newest level until something needs another.
 	before := status()
 	assert.Equal(u.t, before["level"] != before["newest_level"], before["pending"], "%v", before)
+	if slices.Index(releases.Commits(), u.commit) <= 1 {
+		assert.EqualValues(u.t, 2, before["level"], "opening a directory must not raise its level")
+	}
 	u.run("cluster upgrade finish")
 	u.stop()
 	u.start()
@@ -84,7 +87,7 @@ func (u upgraded) verify() {
 		if u.commit == releases.Commits()[0] {
 			countRetriesAsDelayed(answer)
 		}
-		assert.Empty(u.t, changes("", e.Answer, answer), "%s%s %s", e.Command, e.Method, e.Request)
+		assert.Empty(u.t, changes("", lasting(e.Answer), answer), "%s%s %s", e.Command, e.Method, e.Request)
 	}
 	for _, e := range u.Steps {
 		require.Empty(u.t, changes("", e.Answer, u.ask(e, withZeros)), "%s%s %s", e.Command, e.Method, e.Request)
