@@ -44,8 +44,13 @@ func main() {
 	flag.BoolVar(&o.verbose, "v", false, "print what is done")
 	flag.IntVar(&o.schedules, "schedules", 0, "instead of scenarios, let so many schedules fire every minute for -time, with a kill every minute")
 	mutants := flag.Bool("mutants", false, "put known faults back, one at a time, and tell whether they are caught; with an argument only those whose names begin so")
+	fromHistory := flag.Bool("releases", false, "if no scenario is named, run each variant of those that build releases from git history, and not the others")
 	flag.Parse()
-	if *mutants || o.schedules == 0 && needMounts(flag.Args()) {
+	wanted := flag.Args()
+	if len(wanted) == 0 && !*mutants && o.schedules == 0 {
+		wanted = unnamed(*fromHistory)
+	}
+	if *mutants || o.schedules == 0 && needMounts(wanted) {
 		code, done, err := withMounts()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -63,7 +68,7 @@ func main() {
 	} else if o.schedules > 0 {
 		do = o.fire
 	}
-	right, err := do(ctx, os.Stdout, flag.Args())
+	right, err := do(ctx, os.Stdout, wanted)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
@@ -73,10 +78,10 @@ func main() {
 	}
 }
 
-// needMounts tells whether one of the wanted scenarios, all when none is named, mounts file systems.
+// needMounts tells whether one of the wanted scenarios mounts file systems.
 func needMounts(wanted []string) bool {
 	return slices.ContainsFunc(scenarios, func(s scenario) bool {
-		return s.mounts && (len(wanted) == 0 || slices.ContainsFunc(wanted, func(w string) bool { name, _, _ := strings.Cut(w, ":"); return name == s.name }))
+		return s.mounts && slices.ContainsFunc(wanted, func(w string) bool { name, _, _ := strings.Cut(w, ":"); return name == s.name })
 	})
 }
 
@@ -111,13 +116,8 @@ func (o options) builder() (b *builder, clean func(), err error) {
 	return b, func() { _ = os.RemoveAll(dir) }, nil // what stays behind does no harm
 }
 
-// run runs scenarios, all when none is named, and tells of each run in a line.
+// run runs scenarios, and tells of each run in a line.
 func (o options) run(ctx context.Context, out io.Writer, wanted []string) (right bool, err error) {
-	if len(wanted) == 0 {
-		for _, s := range scenarios {
-			wanted = append(wanted, s.name)
-		}
-	}
 	for _, name := range wanted {
 		if _, _, ok := find(name); !ok {
 			return false, fmt.Errorf("there is no scenario %q; -h lists them", name)
@@ -135,6 +135,9 @@ func (o options) run(ctx context.Context, out io.Writer, wanted []string) (right
 	for i := range results {
 		s, variant, _ := find(wanted[i%len(wanted)])
 		program, err := b.build(s.steered, asItIs)
+		if err == nil && s.releases {
+			err = buildReleases(ctx)
+		}
 		if err != nil {
 			return false, errors.Join(err, group.Wait())
 		}

@@ -19,6 +19,7 @@ type scenario struct {
 	steered  bool // needs a program whose clock and disk can be steered
 	clocks   bool // sets clocks wrong, so times that servers tell are not believed
 	mortal   bool // some tasks have a time to live
+	releases bool // needs programs from git history, so it runs only if it is named, or with -releases
 	before   func(r *run) error
 	do       func(r *run)
 }
@@ -81,6 +82,25 @@ var scenarios = []scenario{
 	{name: "stop", what: "nodes are killed while they shut down", do: stops},
 	{name: "dev", what: "`switchyard dev` is killed every second", alone: true, before: dev("fsync"), do: everySecond},
 	{name: "interval", what: "the same with `--durability interval`", alone: true, before: dev("interval"), do: everySecond},
+	{name: "upgrade", what: "nodes go from the newest release to this version one at a time, back, and forward again, with kills in between; then the upgrade is finished", releases: true, rate: 30, before: newestRelease, do: rollingUpgrade},
+	{name: "migrate", what: "all nodes of the first release are stopped or killed, and this version takes their directories", variants: []string{"stop", "kill", "interrupted", "lagging", "beside"}, releases: true, before: firstRelease, do: migration},
+	{name: "migrate-dev", what: "the same with `switchyard dev`", variants: []string{"stop", "kill", "interrupted"}, alone: true, releases: true, before: firstRelease, do: migration},
+}
+
+// unnamed returns what runs if no scenario is named: each variant of those that need releases, or all the others.
+func unnamed(releases bool) (names []string) {
+	for _, s := range scenarios {
+		switch {
+		case s.releases != releases:
+		case releases && len(s.variants) > 0:
+			for _, variant := range s.variants {
+				names = append(names, s.name+":"+variant)
+			}
+		default:
+			names = append(names, s.name)
+		}
+	}
+	return names
 }
 
 // find returns the scenario that a text such as "flip:table" names, and its variant.

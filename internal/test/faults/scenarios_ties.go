@@ -50,13 +50,18 @@ const (
 	tasksPerName = 30
 )
 
-func ties(r *run) {
+func newTied(r *run) *tied {
 	t := &tied{run: r}
 	t.letters = t.create("letters", &v1.QueueConfig{})
 	t.limited = t.create("limited", &v1.QueueConfig{Concurrency: proto.Int32(12), KeyConcurrency: proto.Int32(2), DeadLetterQueue: t.letters.name})
 	t.ordered = t.create("ordered", &v1.QueueConfig{Ordered: true, SkipDead: true})
 	t.unique = t.create("unique", &v1.QueueConfig{KeyConcurrency: proto.Int32(2)})
 	t.joined = t.create("joined", &v1.QueueConfig{KeyConcurrency: proto.Int32(1)})
+	return t
+}
+
+func ties(r *run) {
+	t := newTied(r)
 	t.startClients()
 
 	for i, partitions := range []int32{4, 16, 2} {
@@ -74,19 +79,23 @@ func ties(r *run) {
 	for r.more() {
 		t.killOne()
 	}
+	t.drain()
+}
 
+// drain ends the producers, lets the workers empty the queues, and judges the histories.
+func (t *tied) drain() {
 	t.adding.Store(false)
 	t.producers.Wait()
 	// Dead letters and fires are in no queue while they travel, so only the histories tell when all have arrived.
-	err := r.eventually(waitLimit, t.empty)
+	err := t.eventually(waitLimit, t.empty)
 	if err == nil {
-		err = r.eventually(waitLimit, t.cancelDeadDependents)
+		err = t.eventually(waitLimit, t.cancelDeadDependents)
 	}
 	if err == nil {
-		err = r.eventually(waitLimit, t.arrived)
+		err = t.eventually(waitLimit, t.arrived)
 	}
 	if err != nil {
-		r.fault("%v", err)
+		t.fault("%v", err)
 	}
 	t.working.Store(false)
 	t.workers.Wait()
@@ -135,6 +144,11 @@ func (t *tied) killOne() {
 	n.kill()
 	recorded.Pause(t.ctx, time.Duration(t.rnd.IntN(1500))*time.Millisecond)
 	t.start(n)
+	t.flow()
+}
+
+// flow waits until every queue has delivered some more tasks.
+func (t *tied) flow() {
 	before := map[*tiedQueue]int64{}
 	for _, q := range t.queues {
 		before[q] = q.ended.Load()
