@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
@@ -92,24 +94,34 @@ func (r *run) startTooEarly(n *node) error {
 	return errors.Join(r.progress(), r.up(n), r.whole())
 }
 
-// interruptStarts kills starting nodes, a little later each time, until they have all been ready. So the kills are
-// spread over the migration, however fast the machine is.
+// interruptStarts kills starting nodes until they have all been ready. The kills come later and later, counted from the
+// start and from the beginning of the migration, so that they are spread over both however fast the machine is.
 func (r *run) interruptStarts() {
-	for most := 50 * time.Millisecond; most < waitLimit && r.ctx.Err() == nil; most += most / 4 {
+	migrates := func(n *node) bool { return strings.Contains(n.lastWords(), `msg="migrating`) }
+	within := func(most time.Duration) time.Duration { return most/2 + time.Duration(r.rnd.Int64N(int64(most/2))) }
+	starting, migrating := 50*time.Millisecond, 10*time.Millisecond
+	for max(starting, migrating) < waitLimit && r.ctx.Err() == nil {
 		r.start(r.nodes...)
-		recorded.Pause(r.ctx, most/2+time.Duration(r.rnd.Int64N(int64(most/2))))
-		if !slices.ContainsFunc(r.nodes, func(n *node) bool { return !n.ready() }) {
-			return
+		end := time.Now().Add(within(starting))
+		for time.Now().Before(end) && !slices.ContainsFunc(r.nodes, migrates) {
+			recorded.Pause(r.ctx, time.Millisecond)
 		}
-		// More than half, so that the others cannot go on without them.
-		for _, n := range r.choose(len(r.nodes) - r.rnd.IntN(1+len(r.nodes)/3)) {
+		when, victims := "starting", r.choose(len(r.nodes)-r.rnd.IntN(1+len(r.nodes)/3))
+		if i := slices.IndexFunc(r.nodes, migrates); i >= 0 {
+			recorded.Pause(r.ctx, within(migrating))
+			when, victims = "migrating", append([]*node{r.nodes[i]}, without(victims, r.nodes[i])...)
+			migrating += migrating / 2
+		} else if !slices.ContainsFunc(r.nodes, func(n *node) bool { return !n.ready() }) {
+			return
+		} else {
+			starting += starting / 4
+		}
+		r.say("kill %s while %s", names(victims), when)
+		for _, n := range victims {
 			n.kill()
-			r.say("%s is killed after: %.150s", n.name, lastLine(n.lastWords()))
 		}
 	}
 }
-
-func lastLine(text string) string { return text[strings.LastIndexByte(text, '\n')+1:] }
 
 const backlogBatch = 1000
 
@@ -125,6 +137,9 @@ func (r *run) fillBacklog(recorder *history.Recorder, batches int) error {
 		for i := range tasks {
 			tasks[i] = recorded.NewTask(50)
 			tasks[i].Priority, tasks[i].FairnessKey = r.rnd.Int32N(6), []string{"", "ann", "ben"}[r.rnd.IntN(3)]
+			if i%2 == 0 {
+				tasks[i].TimeToLive = durationpb.New(24 * time.Hour)
+			}
 		}
 		for len(tasks) > 0 && r.ctx.Err() == nil {
 			tasks = c.add(r.ctx, tasks...)

@@ -28,9 +28,12 @@ func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 
 	for _, commit := range releases.Commits() {
 		t.Run(commit, func(t *testing.T) {
-			archive, r := stored(t, commit)
-			t.Run("as it is", func(t *testing.T) { open(t, program, commit, archive, r).verify() })
-			t.Run("finished", func(t *testing.T) { open(t, program, commit, archive, r).finish().verify() })
+			openStored := func(t *testing.T) upgraded {
+				archive, r := stored(t, commit)
+				return open(t, program, commit, archive, r)
+			}
+			t.Run("as it is", func(t *testing.T) { openStored(t).verify() })
+			t.Run("finished", func(t *testing.T) { openStored(t).finish().verify() })
 			t.Run("just written", func(t *testing.T) {
 				if !*fromHistory {
 					t.Skip("needs -releases")
@@ -85,7 +88,7 @@ func (u upgraded) verify() {
 			continue
 		}
 		if u.commit == releases.Commits()[0] {
-			countRetriesAsDelayed(answer)
+			redefine(e.Answer, answer)
 		}
 		assert.Empty(u.t, changes("", lasting(e.Answer), answer), "%s%s %s", e.Command, e.Method, e.Request)
 	}
@@ -98,21 +101,28 @@ func (u upgraded) verify() {
 	u.run("check data")
 }
 
-// countRetriesAsDelayed gives the counts in an answer the meaning that they had in the first release.
-func countRetriesAsDelayed(v any) {
-	switch v := v.(type) {
+// redefine changes an answer of the first release where the second gave a field another meaning.
+func redefine(was, is any) {
+	switch was := was.(type) {
 	case []any:
-		for _, item := range v {
-			countRetriesAsDelayed(item)
+		is, _ := is.([]any)
+		for i := range min(len(was), len(is)) {
+			redefine(was[i], is[i])
 		}
 	case map[string]any:
-		for _, field := range v {
-			countRetriesAsDelayed(field)
+		is, _ := is.(map[string]any)
+		for name := range was {
+			redefine(was[name], is[name])
 		}
-		delayed, noDelayed := strconv.Atoi(fmt.Sprint(v["delayed"]))
-		retrying, noRetrying := strconv.Atoi(fmt.Sprint(v["retrying"]))
+		// The count of delayed tasks included those that wait for a retry.
+		delayed, noDelayed := strconv.Atoi(fmt.Sprint(was["delayed"]))
+		retrying, noRetrying := strconv.Atoi(fmt.Sprint(is["retrying"]))
 		if noDelayed == nil && noRetrying == nil {
-			v["delayed"] = strconv.Itoa(delayed + retrying)
+			was["delayed"] = strconv.Itoa(delayed - retrying)
+		}
+		// A task that has started cannot expire, but it still showed the time.
+		if was["attempt"] != nil {
+			delete(was, "expiresAt")
 		}
 	}
 }
