@@ -167,7 +167,7 @@ func (f *filler) failures(namespace string) {
 // operations leaves one that is done.
 func (f *filler) operations(namespace string) {
 	q := f.create(namespace, "changed", "")
-	f.add(q, `"kind":"k"`).Content["priority"] = 1
+	f.add(q, `"kind":"k"`).Content["priority"] = 1.0
 	f.call("QueueService/UpdateTasks", q.request(`"operationId":"urgent","filter":{"kinds":["k"]},"action":"TASK_ACTION_SET_PRIORITY","priority":1`))
 	await.True(f.t, "the operation is done", func() bool { return f.operation(q, "urgent").State == v1.Operation_STATE_DONE })
 	f.question("QueueService/ListOperations", q.request(""))

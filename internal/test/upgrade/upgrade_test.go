@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 
@@ -70,7 +69,7 @@ func (u upgraded) finish() upgraded {
 	status := func() map[string]any { return decode(u.t, u.run("cluster upgrade status -o json")).(map[string]any) }
 	before := status()
 	assert.Equal(u.t, before["level"] != before["newest_level"], before["pending"], "%v", before)
-	if slices.Index(releases.Commits(), u.commit) <= 1 {
+	if u.commit == second { // A directory of the first has no way back, so its migration raises the level.
 		assert.EqualValues(u.t, 2, before["level"], "opening a directory must not raise its level")
 	}
 	u.run("cluster upgrade finish")
