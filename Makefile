@@ -12,7 +12,7 @@ SHELL  := /bin/bash
 test quick check unit sequential process deep: export GOGC ?= 400
 
 # These packages run without the race detector, because they test the shipped binary.
-PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/...
+PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/... ./internal/test/upgrade/...
 
 # So do these, which have much to compute and take one step at a time: simulators, pure rules and models.
 SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./internal/measure/simulate/... \
@@ -24,7 +24,7 @@ MIXED_PACKAGES   := ./balance ./internal/shard/engine/raftengine
 SEQUENTIAL_TESTS := ^Test(Members|P2C|Panic|PeakEWMA|Ring|WeightClasses|Window)_
 
 # make quick does not even link these. Nearly all their tests need processes, whole replica sets or long simulations.
-SLOW_PACKAGES := ./examples/... ./internal/test/chaos ./internal/test/crashtest ./internal/measure/... \
+SLOW_PACKAGES := ./examples/... ./internal/test/chaos ./internal/test/crashtest ./internal/test/upgrade ./internal/measure/... \
 	./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/shard/rebalancer/routed
 
 # The version that a node announces, in case Go does not record it.
@@ -115,7 +115,7 @@ sequential: ## Simulations, explorations and models, without the race detector
 	@scripts/test.sh -run '$(SEQUENTIAL_TESTS)' $(MIXED_PACKAGES)
 
 .PHONY: process
-process: ## Process tests: kill -9, torn log, full disk, vanished workers
+process: ## Process tests: kill -9, torn log, full disk, vanished workers, the data of each release
 	@echo "== process tests"
 	@scripts/test.sh -count=1 $(PROCESS_PACKAGES)
 
@@ -160,6 +160,12 @@ model: ## Random programs over all features of a queue against a small model, on
 schedules: ## 10,000 schedules on real processes, a kill every minute, each fire once: make schedules DURATION=1h
 	$(GO) run ./internal/test/faults -seed $(SEED) -schedules 10000 -time $(DURATION)
 
+.PHONY: upgrades
+upgrades: ## The releases, built from git history: their data, their clients, and ten rolling upgrades under load
+	$(GO) test -count=1 -timeout 0 ./internal/test/upgrade ./internal/test/oldclients -releases
+	$(GO) run ./internal/test/faults -seed $(SEED) -deliver $(DELIVER) -releases
+	$(GO) run ./internal/test/faults -seed $(SEED) -deliver $(DELIVER) -beside $(BESIDE) -runs 10 upgrade
+
 .PHONY: attacks
 attacks: ## Hostile clients against a real process: its resident memory must stay within the budget
 	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks
@@ -185,7 +191,7 @@ screenshots: build ## The console's pictures in docs/img, after a company has wo
 	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
 
 .PHONY: verify
-verify: deep attacks browser chaos model mutants schedules ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep attacks browser chaos model mutants schedules upgrades ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME

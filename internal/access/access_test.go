@@ -17,6 +17,7 @@ func TestNeeds_hasEveryMethodThatClientsCanCall(t *testing.T) {
 	services := []protoreflect.FileDescriptor{
 		v1.File_switchyard_v1_task_proto, v1.File_switchyard_v1_queue_proto, v1.File_switchyard_v1_call_proto, v1.File_switchyard_v1_schedule_proto,
 		v1.File_switchyard_v1_cluster_proto, v1.File_switchyard_v1_access_proto, v1.File_switchyard_v1_namespace_proto,
+		v1.File_switchyard_v1_server_proto,
 	}
 	known := 0
 	for _, file := range services {

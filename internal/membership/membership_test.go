@@ -86,6 +86,7 @@ func TestMeta_holds_the_longest_node_and_reads_back_the_same(t *testing.T) {
 		ReplicaSet: name, Member: name, Zone: name, Start: 1 << 36, Stop: 1 << 37,
 		Spread: Spread{true, 1024, 1024, 1 << 33, 1 << 33},
 	}
+	n.Levels = Levels{Max: 3, Current: 2, Stored: 2}
 	require.NoError(t, n.check())
 	meta := n.appendMeta(nil)
 	require.LessOrEqual(t, len(meta), 512, "what gossip carries for a node")
@@ -95,7 +96,7 @@ func TestMeta_holds_the_longest_node_and_reads_back_the_same(t *testing.T) {
 	got, err = nodeOf(name, append(meta, "of a later version"...))
 	require.NoError(t, err)
 	require.Equal(t, n, got)
-	n.Spread = Spread{}
+	n.Spread, n.Levels = Spread{}, Levels{}
 	earlier := n.appendMeta(nil)
 	got, err = nodeOf(name, earlier)
 	require.NoError(t, err, "a node of an earlier version")

@@ -16,13 +16,13 @@ const firstFormat = 1
 
 func (m *meta) level() feature.Level { return max(feature.Level(m.Format), feature.Base) }
 
-// checkFormat refuses a directory of a later level.
+// checkFormat refuses a directory of a format that this program does not know.
 func (m *meta) checkFormat() error {
-	if m.Format <= int(feature.Newest) {
+	if m.Format <= firstFormat || m.Format >= int(feature.ExtensibleRows) && m.Format <= int(feature.Newest) {
 		return nil
 	}
-	return fmt.Errorf("it has format version %d and was written by %.80s, but this is %s, which supports up to %d; use the version that wrote it, or a newer one",
-		m.Format, m.writer(), "Switchyard "+version.String(), feature.Newest)
+	return fmt.Errorf("it was written by %.80s, and has format version %d, which Switchyard %s does not support; nothing was changed; use the version that wrote it, or a newer one",
+		m.writer(), m.Format, version.String())
 }
 
 // writer names the version that has used the directory last.
