@@ -104,7 +104,7 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 	with, without := map[access.Right]string{access.Admin: admin}, map[access.Right]string{}
 	last := ""
 	for _, need := range access.Needs {
-		if without[need.Right] == "" {
+		if without[need.Right] == "" && need.Scope != access.ToNothing {
 			if need.Right != access.Admin {
 				_, with[need.Right] = addKey(t, s, admin, "ns", need.Right, "q")
 			}
@@ -133,6 +133,12 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 			"a token with the right":     {token(need.Right.String()), codes.OK},
 			"the right":                  {with[need.Right], codes.OK},
 		} {
+			if need.Scope == access.ToNothing && c.want != codes.Unauthenticated {
+				if c.key == "" || c.want == codes.OK {
+					continue // There is no such right.
+				}
+				c.want = codes.OK // Any valid credential will do.
+			}
 			if c.key == otherQueue && need.Scope == access.ToNamespace {
 				if method == v1.ScheduleService_ListSchedules_FullMethodName || method == v1.QueueService_ListOperations_FullMethodName {
 					continue // It depends on whether the request names the queue; see TestSchedules_needRights.

@@ -44,7 +44,7 @@ func TestConsole_followsAClusterThatGrowsAndLosesMembers(t *testing.T) {
 			return err
 		})
 	}
-	see(`a2 Active – \S+ s1 [\d.]+ ms \d`, `a\d became master of s1`, `Replica set s1 was created`, `a3 started`)
+	see(`a2 Active – \S+ s1 \S+ [\d.]+ ms \d`, `a\d became master of s1`, `Replica set s1 was created`, `a3 started`)
 
 	b1 := c.add("b1", "s2", all...)
 	see(`It is not part of the store`)

@@ -401,9 +401,6 @@ func (n *member) close(ctx context.Context) error {
 		add(n.engine.Stop(ctx))
 	}
 	n.quotas.Stop()
-	if n.upgrades != nil {
-		n.upgrades.Stop()
-	}
 	if n.keys != nil {
 		n.keys.stop()
 	}
@@ -427,6 +424,9 @@ func (n *member) close(ctx context.Context) error {
 		if err != nil {
 			n.logger.Warn("the other nodes may not have been notified that this one is leaving; they will detect it", "err", err)
 		}
+	}
+	if n.upgrades != nil {
+		n.upgrades.Stop() // It may wait for the disk, so it comes after the duties.
 	}
 	// From here on, no other node needs this one, so its port can close.
 	if n.grpc != nil {

@@ -76,42 +76,6 @@ const (
 	seqLimit = 1 << 62
 )
 
-// steps are the parts of a pass. The timer index comes first, because a body finds its row there only through an intact
-// row in when. The other states follow the bodies, which by then have claimed the rows that belong to them.
-var steps = []struct {
-	name  string
-	space keyspace.Space
-	check func(c *checker, key, value []byte)
-}{
-	{"timers", SpaceTimers, (*checker).timer},
-	{"waits", SpaceWaits, (*checker).wait},
-	{"backlog", SpaceBacklog, (*checker).body},
-	{"deferred", SpaceDeferred, (*checker).body},
-	{"leases", SpaceLeases, (*checker).state},
-	{"when", SpaceWhen, (*checker).state},
-	{"dead", SpaceDead, (*checker).state},
-	{"held", SpaceHeld, (*checker).state},
-	{"late", SpaceLate, (*checker).late},
-	{"attempts", SpaceAttempts, (*checker).attempt},
-	{"ids", SpaceIDs, (*checker).id},
-	{"claims", SpaceClaims, (*checker).claim},
-	{"lapses", SpaceLapses, (*checker).lapse},
-	{"outcomes", SpaceOutcomes, (*checker).outcome},
-	{"watches", SpaceWatches, (*checker).watch},
-	{"lines", SpaceLines, (*checker).line},
-	{"keys", SpaceKeys, (*checker).key},
-	{"ended", SpaceEnded, (*checker).bookkeeping},
-	{"passes", SpacePasses, (*checker).bookkeeping},
-	{"schedules", SpaceSchedules, (*checker).scheduleSpec},
-	{"fires", SpaceFires, (*checker).scheduleState},
-	{"clock", SpaceClock, (*checker).bookkeeping},
-	{"expiry", SpaceExpiry, (*checker).bookkeeping},
-	{"outbox", SpaceOutbox, (*checker).outbox},
-	{"receipts", SpaceReceipts, (*checker).receipt},
-	{"operations", SpaceOperations, (*checker).operation},
-	{"alarms", SpaceAlarms, (*checker).alarm},
-}
-
 type rowKey struct {
 	space keyspace.Space
 	key   string
@@ -139,8 +103,8 @@ func (from Check) Read(v View) (Page, error) {
 	// aside get numbers that no real task can have.
 	c.FreeSeq = cmp.Or(c.FreeSeq, seqLimit)
 	read, full := 0, false
-	for ; c.Step < len(steps); c.Step, c.From = c.Step+1, nil {
-		step := steps[c.Step]
+	for ; c.Step < len(spaces); c.Step, c.From = c.Step+1, nil {
+		step := spaces[c.Step]
 		if c.From == nil {
 			c.From = binary.BigEndian.AppendUint64(nil, c.UID)
 		}

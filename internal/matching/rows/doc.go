@@ -44,7 +44,7 @@
 // "Key" has three meanings here: the key of a row (row_keys.go), a task's fairness key (position.go), and the task's own
 // key, which limits concurrency or forms an ordered group (key_*.go).
 //
-// Check finds rows that break these rules, and says how to fix them. A new space needs a step there.
+// Check finds rows that break these rules, and says how to fix them. A new space needs a line in spaces.go.
 //
 // The formats are on disk, and the members of a replica set may run different versions of the program. A program
 // refuses a row whose version it does not know. A new field of a body, a lease, the meta row or a record is one of its
