@@ -61,3 +61,21 @@ func TestAudit_tellsChangesInWords(t *testing.T) {
 		require.Equal(t, want, auditRow{e}.What())
 	}
 }
+
+func TestFrame_asksToFinishAnUpgradeOnceAllNodesAreReady(t *testing.T) {
+	master := &v1.ClusterNode{State: "active", MemberState: "master", MaxLevel: 3}
+	for name, c := range map[string]struct {
+		level uint32
+		nodes []*v1.ClusterNode
+		want  bool
+	}{
+		"pending":         {2, []*v1.ClusterNode{master}, true},
+		"finished":        {3, []*v1.ClusterNode{master}, false},
+		"one is old":      {2, []*v1.ClusterNode{master, {State: "active", MaxLevel: 2}}, false},
+		"without a store": {2, []*v1.ClusterNode{{State: "active", MemberState: "none", MaxLevel: 3}}, false},
+	} {
+		f := frame{Cluster: &v1.DescribeClusterResponse{Level: c.level, NewestLevel: 3, Nodes: c.nodes}}
+		require.Equal(t, c.want, f.UpgradePending(), name)
+	}
+	require.False(t, new(frame).UpgradePending(), "for those who may not see the cluster")
+}
