@@ -3,6 +3,7 @@ package legacy
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os/exec"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -19,7 +22,9 @@ import (
 )
 
 // firstRelease opens a copy of the directory that 15dfdb1 has written, and replays its log.
-func firstRelease(t *testing.T) (*storage.Storage, []Partition) {
+func firstRelease(t *testing.T) (*storage.Storage, []Partition) { return linked(t, nil) }
+
+func linked(t *testing.T, link storage.Link) (*storage.Storage, []Partition) {
 	dir := t.TempDir()
 	out, err := exec.Command("tar", "-xzf", "../test/upgrade/testdata/15dfdb1.tar.gz", "-C", dir).CombinedOutput()
 	require.NoError(t, err, "%s", out)
@@ -30,7 +35,7 @@ func firstRelease(t *testing.T) (*storage.Storage, []Partition) {
 	matching.RegisterFunctions(functions)
 	RegisterFunctions(functions)
 	s, err := storage.Open(t.Context(), storage.Options{
-		Registry: functions, BucketCount: buckets, ReplicaSet: "main",
+		Registry: functions, BucketCount: buckets, ReplicaSet: "main", Link: link,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
 			return raftengine.Open(ctx, raftengine.Options{Dir: dir, Machine: m, BucketCount: buckets, Durability: raftengine.Interval, Adopt: Adopted(d, "", "")})
 		},
@@ -132,6 +137,47 @@ func TestMigration_includesReadOnlyBuckets(t *testing.T) {
 	require.NoError(t, s.SetReadOnly(t.Context(), buckets, true))
 	migrateAll(t, s, partitions, 4096)
 	assert.LessOrEqual(t, len(buckets), s.BucketCounts()[shard.ReadOnly])
+}
+
+// cutOff leads to another replica set, but loses the messages that end a move.
+type cutOff struct{ *storage.Storage }
+
+func (*cutOff) ReplicaSets() []string { return []string{"main", "other"} }
+
+func (l *cutOff) Transfer(ctx context.Context, req *v1.TransferRequest) (*v1.TransferResponse, error) {
+	if req.GetKind() == v1.TransferKind_TRANSFER_KIND_COMMIT {
+		return nil, errors.New("cut off")
+	}
+	return l.Receive(ctx, req)
+}
+
+func TestPartitions_waitForABucketThatMayComeBack(t *testing.T) {
+	link := new(cutOff)
+	source, partitions := linked(t, link)
+	var err error
+	link.Storage, err = storage.Open(t.Context(), storage.Options{
+		Registry: storage.NewRegistry(), BucketCount: source.BucketCount(), ReplicaSet: "other",
+		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
+			return raftengine.Open(ctx, raftengine.Options{Memory: true, Machine: m, BucketCount: source.BucketCount()})
+		},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, link.Close(context.Background())) })
+	require.NoError(t, source.RaiseLevel(t.Context(), feature.Newest)) // No move begins before.
+
+	var bucket shard.BucketID
+	for _, p := range partitions {
+		if state, _ := source.BucketState(shard.BucketOf(p.hash, source.BucketCount())); state == shard.Active {
+			bucket = shard.BucketOf(p.hash, source.BucketCount())
+		}
+	}
+	failed, err := source.SendBuckets(t.Context(), []shard.BucketID{bucket}, "other")
+	state, _ := source.BucketState(bucket)
+	require.Equal(t, shard.Sent, state, "%v, %v", failed, err)
+	for _, s := range []*storage.Storage{source, link.Storage} {
+		_, err = Partitions(t.Context(), s)
+		assert.ErrorIs(t, err, ErrMoving, s.ReplicaSet())
+	}
 }
 
 func TestCommands_ofTheFirstReleaseAreNotLoggedAgain(t *testing.T) {

@@ -1,8 +1,10 @@
 package legacy
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -17,19 +19,24 @@ type Partition struct {
 	hash            uint32
 }
 
+// ErrMoving says that it is not decided yet which replica set has to migrate a partition.
+var ErrMoving = errors.New("waiting for the other side of bucket moves that were interrupted")
+
 // Partitions returns those that a replica set has to migrate. The rows of buckets that have left are not among them.
 func Partitions(ctx context.Context, s *storage.Storage) (all []Partition, err error) {
+	var moving error
 	err = s.ScanAll(ctx, rows.SpaceMeta, func(row storage.Row) bool {
 		m, err := decodeMeta(row.Value)
-		if state, _ := s.BucketState(row.Bucket); err == nil && (state.CanRead() || state.Passing()) {
+		switch state, _ := s.BucketState(row.Bucket); {
+		case err != nil, state == shard.Garbage, state == shard.Absent:
+		case state.CanRead() && !state.Passing():
 			all = append(all, Partition{string(row.Key), m.Counts.Tasks(), m.tasks, row.Hash})
+		default: // Even a SENT bucket comes back if its destination refuses it.
+			moving = ErrMoving
 		}
 		return ctx.Err() == nil
 	})
-	if err == nil {
-		err = ctx.Err()
-	}
-	return all, err
+	return all, cmp.Or(err, ctx.Err(), moving)
 }
 
 // Step migrates up to maxRows rows of the partition, on the master of its replica set. It returns the number of tasks

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -60,7 +59,7 @@ func (s *Service) migrate(ctx context.Context) error {
 	member := s.o.Storage
 	// A bucket that was on its way when the cluster stopped may still arrive, or stay. No other move begins meanwhile.
 	if counts := member.BucketCounts(); member.Status().Migrating && counts[shard.Sending]+counts[shard.Receiving] > 0 {
-		return errors.New("waiting for the other side of bucket moves that were interrupted")
+		return legacy.ErrMoving
 	}
 	partitions, err := legacy.Partitions(ctx, member)
 	if err != nil || len(partitions) == 0 {

@@ -31,6 +31,8 @@ func (q *Queues) StoreError(err error) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return err
+	case errors.Is(err, rows.ErrNotMigrated):
+		return reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
 	case errors.Is(err, rows.ErrCorrupt):
 		return reason.New(codes.Unavailable, reason.StorageFailed, nil, "%v; an operator can check the queue with `switchyard queue repair`", err)
 	}

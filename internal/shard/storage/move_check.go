@@ -209,7 +209,11 @@ func (s *Storage) takeBack(ctx context.Context, destination string, items []step
 		return err
 	}
 	for i, o := range out {
-		if o.err == nil {
+		switch {
+		case o.err != nil:
+		case s.Status().Migrating: // 15dfdb1 did not record what the destination had confirmed
+			s.opts.Logger.Info("undoing a move that was interrupted before the upgrade", "replica_set", s.opts.ReplicaSet, "destination", destination, "bucket", items[i].bucket)
+		default:
 			s.refused(items[i].bucket, destination, errRefused(items[i].bucket, destination))
 		}
 	}
