@@ -40,7 +40,7 @@ func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapCluster
 			return nil, &plain{&shard.Error{Code: shard.UnreachableReplica}, "this node has not reached any of its cluster.seeds yet, so it does not know the other nodes; check the addresses and try again"}
 		}
 		wanted := Wanted{ReplicaSets: int(req.GetReplicaSets()), Members: int(req.GetMembers()), Weights: req.GetWeights()}
-		plans, err := s.plan(ctx, wanted)
+		plans, empty, err := s.plan(ctx, wanted)
 		if err != nil {
 			return nil, err
 		}
@@ -63,19 +63,21 @@ func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapCluster
 			s.journal.changed("Replica set %s was created", p.Name)
 			s.log.Info("replica set created", "replica_set", p.Name, "members", len(p.Members), "buckets", len(p.Buckets), "weight", p.Weight)
 		}
-		if s.created != nil {
+		// Data that was there before may have to go back to the version that wrote it.
+		if empty && s.created != nil {
 			s.created(ctx)
 		}
 		return resp, nil
 	})
 }
 
-// plan finds out what is to be made of the nodes that are there.
-func (s *Service) plan(ctx context.Context, w Wanted) ([]Planned, error) {
+// plan finds out what is to be made of the nodes that are there. empty says that none of them has buckets yet.
+func (s *Service) plan(ctx context.Context, w Wanted) (_ []Planned, empty bool, _ error) {
 	sets, err := group(s.nodes())
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
+	empty = true
 	// A store that exists is refused as such also when some of its nodes are missing.
 	wrong := checkWanted(w, sets)
 	found := map[string]Found{}
@@ -86,7 +88,7 @@ func (s *Service) plan(ctx context.Context, w Wanted) ([]Planned, error) {
 			f, e := s.find(ctx, name, nodes)
 			mu.Lock()
 			defer mu.Unlock()
-			found[name] = f
+			found[name], empty = f, empty && len(f.Buckets) == 0
 			if e != nil && (err == nil || errors.Is(e, shard.NonEmpty)) {
 				err = e
 			}
@@ -94,13 +96,13 @@ func (s *Service) plan(ctx context.Context, w Wanted) ([]Planned, error) {
 	}
 	wg.Wait()
 	if errors.Is(err, shard.NonEmpty) {
-		return nil, err
+		return nil, false, err
 	}
 	if wrong = cmp.Or(wrong, err); wrong != nil {
-		return nil, missing(wrong, found)
+		return nil, false, missing(wrong, found)
 	}
 	plans, err := Plan(s.clusterID, s.router.BucketCount(), w, found)
-	return plans, cmp.Or(err, checkSameFunctions(found))
+	return plans, empty, cmp.Or(err, checkSameFunctions(found))
 }
 
 // find asks all nodes of a replica set. All must answer, and NON_EMPTY is returned when one of them has

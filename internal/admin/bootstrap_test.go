@@ -86,10 +86,11 @@ func TestBootstrap_makesEverySetWithItsMembersAndShare(t *testing.T) {
 func TestBootstrap_goesOnWhereItWasCutShort(t *testing.T) {
 	c := newCluster(t, clusterOptions{Options: localsets.Options{Sets: []string{"a", "b", "c"}, Bare: true}})
 	ctx := testContext(t)
-	plans, err := c.service.plan(ctx, Wanted{})
-	if err != nil {
-		t.Fatal(err)
+	plans, empty, err := c.service.plan(ctx, Wanted{})
+	if err != nil || !empty {
+		t.Fatal(empty, err)
 	}
+	c.service.created = func(context.Context) { t.Error("a store that had buckets before counts as new") }
 	if err := c.service.make(ctx, plans[1], setNames{listed: []string{"a", "b", "c"}}); err != nil {
 		t.Fatal(err)
 	}
