@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 	"github.com/switchyard-dev/switchyard/server"
@@ -32,20 +33,28 @@ Nodes of a cluster cannot be repaired this way: the other members rebuild them.`
   switchyard check ./switchyard-data --repair`,
 		Args: exactArgs("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			dir, err := findLog(args[0])
-			if err != nil {
-				return err
+			dir, noLog := findLog(args[0])
+			data := args[0]
+			if noLog == nil {
+				data = filepath.Join(dir, "..")
 			}
-			// This comes first, because files of a later version can look damaged.
-			format, err := server.CheckDataFormat(filepath.Join(dir, ".."))
+			// This comes first, because files of a later version can look damaged, or be elsewhere.
+			format, err := server.CheckDataFormat(data)
 			if err != nil {
 				return a.reportFormat(dir, format, err)
+			}
+			if noLog != nil {
+				return noLog
 			}
 			log, err := raftengine.CheckLog(dir)
 			if err != nil {
 				return err
 			}
 			report := newChecked(log, format)
+			// A log that is given by itself need not be in a data directory.
+			if dir != filepath.Clean(args[0]) && !format.NeedsMigration {
+				report.MetaDamage = raftengine.CheckMeta(data)
+			}
 			if err := wal.CheckStable(dir, nil, log.LastIndex > 0); errors.Is(err, wal.ErrCorrupt) {
 				report.VoteDamage = err.Error()
 			} else if err != nil {
@@ -59,7 +68,7 @@ Nodes of a cluster cannot be repaired this way: the other members rebuild them.`
 				return a.repairLog(dir, log, yes)
 			}
 			logOK := log.OK
-			log.OK = logOK && report.VoteDamage == "" && report.RowsDamage == "" && report.SnapshotDamage == ""
+			log.OK = logOK && report.VoteDamage == "" && report.RowsDamage == "" && report.SnapshotDamage == "" && report.MetaDamage == ""
 			if err := a.printCheck(report); err != nil {
 				return err
 			}
@@ -70,6 +79,8 @@ Nodes of a cluster cannot be repaired this way: the other members rebuild them.`
 				return &exitError{code: exitFailed, err: errors.New("the log is damaged; docs/operations.md explains what to do")}
 			case report.VoteDamage != "":
 				return &exitError{code: exitFailed, err: errors.New("the term and the vote of this member are damaged, and --repair cannot restore them; docs/operations.md explains what to do")}
+			case report.MetaDamage != "":
+				return &exitError{code: exitFailed, err: errors.New("a server cannot start without an intact meta.json; docs/operations.md explains what to do")}
 			case report.SnapshotDamage != "":
 				return &exitError{code: exitFailed, err: errors.New("the snapshot is damaged; see docs/operations.md#a-table-of-the-rows-is-damaged")}
 			}
@@ -86,9 +97,10 @@ type checked struct {
 	*wal.Report
 	// VoteDamage says what is wrong with the file that has the term and the vote, empty if nothing is.
 	VoteDamage string `json:"vote_damage,omitempty"`
-	// RowsDamage and SnapshotDamage say the same about the rows and the newest snapshot.
+	// RowsDamage, SnapshotDamage and MetaDamage say the same about the rows, the newest snapshot and meta.json.
 	RowsDamage     string `json:"rows_damage,omitempty"`
 	SnapshotDamage string `json:"snapshot_damage,omitempty"`
+	MetaDamage     string `json:"meta_damage,omitempty"`
 	// Level, WrittenBy and NeedsMigration are as in server.DataFormat. Unsupported says why this version cannot use the data.
 	Level          int    `json:"level,omitempty"`
 	WrittenBy      string `json:"written_by,omitempty"`
@@ -118,7 +130,9 @@ func (r *checked) format() string {
 		return ""
 	}
 	text := fmt.Sprintf("feature level %d, last used by Switchyard %s", r.Level, printable(r.WrittenBy, 80))
-	if r.NeedsMigration {
+	if r.NeedsMigration && r.Level > int(feature.First) {
+		text += "; its migration has begun, and continues when the server runs"
+	} else if r.NeedsMigration {
 		text += "; the next start migrates it, after which earlier versions cannot open it"
 	}
 	return text
@@ -152,6 +166,8 @@ func (a *app) printCheck(r *checked) error {
 		state = "damaged: the file with the term and the vote of this member; the log is intact"
 	case r.RowsDamage != "":
 		state = "damaged: the rows; the log is intact"
+	case r.MetaDamage != "":
+		state = "damaged: meta.json; the log is intact"
 	case r.SnapshotDamage != "":
 		state = "damaged: the snapshot; the log is intact"
 	case r.TornBytes > 0:
@@ -165,6 +181,7 @@ func (a *app) printCheck(r *checked) error {
 	t.field("Vote", r.VoteDamage)
 	t.field("Rows", r.RowsDamage)
 	t.field("Snapshot", r.SnapshotDamage)
+	t.field("Meta", r.MetaDamage)
 	t.field("Entries", fmt.Sprintf("%d to %d", r.FirstIndex, r.LastIndex))
 	t.field("Files", fmt.Sprintf("%s, %s", count(len(r.Segments)), plural(r.Bytes, "byte")))
 	return t.flush()

@@ -3,6 +3,7 @@ package raftengine
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -31,6 +32,18 @@ func Describe(dir string) (d Description, ok bool, err error) {
 		return m.describe(), true, nil
 	}
 	return d, false, nil
+}
+
+// CheckMeta says why a directory with data cannot be opened for lack of a usable meta.json, or returns "".
+func CheckMeta(dir string) (damage string) {
+	_, err := readMeta(vfs.Default, filepath.Join(dir, metaName))
+	switch twin, _ := readMeta(vfs.Default, filepath.Join(dir, metaCopyName)); {
+	case err == nil, restores(twin, err):
+		return ""
+	case errors.Is(err, fs.ErrNotExist):
+		return metaName + " is missing"
+	}
+	return fmt.Sprintf("%s: %v", metaName, err)
 }
 
 // Inspect checks that this program knows the formats of all files in a directory, and shows the rows and the rest of the

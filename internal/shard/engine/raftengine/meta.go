@@ -115,7 +115,7 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 		return newMeta(fsys, dir, o)
 	}
 	twin, twinErr := readMeta(fsys, fsys.PathJoin(dir, metaCopyName))
-	if err != nil && isDamage(err) && twinErr == nil && twin.CopyFirst {
+	if restores(twin, err) {
 		o.Logger.Warn("restoring a damaged file from its copy", "file", path, "damage", err)
 		m, err = twin, nil
 	}
@@ -162,6 +162,11 @@ func openMeta(fsys vfs.FS, dir string, o *Options) (*meta, error) {
 	return m, nil
 }
 
+// restores reports whether the copy of meta.json, which may be nil, can replace a file that was read with err.
+func restores(twin *meta, err error) bool {
+	return err != nil && isDamage(err) && twin != nil && twin.CopyFirst
+}
+
 // DescribeSingle returns the cluster id and the bucket count with which the directory of a single node can become the
 // first member of a cluster. It only reads, so the node may be running.
 func DescribeSingle(dir string) (clusterID string, buckets uint32, err error) {
@@ -191,12 +196,14 @@ func readMeta(fsys vfs.FS, path string) (*meta, error) {
 		return nil, err
 	}
 	var m meta
-	if err := json.Unmarshal(text, &m); err != nil {
+	err = json.Unmarshal(text, &m) // It skips fields of another type, and reads the rest.
+	switch {
+	case m.checkFormat() != nil:
+		// A newer version may have other fields, and sum them up differently. openMeta refuses it with a
+		// better message.
+	case err != nil:
 		return nil, damage(err)
-	}
-	// A newer version may sum up fields that this one does not know. openMeta refuses it with a
-	// better message.
-	if m.checkFormat() == nil && m.Sum != m.sum() {
+	case m.Sum != m.sum():
 		return nil, damage(errors.New("its checksum does not match"))
 	}
 	return &m, nil
