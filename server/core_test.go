@@ -173,7 +173,7 @@ func startUntil(t testing.TB, node core, change func(*Config)) (*Server, func() 
 	if change != nil {
 		change(&c)
 	}
-	s, err := newServer(c, nil, func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error) { return node, nil })
+	s, err := newServer(c, slog.New(slog.DiscardHandler), func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error) { return node, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,7 +188,7 @@ func startEnding(t testing.TB, node core, within time.Duration) (*Server, <-chan
 	t.Helper()
 	c := DefaultConfig()
 	c.Listen, c.Memory = "127.0.0.1:0", true
-	s, err := newServer(c, nil, func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error) { return node, nil })
+	s, err := newServer(c, slog.New(slog.DiscardHandler), func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error) { return node, nil })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,8 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -42,8 +41,8 @@ func CheckDataFormat(dir string) (DataFormat, error) {
 
 // inspectData checks the data directory before the node changes anything. If it has to be migrated, the result is
 // raftengine.Options.Adopt.
-func inspectData(ctx context.Context, c Config, functions *storage.Registry, security transport) (*raftengine.Description, error) {
-	if c.Memory {
+func inspectData(c Config, functions *storage.Registry, logger *slog.Logger) (*raftengine.Description, error) {
+	if c.Memory || c.clustered() && !c.has(RoleStorage) {
 		return nil, nil
 	}
 	d, err := upgrade.Inspect(c.DataDir, storage.NewInspector(functions))
@@ -51,8 +50,8 @@ func inspectData(ctx context.Context, c Config, functions *storage.Registry, sec
 		return nil, err
 	}
 	// A migration cannot be undone, so it does not begin unless the node can run afterwards.
-	if err = c.checkCredentialsOfFirstRelease(); err == nil && c.clustered() {
-		err = checkAllStopped(ctx, c, d.Members, security)
+	if err = rehearse(c); err == nil && c.clustered() {
+		err = checkAllStopped(c, d.Members, logger)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s was written by Switchyard %s and has not been changed: %w", c.DataDir, d.Writer(), err)
@@ -60,19 +59,33 @@ func inspectData(ctx context.Context, c Config, functions *storage.Registry, sec
 	return legacy.Adopted(d.Description, c.Cluster.ID, c.Cluster.ReplicaSet), nil
 }
 
-// checkCredentialsOfFirstRelease foresees refuseOpen for a store from before there were API keys.
-func (c Config) checkCredentialsOfFirstRelease() error {
-	rules, err := c.accessRules()
-	_, noKeys := os.Stat(filepath.Join(c.DataDir, accessFile))
-	if err != nil || c.admitsAnonymous(c.Listen) || rules != nil || c.Access.RootKeyFile != "" || noKeys == nil {
+// rehearse starts and closes a single node in memory, which tries the addresses, the files and the credentials of c.
+func rehearse(c Config) error {
+	if c.clustered() {
+		l, err := listenForNodes(c)
+		if err != nil {
+			return err
+		}
+		defer l.Close()
+	}
+	single := DefaultConfig()
+	c.Memory, c.Cluster, c.Roles = true, single.Cluster, single.Roles
+	s, err := New(c, nil)
+	if err != nil {
 		return err
 	}
-	return errOpen(c.Listen)
+	return s.Close()
 }
 
-// checkAllStopped returns an error if nodes of an earlier release are running. It asks the seeds, and the other members
-// of the replica set because this node may be the only seed.
-func checkAllStopped(ctx context.Context, c Config, members []engine.Member, security transport) error {
+// checkAllStopped returns an error if nodes of an earlier release are running.
+func checkAllStopped(c Config, members []engine.Member, logger *slog.Logger) error {
+	security, err := newTransport(c.Cluster.TLS, c.Roles, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
+	defer cancel()
+	// The members are asked too, in case they gossip with another secret.
 	older := make([]string, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {
@@ -82,15 +95,21 @@ func checkAllStopped(ctx context.Context, c Config, members []engine.Member, sec
 			}
 		})
 	}
-	nodes, err := membership.Peek(c.Cluster.Seeds, c.Cluster.Secret)
 	asking.Wait()
+	other := func(n membership.Node) bool { return n.ClusterID == c.Cluster.ID && n.Name != c.Node.Name }
+	isOlder := func(n membership.Node) bool { return other(n) && n.Supports() < feature.ExtensibleRows }
+	var nodes []membership.Node
+	if older = slices.DeleteFunc(older, func(name string) bool { return name == "" }); len(older) == 0 {
+		// A newer node with data has made this check before.
+		gossip := membership.Options{Listen: c.Cluster.Gossip, Seeds: c.Cluster.Seeds, Secret: c.Cluster.Secret, Detection: c.Cluster.Detection, Logger: logger}
+		nodes, err = membership.Peek(ctx, gossip, func(n membership.Node) bool { return isOlder(n) || other(n) && n.Levels.Stored != 0 })
+	}
 	for _, n := range nodes {
-		if n.ClusterID == c.Cluster.ID && n.Name != c.Node.Name && n.Supports() < feature.ExtensibleRows {
+		if isOlder(n) {
 			older = append(older, n.Name)
 		}
 	}
-	slices.Sort(older)
-	if older = slices.DeleteFunc(slices.Compact(older), func(name string) bool { return name == "" }); len(older) > 0 {
+	if len(older) > 0 {
 		return fmt.Errorf("its migration needs all nodes of earlier versions to be stopped, but these are running: %s; "+
 			"stop them, or go back to the earlier version on this node; see docs/upgrading.md", strings.Join(older, ", "))
 	}

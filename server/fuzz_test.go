@@ -37,7 +37,7 @@ func unconnected(f *testing.F) *Server {
 	type behind struct{ rest } // one level deeper, so that the methods of refusing are chosen
 	c := DefaultConfig()
 	c.Listen, c.Memory = "127.0.0.1:0", true
-	s, err := newServer(c, nil, func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error) {
+	s, err := newServer(c, slog.New(slog.DiscardHandler), func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error) {
 		return struct {
 			refusing
 			behind

@@ -89,7 +89,8 @@ type member struct {
 }
 
 // openMember opens the parts of a node of a cluster. It does not wait for the cluster.
-func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
+func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, p prepared) (_ core, err error) {
+	functions, quotas := p.functions, p.quotas
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
 	security, err := newTransport(c.Cluster.TLS, c.Roles, logger)
@@ -103,8 +104,8 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 			err = errors.Join(err, n.close(ctx))
 		}
 	}()
-	if n.listener, err = net.Listen("tcp", c.Cluster.Listen); err != nil {
-		return nil, fmt.Errorf("cannot listen for other nodes on %s: %w", c.Cluster.Listen, err)
+	if n.listener, err = listenForNodes(c); err != nil {
+		return nil, err
 	}
 	n.grpc = grpc.NewServer(append([]grpc.ServerOption{
 		grpc.StaticStreamWindowSize(streamWindow),
@@ -125,7 +126,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 	// gets a link that is connected to the router below.
 	link := new(transferrpc.Link)
 	if c.has(RoleStorage) {
-		if err := n.openStorage(ctx, functions, link, security, reg); err != nil {
+		if err := n.openStorage(ctx, p, link, security, reg); err != nil {
 			return nil, err
 		}
 	}
@@ -202,6 +203,14 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 	return n, nil
 }
 
+func listenForNodes(c Config) (net.Listener, error) {
+	l, err := net.Listen("tcp", c.Cluster.Listen)
+	if err != nil {
+		return nil, fmt.Errorf("cannot listen for other nodes on %s: %w", c.Cluster.Listen, err)
+	}
+	return l, nil
+}
+
 // address is where other nodes reach this one.
 func (n *member) address() string {
 	if a := n.config.Cluster.Advertise; a != "" {
@@ -211,12 +220,8 @@ func (n *member) address() string {
 }
 
 // openStorage opens this node's member of its replica set.
-func (n *member) openStorage(ctx context.Context, functions *storage.Registry, link storage.Link, security transport, reg prometheus.Registerer) error {
+func (n *member) openStorage(ctx context.Context, p prepared, link storage.Link, security transport, reg prometheus.Registerer) error {
 	c := n.config
-	adopt, err := inspectData(ctx, c, functions, security)
-	if err != nil {
-		return err
-	}
 	tr, err := raftrpc.New(raftrpc.Options{
 		ID: c.Node.Name, ReplicaSet: c.Cluster.ReplicaSet, Address: n.address(), DialOptions: security.dial, Logger: n.logger,
 		Resolve: func(id string) string {
@@ -243,7 +248,7 @@ func (n *member) openStorage(ctx context.Context, functions *storage.Registry, l
 		compare = -1
 	}
 	n.storage, err = storage.Open(ctx, storage.Options{
-		Registry:    functions,
+		Registry:    p.functions,
 		BucketCount: uint32(c.BucketCount),
 		ReplicaSet:  c.Cluster.ReplicaSet,
 		Logger:      n.logger,
@@ -251,7 +256,7 @@ func (n *member) openStorage(ctx context.Context, functions *storage.Registry, l
 		CopyRate:    c.Storage.CopyBytesPerSecond,
 		CompareRate: compare,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return openEngine(ctx, c, m, tr, adopt, n.logger, reg)
+			return openEngine(ctx, c, m, tr, p.adopt, n.logger, reg)
 		},
 	})
 	if err != nil {

@@ -48,34 +48,43 @@ type node struct {
 	upgrades *upgrade.Service
 }
 
-// openNode opens what the node runs.
-func openNode(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, register []func(*store.Functions)) (core, error) {
-	quotas := namespaces.New(logger)
-	if err := reg.Register(quotas); err != nil {
+// prepared is what a node has before it listens or changes anything.
+type prepared struct {
+	quotas    *namespaces.Service
+	functions *storage.Registry
+	adopt     *raftengine.Description // see inspectData
+}
+
+func prepareNode(c Config, logger *slog.Logger, register []func(*store.Functions)) (p prepared, err error) {
+	p.quotas = namespaces.New(logger)
+	p.functions = functions(p.quotas, register)
+	p.adopt, err = inspectData(c, p.functions, logger)
+	return p, err
+}
+
+// open opens what the node runs.
+func (p prepared) open(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans) (core, error) {
+	if err := reg.Register(p.quotas); err != nil {
 		return nil, fmt.Errorf("metrics of the namespaces: %w", err)
 	}
-	functions := functions(quotas, register)
 	if c.clustered() {
-		return openMember(c, logger, reg, spans, functions, quotas)
+		return openMember(c, logger, reg, spans, p)
 	}
-	return openSingle(c, logger, reg, spans, functions, quotas)
+	return openSingle(c, logger, reg, spans, p)
 }
 
 // openSingle opens the store, or makes it, and starts the queues over it.
-func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, functions *storage.Registry, quotas *namespaces.Service) (_ core, err error) {
+func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, spans *spans, p prepared) (_ core, err error) {
+	functions, quotas := p.functions, p.quotas
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
-	adopt, err := inspectData(ctx, c, functions, transport{})
-	if err != nil {
-		return nil, err
-	}
 	store, err := storage.Open(ctx, storage.Options{
 		Registry:    functions,
 		BucketCount: uint32(c.BucketCount),
 		ReplicaSet:  loneReplicaSet,
 		Logger:      logger,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return openEngine(ctx, c, m, nil, adopt, logger, reg)
+			return openEngine(ctx, c, m, nil, p.adopt, logger, reg)
 		},
 	})
 	if err != nil {

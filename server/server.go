@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -101,21 +102,21 @@ type Server struct {
 // register, if not nil, adds your own functions to the store; see package
 // store. All nodes of a cluster must have the same functions.
 func New(config Config, logger *slog.Logger, register ...func(*store.Functions)) (*Server, error) {
-	return newServer(config, logger, func(c Config, l *slog.Logger, reg prometheus.Registerer, spans *spans) (core, error) {
-		return openNode(c, l, reg, spans, register)
-	})
+	if err := config.Validate(); err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
+	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
+	parts, err := prepareNode(config, logger, register)
+	if err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
+	return newServer(config, logger, parts.open)
 }
 
 // opener makes the core of a node. Its metrics go to the registerer.
 type opener func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error)
 
 func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err error) {
-	if err := config.Validate(); err != nil {
-		return nil, fmt.Errorf("server: %w", err)
-	}
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -111,6 +112,11 @@ func TestStart_leavesADirectoryThatItCannotReadUnchanged(t *testing.T) {
 			replaceIn(t, c.DataDir+"/meta*.json", `"format": 1`, `"format": 99, "written_by": "v9.0.0"`)
 			return c
 		},
+		"written by Switchyard v8.0.0": func(t *testing.T) Config {
+			c := ofRelease(t, "1c08e9f6")
+			replaceIn(t, c.DataDir+"/meta*.json", `"format": 1`, `"rows": ["of another type"], "format": 98, "written_by": "v8.0.0"`)
+			return c
+		},
 		"Pebble's format 99": func(t *testing.T) Config {
 			c := ofRelease(t, "15dfdb1")
 			markers, _ := filepath.Glob(c.DataDir + "/rows/marker.format-version.*")
@@ -151,8 +157,13 @@ func TestStart_leavesADirectoryThatItCannotReadUnchanged(t *testing.T) {
 }
 
 func TestStart_beginsNoMigrationThatItCannotServeAfter(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer taken.Close()
 	for want, change := range map[string]func(*Config){
 		"there are no credentials":      func(c *Config) { c.Listen = "0.0.0.0:0" },
+		"no such file":                  func(c *Config) { c.Access.RootKeyFile = filepath.Join(t.TempDir(), "missing") },
+		"console.listen":                func(c *Config) { c.Console.Listen = taken.Addr().String() },
 		"was created with bucket_count": func(c *Config) { c.BucketCount++ },
 	} {
 		c := ofRelease(t, "15dfdb1")

@@ -35,7 +35,7 @@ func (a *app) callUpgrade(parent context.Context, fn func(context.Context, v1.Up
 	defer cancel()
 	err := a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(ctx, v1.NewUpgradeServiceClient(conn)) })
 	if reason.Of(err) == reason.UnknownMethod {
-		return &exitError{code: exitRefused, err: fmt.Errorf("the node at %s runs a version without feature levels; upgrade it, or ask a node that has been upgraded", a.address)}
+		return &exitError{code: exitRefused, err: fmt.Errorf("the node at %s runs a version without feature levels; upgrade it, or ask a node that has been upgraded; see docs/upgrading.md", a.address)}
 	}
 	return err
 }

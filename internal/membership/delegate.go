@@ -132,7 +132,7 @@ func (g *gossip) NotifyAlive(peer *memberlist.Node) error {
 }
 
 // NotifyMerge implements memberlist.MergeDelegate: with one node that does not fit,
-// nothing is taken over.
+// nothing is taken over. Nodes that are too old are only left out, by NotifyAlive, unless there are no others.
 func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 	// Whether a bucket_count is being doubled may be said by any of them.
 	g.m.mu.Lock()
@@ -142,17 +142,26 @@ func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 		}
 	}
 	g.m.mu.Unlock()
+	var tooOld error
+	anyFits := false
 	for _, p := range peers {
 		err := g.check(p)
 		if err == nil && running(p) {
 			err = g.checkName(p)
+			anyFits = anyFits || p.Name != g.m.Self().Name
 		}
-		if err != nil {
+		if r, ok := err.(*RefusedError); ok && r.Cause == OtherTooOld {
+			tooOld = err
+		} else if err != nil {
 			g.refused(err)
 			return err
 		}
 	}
-	return nil
+	if anyFits {
+		return nil
+	}
+	g.refused(tooOld)
+	return tooOld
 }
 
 func running(p *memberlist.Node) bool {

@@ -59,12 +59,11 @@ func (m *Membership) refusesLevel(n Node) *RefusedError {
 			n.Levels.Current, m.self.Version(), m.self.Supports(), n.Name, n.Version())}
 	case n.Supports() >= level:
 		return nil
-	case level > feature.Base:
-		// It is the other node that is left out. This one must not be kept from starting by it.
+	case level > feature.Base: // It is the other node that is left out, so this one may start.
 		return &RefusedError{Node: n.Name, Cause: OtherTooOld, mayPass: true, text: fmt.Sprintf(
 			"node %q runs version %s, but the cluster is at feature level %d; upgrade that node", n.Name, n.Version(), level)}
 	}
-	return &RefusedError{Node: n.Name, Cause: OtherTooOld, text: fmt.Sprintf(
+	return &RefusedError{Node: n.Name, Cause: OtherTooOld, mayPass: true, text: fmt.Sprintf(
 		"node %q runs version %s, which cannot work with later ones; stop all nodes before you upgrade from it, see docs/upgrading.md", n.Name, n.Version())}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/assert"
@@ -35,7 +36,6 @@ func TestLevels_decideWhoMayJoin(t *testing.T) {
 		{"beside 1c08e9f6", supports(2, 2), supports(3, 2), "", 2},
 		{"a node without data takes the cluster's level", supports(3, 3), supports(3, 2), "", 3},
 		{"beside a later version that has not finished", supports(4, 3), supports(3, 3), "", 3},
-		{"beside 15dfdb1", supports(1, 1), supports(3, 2), OtherTooOld, 0},
 		{"the cluster is further", supports(4, 4), supports(3, 3), SelfTooOld, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -53,10 +53,19 @@ func TestLevels_decideWhoMayJoin(t *testing.T) {
 }
 
 func TestLevels_anOlderSeedDoesNotKeepANodeFromStarting(t *testing.T) {
-	older, current := mustStart(t, "older", nil, supports(2, 2)), mustStart(t, "a", nil, supports(3, 3))
-	m := mustStart(t, "b", list(older, current), supports(3, 3))
-	sees(t, m, "a", "b")
-	require.ErrorContains(t, m.Refusal(), `node "older" runs version 1c08e9f6`)
+	for _, level := range []feature.Level{feature.First, feature.Base} {
+		older, current := mustStart(t, "older", nil, supports(level, level)), mustStart(t, "a", nil, supports(3, level+1))
+		m := mustStart(t, "b", list(older, current), supports(3, level+1))
+		sees(t, m, "a", "b")
+		require.ErrorContains(t, m.Refusal(), `node "older" runs version `+level.Release())
+	}
+}
+
+func TestLevels_aSeedThatStillListsAnOlderNodeIsJoined(t *testing.T) {
+	a := mustStart(t, "a", nil, supports(3, 2))
+	mustStart(t, "older", list(a), supports(2, 2))
+	sees(t, a, "a", "older")
+	sees(t, mustStart(t, "b", list(a), supports(3, 3)), "a", "b")
 }
 
 func TestLevels_aNodeThatJoinedJustBeforeTheLevelRoseLeavesTheView(t *testing.T) {
@@ -85,13 +94,32 @@ func TestLevels_fitIntoGossipBesideTheLongestNames(t *testing.T) {
 }
 
 func TestPeek_seesTheNodesAndIsNotSeen(t *testing.T) {
-	secret := func(o *Options) { o.Secret = "a secret of enough bytes" }
-	a := mustStart(t, "a", nil, secret)
-	mustStart(t, "b", list(a), secret)
-	sees(t, a, "a", "b")
-	nodes, err := Peek([]string{a.Address()}, "a secret of enough bytes")
+	const secret = "a secret of enough bytes"
+	for name, theirs := range map[string]string{"with the same secret": secret, "from before the secret": ""} {
+		encrypt := func(o *Options) { o.Secret = theirs }
+		t.Run("through a seed "+name, func(t *testing.T) {
+			a := mustStart(t, "a", nil, encrypt)
+			mustStart(t, "b", list(a), encrypt)
+			sees(t, a, "a", "b")
+			nodes, err := Peek(t.Context(), Options{Seeds: []string{a.Address()}, Secret: secret, Rejoin: time.Hour}, func(Node) bool { return true })
+			require.NoError(t, err)
+			assert.Equal(t, []string{"a", "b"}, names(nodes))
+			assert.NoError(t, a.Refusal())
+			assert.Equal(t, []string{"a", "b"}, names(a.View().Nodes()))
+		})
+		t.Run("as their seed "+name, func(t *testing.T) {
+			seed := mustStart(t, "seed", nil, encrypt)
+			a := mustStart(t, "a", list(seed), encrypt, quickly)
+			require.NoError(t, seed.Close())
+			nodes, err := Peek(t.Context(), Options{Listen: seed.Address(), Secret: secret, Rejoin: time.Hour}, func(n Node) bool { return n.Name == "a" })
+			require.NoError(t, err)
+			assert.Contains(t, names(nodes), a.Self().Name)
+		})
+	}
+}
+
+func TestPeek_endsIfNobodyIsThere(t *testing.T) {
+	nodes, err := Peek(t.Context(), Options{Detection: time.Millisecond, Rejoin: time.Millisecond}, func(Node) bool { return true })
 	require.NoError(t, err)
-	assert.ElementsMatch(t, []string{"a", "b"}, names(nodes))
-	assert.NoError(t, a.Refusal())
-	assert.Equal(t, []string{"a", "b"}, names(a.View().Nodes()))
+	assert.Empty(t, nodes)
 }

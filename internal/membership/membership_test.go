@@ -96,13 +96,15 @@ func TestMeta_holds_the_longest_node_and_reads_back_the_same(t *testing.T) {
 	got, err = nodeOf(name, append(meta, "of a later version"...))
 	require.NoError(t, err)
 	require.Equal(t, n, got)
-	n.Spread, n.Levels = Spread{}, Levels{}
+	n.Levels = Levels{}
+	withoutLevels := n.appendMeta(nil)
+	n.Spread = Spread{}
 	earlier := n.appendMeta(nil)
 	got, err = nodeOf(name, earlier)
 	require.NoError(t, err, "a node of an earlier version")
 	require.Equal(t, n, got)
 	for i := range meta {
-		if i != len(earlier) {
+		if i != len(earlier) && i != len(withoutLevels) {
 			_, err := nodeOf(name, meta[:i])
 			require.Error(t, err, "cut at %d", i)
 		}

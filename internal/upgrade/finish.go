@@ -113,8 +113,10 @@ func (s *Service) FinishUpgrade(ctx context.Context, req *v1.FinishUpgradeReques
 	if from < to {
 		v := s.survey(ctx)
 		for _, name := range req.GetWithout() {
-			if !slices.ContainsFunc(v.nodes, func(n Record) bool { return n.Name == name && n.Down }) {
-				return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "only nodes that are down can be left out, and %.100q is not one of them", name)
+			if i := slices.IndexFunc(v.nodes, func(n Record) bool { return n.Name == name }); i < 0 {
+				return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "only nodes that are down can be left out, and no node is named %.100q", name)
+			} else if !v.nodes[i].Down {
+				return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "only nodes that are down can be left out, and %s is running", name)
 			}
 		}
 		if obstacles := v.obstacles(to, req.GetWithout()); len(obstacles) > 0 {

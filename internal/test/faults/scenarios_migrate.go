@@ -98,12 +98,20 @@ func (r *run) startTooEarly(n *node) error {
 // start and from the beginning of the migration, so that they are spread over both however fast the machine is.
 func (r *run) interruptStarts() {
 	migrates := func(n *node) bool { return strings.Contains(n.lastWords(), `msg="migrating`) }
+	listens := func(n *node) bool {
+		words := n.lastWords()
+		return strings.Contains(words[strings.LastIndexByte(words, '\n')+1:], "listening for nodes")
+	}
 	within := func(most time.Duration) time.Duration { return most/2 + time.Duration(r.rnd.Int64N(int64(most/2))) }
 	starting, migrating := 50*time.Millisecond, 10*time.Millisecond
 	for max(starting, migrating) < waitLimit && r.ctx.Err() == nil {
 		r.start(r.nodes...)
 		end := time.Now().Add(within(starting))
 		for time.Now().Before(end) && !slices.ContainsFunc(r.nodes, migrates) {
+			// Nodes do nothing while they listen for older ones, so after the first kills that time does not count.
+			if starting > 200*time.Millisecond && slices.ContainsFunc(r.nodes, listens) && r.ctx.Err() == nil {
+				end = time.Now().Add(within(starting))
+			}
 			recorded.Pause(r.ctx, time.Millisecond)
 		}
 		when, victims := "starting", r.choose(len(r.nodes)-r.rnd.IntN(1+len(r.nodes)/3))
