@@ -110,8 +110,8 @@ func checkAllStopped(c Config, members []engine.Member, logger *slog.Logger) err
 		}
 	}
 	if len(older) > 0 {
-		return fmt.Errorf("its migration needs all nodes of earlier versions to be stopped, but these are running: %s; "+
-			"stop them, or go back to the earlier version on this node; see docs/upgrading.md", strings.Join(older, ", "))
+		return fmt.Errorf("its migration needs all nodes of earlier versions to be stopped, but these are running, or were a moment ago: %s; "+
+			"stop them and any others, or go back to the earlier version on this node; see docs/upgrading.md", strings.Join(older, ", "))
 	}
 	return err
 }

@@ -15,8 +15,10 @@ import (
 )
 
 // Status implements core. A node of a cluster takes calls when it knows the cluster and the
-// store's buckets.
-func (n *member) Status() error {
+// store's buckets, and no migration is going on.
+func (n *member) Status() error { return cmp.Or(n.reachStatus(), n.upgrades.Ready()) }
+
+func (n *member) reachStatus() error {
 	if err := n.deaf.Load(); err != nil {
 		return *err
 	}
@@ -24,9 +26,6 @@ func (n *member) Status() error {
 		if s := n.storage.Status(); s.State == engine.Failed {
 			return s.Err
 		}
-	}
-	if err := n.upgrades.Ready(); err != nil {
-		return err
 	}
 	if !n.config.has(RoleFrontend) && !n.config.has(RoleMatching) {
 		return n.storageStatus()

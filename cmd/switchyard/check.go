@@ -173,7 +173,7 @@ func (a *app) printCheck(r *checked) error {
 	case r.TornBytes > 0:
 		state = fmt.Sprintf("intact; an incomplete write of %s at the end will be removed", plural(r.TornBytes, "byte"))
 	case !r.Clean:
-		state = "intact; it was not closed cleanly"
+		state = "intact; it is in use, or was not closed cleanly"
 	}
 	t.field("State", state)
 	t.field("Format", r.format())

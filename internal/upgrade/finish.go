@@ -15,6 +15,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -51,20 +52,36 @@ func (s *Service) survey(ctx context.Context) (v survey) {
 	}, func(n membership.Node, err error) {
 		v.unsure = append(v.unsure, fmt.Sprintf("node %s does not answer: %s", n.Name, status.Convert(err).Message()))
 	})
-	stored := false
-	for _, set := range s.o.Router.Info(ctx).ReplicaSets {
+	sets := s.o.Router.Info(ctx).ReplicaSets
+	for _, set := range sets {
 		for _, m := range set.Group {
 			all.Merge(Record{Name: m.GetId(), Down: true})
 		}
-		if stored = stored || len(set.Group) > 0; set.Master == "" && (len(set.Group) > 0 || !answers(set)) {
-			v.unsure = append(v.unsure, fmt.Sprintf("replica set %s has no master", set.Name))
+	}
+	v.nodes, v.unsure = all.List(), append(v.unsure, masterless(sets)...)
+	return v
+}
+
+// masterless names the replica sets that cannot store a level. It goes by the store's own list of them: this node may never
+// have seen one that is down, and may have seen nodes of one that was never created.
+func masterless(seen []router.ReplicaSetInfo) (all []string) {
+	var names, gone []string
+	for _, set := range seen {
+		if len(set.Group) > 0 {
+			names, gone = append(append(names, set.Name), set.Known...), append(gone, set.Gone...)
 		}
 	}
-	if !stored && len(v.unsure) == 0 {
-		v.unsure = append(v.unsure, "the cluster has no store yet")
+	if len(names) == 0 {
+		return []string{"no node with data answers; start those with storage, or bootstrap the cluster"}
 	}
-	v.nodes = all.List()
-	return v
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		i := slices.IndexFunc(seen, func(set router.ReplicaSetInfo) bool { return set.Name == name })
+		if i < 0 && !slices.Contains(gone, name) || i >= 0 && seen[i].Master == "" {
+			all = append(all, fmt.Sprintf("replica set %s has no master; start a majority of its members", name))
+		}
+	}
+	return all
 }
 
 // behind returns the nodes that are not known to support a level, except those that are down and named in without.

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -13,7 +12,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/membership"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
 // ForPeers returns the service that other nodes call, which speaks only for this one.
@@ -113,9 +111,4 @@ func RunsOlder(ctx context.Context, address string, dial []grpc.DialOption) bool
 		_, err := peer.DescribeUpgrade(ctx, &v1.DescribeUpgradeRequest{})
 		return err
 	})) == codes.Unimplemented
-}
-
-// answers reports whether any member of a replica set does.
-func answers(set router.ReplicaSetInfo) bool {
-	return slices.ContainsFunc(set.Members, func(m router.MemberInfo) bool { return m.Err == nil })
 }

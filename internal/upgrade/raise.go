@@ -143,9 +143,9 @@ func (s *Service) Ready() error {
 	if set == "" {
 		return nil
 	}
-	how := "its master logs the progress"
+	how := "that needs a master, which logs the progress"
 	if s.progress.total.Load() > 0 && s.o.Storage.ReplicaSet() == set {
 		how = s.progress.String()
 	}
-	return reason.New(codes.Unavailable, reason.NotReady, nil, "replica set %s is migrating the data of release 15dfdb1: %s", set, how)
+	return reason.New(codes.Unavailable, reason.NotReady, nil, "replica set %s has yet to finish migrating the data of release 15dfdb1: %s", set, how)
 }
