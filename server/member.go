@@ -265,7 +265,9 @@ func (n *member) openStorage(ctx context.Context, p prepared, link storage.Link,
 	if err := reg.Register(n.storage.Collector()); err != nil {
 		return fmt.Errorf("metrics of the store: %w", err)
 	}
-	n.server, err = storagerpc.NewServer(storagerpc.ServerOptions{Storage: n.storage, Member: c.Node.Name, Logger: n.logger})
+	n.server, err = storagerpc.NewServer(storagerpc.ServerOptions{
+		Storage: n.storage, Member: c.Node.Name, Level: &n.level, NodeFunctions: matching.FunctionPrefix, Logger: n.logger,
+	})
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -25,6 +27,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	queuerows "github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -287,6 +290,24 @@ func TestUpgrade_everyPartOfANewClusterIsAtTheNewestLevel(t *testing.T) {
 		resp, err := v1.NewUpgradeServiceClient(connect(t, first.Server)).DescribeUpgrade(t.Context(), &v1.DescribeUpgradeRequest{})
 		return err == nil && len(resp.Nodes) == 3 && resp.Nodes[0].Name == "front" && resp.Nodes[0].Down
 	})
+}
+
+func TestUpgrade_anOlderNodeCannotTakePartitionsButAnOlderProgramCanWrite(t *testing.T) {
+	c := newTestCluster(t)
+	n := c.add("n1", "s1", allRoles...)
+	c.bootstrap(n)
+	conn, err := grpc.NewClient(n.member.address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	require.NoError(t, err)
+	defer conn.Close()
+	calls, err := v1.NewStorageServiceClient(conn).Calls(t.Context()) // without a level, as from 1c08e9f6
+	require.NoError(t, err)
+	for function, want := range map[string]shard.Code{"matching.take": shard.InvalidConfig, "users.own": shard.FunctionNotFound} {
+		call := &v1.StorageCall{Id: 1, Kind: v1.StorageCallKind_STORAGE_CALL_KIND_WRITE, Bucket: 1, Function: function}
+		require.NoError(t, calls.Send(&v1.CallsRequest{Calls: []*v1.StorageCall{call}}))
+		resp, err := calls.Recv()
+		require.NoError(t, err)
+		assert.ErrorIs(t, storage.DecodeError(resp.GetResults()[0].GetError()), want, function)
+	}
 }
 
 func TestNames_ofDotsCannotBeCreated(t *testing.T) {

@@ -15,6 +15,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
+// FunctionPrefix begins the names of all functions that the queues have in the store.
+const FunctionPrefix = "matching."
+
 // Names of the functions that this package registers with the store.
 const (
 	fnTake  = "matching.take"

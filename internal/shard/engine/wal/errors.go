@@ -54,13 +54,13 @@ type CorruptionError struct {
 
 func (e *CorruptionError) Error() string {
 	if e.NextIndex == 0 { // it is the file with the term and the vote
-		return fmt.Sprintf("%v: %s: %s; the log's entries are in other files. Nothing was changed", ErrCorrupt, e.File, e.Detail)
+		return fmt.Sprintf("%v: %s: %s; the log's entries are in other files. The log was not changed", ErrCorrupt, e.File, e.Detail)
 	}
 	span := fmt.Sprintf("entries from index %d on", e.NextIndex)
 	if e.LastIndex >= e.NextIndex && e.LastIndex > 0 {
 		span = fmt.Sprintf("entries from index %d to at least %d", e.NextIndex, e.LastIndex)
 	}
-	return fmt.Sprintf("%v: %s at byte %d: %s; %s were acknowledged and cannot be read. Nothing was changed",
+	return fmt.Sprintf("%v: %s at byte %d: %s; %s were acknowledged and cannot be read. The log was not changed",
 		ErrCorrupt, e.File, e.Offset, e.Detail, span)
 }
 

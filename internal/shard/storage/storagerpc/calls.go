@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -55,6 +56,7 @@ type callStream struct {
 	s       *Server
 	storage Storage // as the client knows it
 	stream  grpc.BidiStreamingServer[v1.CallsRequest, v1.CallsResponse]
+	level   feature.Level // the highest that the client supports
 	ctx     context.Context
 	wake    chan struct{} // there is something for the sender to do
 
@@ -88,7 +90,7 @@ func (s *Server) Calls(stream grpc.BidiStreamingServer[v1.CallsRequest, v1.Calls
 	if err := stream.SendHeader(nil); err != nil {
 		return err
 	}
-	st := &callStream{s: s, storage: storage, stream: stream, ctx: ctx, wake: make(chan struct{}, 1), cancels: map[uint64]context.CancelFunc{}}
+	st := &callStream{s: s, storage: storage, stream: stream, level: supported(ctx), ctx: ctx, wake: make(chan struct{}, 1), cancels: map[uint64]context.CancelFunc{}}
 	st.room.L = &st.mu
 	// The receiver may be waiting for room when the stream ends, and has to be woken.
 	stop := context.AfterFunc(ctx, func() {
@@ -196,6 +198,10 @@ func (st *callStream) take(call *v1.StorageCall, now time.Time) bool {
 	st.mu.Unlock()
 	if kind != v1.StorageCallKind_STORAGE_CALL_KIND_WRITE {
 		f.finish(nil, &shard.Error{Code: shard.InvalidArguments, Bucket: shard.BucketID(call.GetBucket()), Reason: fmt.Sprintf("unknown call kind %v", kind)})
+		return true
+	}
+	if err := st.s.keepsOut(st.level, call.GetFunction()); err != nil {
+		f.finish(nil, err)
 		return true
 	}
 	// This goroutine alone proposes the stream's writes, so they enter the log in the order in

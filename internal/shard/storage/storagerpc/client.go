@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -92,7 +93,7 @@ func NewClient(address string, opts ClientOptions) (*Client, error) {
 	if err := c.open(); err != nil {
 		return nil, &shard.Error{Code: shard.InvalidConfig, ReplicaSet: opts.ReplicaSet, Reason: "the address " + address + " cannot be used", Err: err}
 	}
-	for _, kv := range [][2]string{{metaCluster, opts.ClusterID}, {metaBuckets, number(opts.BucketCount)}, {metaReplicaSet, opts.ReplicaSet}} {
+	for _, kv := range [][2]string{{metaCluster, opts.ClusterID}, {metaBuckets, number(opts.BucketCount)}, {metaReplicaSet, opts.ReplicaSet}, {metaLevel, number(uint32(feature.Newest))}} {
 		if kv[1] != "" {
 			c.meta = append(c.meta, kv[0], kv[1])
 		}

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -30,6 +31,10 @@ type ServerOptions struct {
 	Storage Storage
 	// Member is the id of this member in its replica set.
 	Member string
+	// Level, if set, must be supported by clients that write with functions whose names begin with NodeFunctions. Only
+	// nodes call those; the clients in users' programs may be of any version.
+	Level         *feature.Gate
+	NodeFunctions string
 
 	// MaxCalls and MaxBytes limit the calls in flight on one stream, and the bytes of their
 	// arguments and results (default 4096 and 64 MiB). A single call may be larger.

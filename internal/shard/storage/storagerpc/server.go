@@ -3,6 +3,8 @@ package storagerpc
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
@@ -19,6 +22,8 @@ const (
 	metaCluster    = "switchyard-cluster"
 	metaBuckets    = "switchyard-buckets"
 	metaReplicaSet = "switchyard-replicaset"
+	// metaLevel is the highest feature level that the client supports. Those before feature.ExtensibleRows do not send it.
+	metaLevel = "switchyard-level"
 )
 
 // Server serves one storage. All methods may be called from any goroutine.
@@ -140,6 +145,25 @@ func (s *Server) check(ctx context.Context) error {
 		return err
 	}
 	return differs(md, metaReplicaSet, "replica set", s.storage.ReplicaSet(), s.storage.ReplicaSet())
+}
+
+// supported returns the highest feature level that a client supports.
+func supported(ctx context.Context) feature.Level {
+	var level uint64
+	for _, said := range metadata.ValueFromIncomingContext(ctx, metaLevel) {
+		level, _ = strconv.ParseUint(said, 10, 32)
+	}
+	return max(feature.Level(level), feature.Base)
+}
+
+// keepsOut refuses the writes of a node that is too old for the cluster. Gossip alone does not stop one that was cut off
+// while the level rose: it takes the others for dead, and their partitions for its own.
+func (s *Server) keepsOut(supports feature.Level, function string) error {
+	if s.opts.Level == nil || supports >= s.opts.Level.Level() || !strings.HasPrefix(function, s.opts.NodeFunctions) {
+		return nil
+	}
+	return &shard.Error{Code: shard.InvalidConfig, ReplicaSet: s.storage.ReplicaSet(),
+		Reason: fmt.Sprintf("the cluster is at feature level %d, but this node supports only %d; upgrade it", s.opts.Level.Level(), supports)}
 }
 
 func differs(md metadata.MD, key, what, ours, set string) error {
