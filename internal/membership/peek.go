@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // peekTime bounds the wait for one seed.
@@ -52,9 +54,7 @@ func Peek(ctx context.Context, o Options, enough func(Node) bool) ([]Node, error
 		if round == 0 {
 			logger.Warn("cluster: listening for nodes that are still running", "for", wait)
 		}
-		select {
-		case <-time.After(min(wait, peekTime/4)):
-		case <-ctx.Done():
+		if !pace.Sleep(ctx, min(wait, peekTime/4)) {
 			return nil, context.Cause(ctx)
 		}
 	}
