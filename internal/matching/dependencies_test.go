@@ -256,6 +256,21 @@ func TestAfter_aParentMayEndBeforeItsDependentIsStored(t *testing.T) {
 	r.run("q", child)
 }
 
+func TestAfter_aParentThatDiesBetweenTwoTriesOfAWatchIsNotKept(t *testing.T) {
+	r := newDependencyRig(t)
+	r.set("dlq", &v1.QueueConfig{})
+	r.set("p", &v1.QueueConfig{Partitions: 1, DeadLetterQueue: "dlq"})
+	parent := spec("")
+	r.expect("", "p", parent)
+	r.relink.Store(true)
+	r.linked.Store(new(func() { r.killNext("p") }))
+	child := specAfter("p", parent)
+	child.IgnoreFailedDependencies = true
+	r.expect("", "q", child)
+	r.run("dlq", parent)
+	r.run("q", child)
+}
+
 func TestAfter_aCompletionOutlivesTheDeletionOfItsQueue(t *testing.T) {
 	r := newDependencyRig(t)
 	parent := spec("")

@@ -30,6 +30,8 @@ type mailRig struct {
 	engine     atomic.Pointer[Engine]
 	// linked, if set, runs once, before the answer to a call of LinkTasks.
 	linked atomic.Pointer[func()]
+	// relink makes that call arrive again afterwards, as if its answer had been lost.
+	relink atomic.Bool
 }
 
 type mailPeer struct {
@@ -53,7 +55,10 @@ func (p mailPeer) DeliverMessages(ctx context.Context, req *v1.DeliverMessagesRe
 
 func (p mailPeer) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.LinkTasksResponse, error) {
 	if then := p.rig.linked.Swap(nil); then != nil {
-		defer (*then)()
+		resp, err := p.Engine.LinkTasks(ctx, req)
+		if (*then)(); !p.rig.relink.Load() {
+			return resp, err
+		}
 	}
 	return p.Engine.LinkTasks(ctx, req)
 }

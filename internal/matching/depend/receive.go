@@ -82,7 +82,7 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 }
 
 // disown answers a report that nobody waits for, from a task that still exists. Its watch is left from an add that was
-// cut short, and would keep the dead task out of its dead-letter queue.
+// cut short or sent it twice, and would keep the dead task out of its dead-letter queue.
 func disown(e *Effect, n *Note) {
 	if n.Verb == Report && !n.Fate.Gone() {
 		e.Notes = append(e.Notes, Note{Verb: Unwatch, To: n.From, Token: n.Token})
@@ -142,7 +142,11 @@ func (p *planner) leave(e *Effect, w *rows.Wait, n *Note) {
 
 func (p *planner) report(e *Effect, w *rows.Wait, n *Note) {
 	edge := &rows.Edge{Seq: w.Seq, Parent: n.From}
-	if n.Fate == rows.FatePending || !p.get(edge) || edge.Done {
+	if !p.get(edge) {
+		disown(e, n)
+		return
+	}
+	if n.Fate == rows.FatePending || edge.Done {
 		return
 	}
 	// Partitions are purged at their own pace, and a task must not escape by dying or starting first. One that was
