@@ -105,7 +105,8 @@ func TestQueue_deletionCountsTheTasksOnTheirWayToAFullQueue(t *testing.T) {
 	_, err = n.Queues.UpdateTasks(t.Context(), &v1.UpdateTasksRequest{Queue: "mail", All: true, Action: v1.TaskAction_TASK_ACTION_MOVE, ToQueue: "full"})
 	require.NoError(t, err)
 
-	p := awaitText(t, n.Browser(), "queue/delete?queue=mail", "On their way to full 3")
+	// The two counts are not read at the same moment, so the page is right only once the tasks have left.
+	p := awaitText(t, n.Browser(), "queue/delete?queue=mail", "Ready 0 Delayed 0 Retrying 0 Leased 0 Dead 0 On their way to full 3")
 	require.Contains(t, p.Text(), "Delete the queue and 3 tasks")
 }
 

@@ -20,6 +20,8 @@ import (
 type dependencyState struct {
 	planning chan struct{} // full while a plan is under way
 	adding   sync.Map      // the tokens of the adds that are under way
+	// probed belongs to the job MoveDead. The dead tasks before this sequence number need no probe.
+	probed uint64
 }
 
 // early reports whether a note may be for a task that is still being added.
@@ -56,6 +58,27 @@ func (o *runner) plan(ctx context.Context, fn func(depend.Site) (depend.Plan, er
 		return o.engine.StoreError(err)
 	}
 	return o.request(&partition.ApplyPlan{Look: look.Number, Plan: plan})
+}
+
+// probe makes sure that somebody waits for dead tasks that stay out of their dead-letter queue. It does so once for the tasks
+// that the job MoveDead meets until it first finds none.
+func (o *runner) probe(ctx context.Context, dead []rows.StoredTask) error {
+	if len(dead) == 0 {
+		o.dependencies.probed = rows.SeqEnd
+	}
+	if len(dead) == 0 || dead[len(dead)-1].Seq < o.dependencies.probed {
+		return nil
+	}
+	notes, err := viewOwned(ctx, o.engine, o, func(v *storage.View) ([]depend.Note, error) {
+		return depend.Probes(depend.Site{View: v, ID: o.id, UID: o.uid}, dead)
+	})
+	if err == nil && len(notes) > 0 {
+		err = o.request(&partition.PostNotes{Notes: notes})
+	}
+	if err == nil {
+		o.dependencies.probed = dead[len(dead)-1].Seq + 1
+	}
+	return err
 }
 
 // receiveNotes applies notes from an outbox. Those that come too early, or whose task changes meanwhile, get no receipt.

@@ -271,6 +271,31 @@ func TestAfter_aParentThatDiesBetweenTwoTriesOfAWatchIsNotKept(t *testing.T) {
 	r.run("q", child)
 }
 
+func TestAfter_aWatchThatAnEarlierReleaseLeftDoesNotKeepADeadTask(t *testing.T) {
+	r := newDependencyRig(t)
+	r.set("dlq", &v1.QueueConfig{})
+	r.set("p", &v1.QueueConfig{Partitions: 1})
+	left, awaited := spec(""), spec("")
+	child := specAfter("p", awaited)
+	r.expect("", "p", awaited, left)
+	r.expect("", "q", child)
+	r.killNext("p")
+	r.killNext("p")
+	r.awaitDead(child)
+	id, err := queues.ParseUUID(left.GetId())
+	require.NoError(t, err)
+	require.NoError(t, r.retryUnloaded(r.ctx, routing.Root("default", "p"), false, func(o *runner) error {
+		return o.plan(r.ctx, func(s depend.Site) (depend.Plan, error) {
+			plan, _, err := depend.Receive(s, []depend.Note{{Verb: depend.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}}})
+			plan[0].Notes = nil // so that nothing finds out
+			return plan, err
+		})
+	}))
+	r.set("p", &v1.QueueConfig{Partitions: 1, DeadLetterQueue: "dlq"})
+	r.run("dlq", left)
+	require.Equal(t, v1.TaskState_TASK_STATE_DEAD, r.get("p", awaited.GetId()).GetState())
+}
+
 func TestAfter_aCompletionOutlivesTheDeletionOfItsQueue(t *testing.T) {
 	r := newDependencyRig(t)
 	parent := spec("")

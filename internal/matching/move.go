@@ -111,6 +111,9 @@ func (o *runner) moveDead(ctx context.Context, from *uint64) (idle bool, err err
 		dead, err = viewOwned(ctx, e, o, func(v *storage.View) (chunk, error) { return deadChunk(v, o, *from, 0, pageRows) })
 		return err
 	})
+	if err == nil {
+		err = o.probe(ctx, dead.tasks)
+	}
 	if err != nil || len(dead.tasks) == 0 {
 		return true, err
 	}

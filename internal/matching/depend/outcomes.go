@@ -43,6 +43,22 @@ func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error
 	return p.plan, next, p.err
 }
 
+// Probes returns a report without a fate to the first dependent of each of some dead tasks, which are in order. One that
+// does not wait for the task answers with Unwatch. That removes watches that 1c08e9f6 has left behind.
+func Probes(s Site, dead []rows.StoredTask) (notes []Note, err error) {
+	links := Links{View: s.View, UID: s.UID}
+	for i := 0; i < len(dead) && err == nil; i++ {
+		var linked bool
+		if linked, err = links.Has(&dead[i]); linked && err == nil {
+			err = rows.Each(s.View, s.UID, &rows.Watch{Seq: dead[i].Seq}, &rows.Watch{Seq: dead[i].Seq + 1}, func(w *rows.Watch) bool {
+				notes = append(notes, s.reportTo(w, rows.FatePending))
+				return false
+			})
+		}
+	}
+	return notes, err
+}
+
 // review looks at a held task for which no note may ever come.
 func (p *planner) review(e *Effect, o *rows.Outcome) {
 	f := p.find(o.ID)
