@@ -99,7 +99,7 @@ func openSingle(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 		return nil, err
 	}
 	level := new(feature.Gate)
-	upgrade.Levels(level, store)
+	upgrade.Levels(level, store) // raises the gate to the stored level, before any partition writes
 	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{store}})
 	if err != nil {
 		return nil, err

@@ -116,6 +116,7 @@ func New(config Config, logger *slog.Logger, register ...func(*store.Functions))
 // opener makes the core of a node. Its metrics go to the registerer.
 type opener func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error)
 
+// newServer needs a valid configuration, and a logger.
 func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
