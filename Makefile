@@ -201,6 +201,10 @@ fuzz: ## Run every fuzz test for FUZZTIME
 bench: ## Go benchmarks of the packages (the comparison with others: bench/README.md)
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
+.PHONY: cost
+cost: ## CPU per task and memory of the server and its clients, against a commit: make cost BASE=main PAIRS=5 ONLY=caller,drain
+	@$(GO) run ./internal/measure/cost -base '$(or $(BASE),HEAD)' -pairs $(or $(PAIRS),5) -only '$(ONLY)'
+
 .PHONY: bench-moves
 bench-moves: ## What moves cost those who use the bucket, and what happens when members die meanwhile
 	$(GO) run ./internal/measure/storebench moves

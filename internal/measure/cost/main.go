@@ -1,0 +1,113 @@
+// Command cost compares the working tree with a commit: the CPU time per task and the peak resident memory (without
+// mapped files) of the server and of its clients.
+//
+// `make cost` runs it. It needs Linux and the repository's history.
+//
+// Each scenario runs in pairs, each time on a new server, and the pairs alternate which side goes first. A machine's
+// speed drifts, so the verdict comes from the ratios within pairs. The exit code is 1 if a figure rose by more than
+// the tolerance in every pair.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+)
+
+// scenario names a scenario of the load program. Its number of tasks keeps a run at about two seconds on two cores.
+type scenario struct {
+	name, title string
+	tasks       int
+}
+
+var scenarios = []scenario{
+	{"caller", "one caller", 4_000},
+	{"adders", "64 adders", 30_000},
+	{"workers", "8 producers, 64 workers", 10_000},
+	{"batches", "batches of 1,000", 400_000},
+	{"drain", "drain", 100_000},
+}
+
+func main() {
+	log.SetFlags(0)
+	base := flag.String("base", "HEAD", "the commit to compare with")
+	pairs := flag.Int("pairs", 5, "pairs of runs for each scenario")
+	only := flag.String("only", "", "comma-separated scenarios: caller, adders, workers, batches, drain (default all)")
+	tolerance := flag.Float64("tolerance", 0.03, "the rise that every pair must exceed to count")
+	asJSON := flag.Bool("json", false, "print JSON")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+
+	figures, err := compare(ctx, *base, *only, *pairs, *tolerance)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if *asJSON {
+		err = json.NewEncoder(os.Stdout).Encode(figures)
+	} else {
+		err = printTable(os.Stdout, *base, figures)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	if slices.ContainsFunc(figures, func(f figure) bool { return f.Rose }) {
+		log.Fatalf("the cost rose against %s", *base)
+	}
+}
+
+func compare(ctx context.Context, base, only string, pairs int, tolerance float64) ([]figure, error) {
+	if pairs < 1 {
+		return nil, errors.New("-pairs must be at least 1")
+	}
+	chosen, err := choose(only)
+	if err != nil {
+		return nil, err
+	}
+	scratch, err := os.MkdirTemp("", "switchyard-cost-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(scratch)
+	log.Printf("building %s and the working tree", base)
+	sides, err := build(ctx, base, scratch)
+	if err != nil {
+		return nil, err
+	}
+	var figures []figure
+	for _, s := range chosen {
+		samples := make([][2]sample, pairs)
+		for i := range samples {
+			log.Printf("%s: pair %d of %d", s.title, i+1, pairs)
+			for _, side := range [2]int{i % 2, 1 - i%2} {
+				if samples[i][side], err = sides[side].measure(ctx, s, scratch); err != nil {
+					return nil, fmt.Errorf("%s: %w", s.title, err)
+				}
+			}
+		}
+		figures = append(figures, summarize(s.title, samples, tolerance)...)
+	}
+	return figures, nil
+}
+
+func choose(names string) ([]scenario, error) {
+	if names == "" {
+		return scenarios, nil
+	}
+	var chosen []scenario
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("unknown scenario %q; -h lists them", name)
+		}
+		chosen = append(chosen, scenarios[i])
+	}
+	return chosen, nil
+}
