@@ -12,8 +12,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
-	"github.com/switchyard-dev/switchyard/internal/matching/lag"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 )
 
 type demandView struct {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 )
 
 // Commands that the output suggests. People paste them without reading, so each must reach the server and the namespace

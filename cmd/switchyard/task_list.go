@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 )
 
 // taskList is one run of "task list".

@@ -7,7 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 )
 
 // ListErrorGroups implements v1.QueueServiceServer.

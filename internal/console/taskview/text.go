@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 )
 
 // Piece is a part of a text. Marked pieces are set off from the others.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 )
 
 // A lease says when a task may be given to another worker, and can be an hour long. Whether its worker is still at work

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/forecast"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 

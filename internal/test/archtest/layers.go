@@ -66,21 +66,21 @@ var Switchyard = Rules{
 		"internal/matching/routing":   4,
 		"internal/matching/schedules": 4,
 		"internal/matching/scaling":   4,
-		"internal/matching/depth":     4,
-		"internal/matching/activity":  4,
-		"internal/matching/trend":     4,
-		"internal/matching/lag":       4,
+		"internal/diagnose/depth":     4,
+		"internal/diagnose/activity":  4,
+		"internal/diagnose/trend":     4,
+		"internal/diagnose/lag":       4,
 		"internal/matching/alarm":     4,
 		"internal/matching/delivery":  4,
 		"internal/matching/repair":    4,
 		"internal/matching/search":    4,
-		"internal/matching/forecast":  4,
+		"internal/diagnose/forecast":  4,
 		// The partitions of a queue in virtual time, for tests and simulations.
 		"internal/matching/partition/partitiontest": 4,
 		// Lets server hand its store to package store without an exported way.
 		"internal/storehook": 4,
 		// Which errors are the same. It knows nothing but texts.
-		"internal/matching/errorgroup": 1,
+		"internal/diagnose/errorgroup": 1,
 
 		// Connections of clients: TLS, limits, and which protocol each speaks.
 		"internal/port": 2,
@@ -192,31 +192,31 @@ var Switchyard = Rules{
 		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
 		"internal/membership":       {"internal/membership", "internal/port"},
 		"internal/matching": {
-			"internal/matching/forecast",
+			"internal/diagnose/forecast",
 			"internal/matching/keyhome", "internal/matching/slots", "internal/matching/depend",
 			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/bound", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
-			"internal/matching/depth", "internal/matching/repair", "internal/matching/unique", "internal/matching/schedules",
+			"internal/diagnose/depth", "internal/matching/repair", "internal/matching/unique", "internal/matching/schedules",
 			"internal/matching/alarm", "internal/matching/delivery",
 			"internal/matching/bulk",
 			"internal/matching/search",
-			"internal/matching/activity",
-			"internal/matching/trend",
+			"internal/diagnose/activity",
+			"internal/diagnose/trend",
 		},
-		"internal/matching/activity":  {"internal/matching/depth", "internal/matching/partition"},
+		"internal/diagnose/activity":  {"internal/diagnose/depth", "internal/matching/partition"},
 		"internal/matching/search":    {"internal/matching/routing", "internal/matching/rows"},
-		"internal/matching/forecast":  {"internal/matching/routing", "internal/matching/rows"},
+		"internal/diagnose/forecast":  {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/unique":    {"internal/matching/rows"},
-		"internal/matching/trend":     {"internal/matching/lag", "internal/matching/routing"},
+		"internal/diagnose/trend":     {"internal/diagnose/lag", "internal/matching/routing"},
 		"internal/matching/depend":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/bulk":      {"internal/matching/depend", "internal/matching/routing", "internal/matching/rows", "internal/matching/search"},
 		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/alarm":     {"internal/matching/routing", "internal/matching/rows"},
 		"internal/matching/schedules": {"internal/matching/routing", "internal/matching/rows"},
-		"internal/matching/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
+		"internal/diagnose/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
 		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
-		"internal/matching/queues":    {"internal/matching/forecast", "internal/matching/search", "internal/matching/lag", "internal/matching/trend", "internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
+		"internal/matching/queues":    {"internal/diagnose/forecast", "internal/matching/search", "internal/diagnose/lag", "internal/diagnose/trend", "internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
 		"internal/matching/keygate":   {"internal/matching/rows"},
-		"internal/matching/partition": {"internal/matching/forecast", "internal/matching/bulk", "internal/matching/search", "internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
+		"internal/matching/partition": {"internal/diagnose/forecast", "internal/matching/bulk", "internal/matching/search", "internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
 		"internal/matching/rows":      {"internal/matching/keyhome", "internal/matching/allowance", "internal/matching/routing"},
 		"internal/matching/partition/partitiontest": {
 			"internal/matching/unique", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
@@ -235,7 +235,7 @@ var Switchyard = Rules{
 		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
 		"cmd":                      {"cmd"},
 	},
-	Pure: []string{"internal/feature", "internal/matching/forecast", "internal/matching/errorgroup", "internal/matching/search", "internal/matching/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{"internal/feature", "internal/diagnose/forecast", "internal/diagnose/errorgroup", "internal/matching/search", "internal/diagnose/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",

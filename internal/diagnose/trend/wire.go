@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/lag"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 )
 
 // WorkerID returns what stands for a worker's identity in a report.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/matching/lag"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 )
 
 const (
