@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
 // pageSize is how much of a list is fetched at once.
@@ -230,7 +230,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 // mayHaveDied reports whether only leases speak for a worker that is not marked as silent.
 func mayHaveDied(p *v1.Poller) bool {
 	return p.GetLoad().GetHeld() > p.GetLoad().GetSilent() && p.GetWaiting() == 0 && p.GetLoad().GetFinishRate() == 0 &&
-		time.Since(p.GetLastPollAt().AsTime()) > forecast.LeastSilence
+		time.Since(p.GetLastPollAt().AsTime()) > meter.LeastSilence
 }
 
 // printPriorities prints a row for each priority, unless all tasks have the usual one.

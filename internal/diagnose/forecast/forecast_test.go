@@ -6,25 +6,25 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
 // busy returns a scene of one partition, whose two workers have all their places taken by tasks of a second each. The task
 // belongs to the first stream.
 func busy(places int, limits Limits, task *Task, streams ...Stream) *Scene {
 	limits.Partitions = 1
-	s := &Survey{Leased: int64(places), Streams: streams, Task: task, Activity: Activity{
-		Workers: []Worker{NewWorker("a", true, false, false), NewWorker("b", true, false, false)}, Runs: 100, RunTime: 1, RunSquare: 1,
+	s := &Survey{Leased: int64(places), Streams: streams, Task: task, Activity: meter.Activity{
+		Workers: []meter.Worker{meter.NewWorker("a", true, false, false), meter.NewWorker("b", true, false, false)}, Runs: 100, RunTime: 1, RunSquare: 1,
 	}}
 	for i := range streams {
 		s.Waiting += int64(streams[i].count())
 		if rate := streams[i].Arrivals; rate > 0 {
-			s.Activity.Arrivals = append(s.Activity.Arrivals, Arrival{Rate: rate})
+			s.Activity.Arrivals = append(s.Activity.Arrivals, meter.Arrival{Rate: rate})
 		}
 	}
 	sc := &Scene{Limits: limits, Queue: "q"}
@@ -202,30 +202,6 @@ func TestExplain_endsWithFiniteNumbersWhateverTheScene(t *testing.T) {
 		e := busy(int(odd()), limits, task, streams...).Start(WhatIf{MoreWorkers: r.IntN(3)})
 		require.True(t, e.Wait >= 0 && !math.IsInf(e.Wait, 0), "%+v", e)
 	}
-}
-
-func TestMeter_tellsAFlowFromABurst(t *testing.T) {
-	var m Meter
-	now := int64(time.Hour)
-	for second := range 70 {
-		now += int64(time.Second)
-		for range 4 {
-			m.Added(now, 3, []byte("steady"), 2, false)
-		}
-		for i := 0; second == 40 && i < 10_000; i++ {
-			m.Added(now, 1, nil, 1, false)
-			m.Added(now, 3, []byte("steady"), 2, false)
-		}
-	}
-	var a Activity
-	m.Report(now, &a)
-	require.Equal(t, []Arrival{{Priority: 3, Key: "steady", Weight: 2, Rate: 4}}, a.Arrivals)
-	key := []byte("steady")
-	require.Zero(t, testing.AllocsPerRun(10, func() { m.Added(now, 3, nil, 1, false); m.Added(now, 3, key, 1, false); m.Ran(1) }))
-
-	a = Activity{}
-	m.Report(now+int64(40*time.Second), &a)
-	require.Empty(t, a.Arrivals, "the flow has stopped")
 }
 
 func TestCommand_isSafeToPaste(t *testing.T) {

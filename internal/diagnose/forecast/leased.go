@@ -2,37 +2,19 @@ package forecast
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
 // What may be wrong with tasks that workers hold.
 
-// LeastSilence is the shortest time without a sign of life after which a worker that has promised none is doubted.
-const LeastSilence = 30 * time.Second
-
 // leastOverdue is the shortest run, in seconds, that is said to take far too long.
 const leastOverdue = 10
 
-// Unheard sums up leases about which nothing is known: their workers promise no heartbeat, and have not extended them for
-// unusually long. They are not silent, since no other worker shows that the tasks should have ended.
-type Unheard struct {
-	Tasks int64
-	// For is the shortest time since one of them was granted or extended.
-	For time.Duration
-}
-
-// Add includes further leases.
-func (u *Unheard) Add(o Unheard) {
-	if u.Tasks == 0 || o.Tasks > 0 && o.For < u.For {
-		u.For = o.For
-	}
-	u.Tasks += o.Tasks
-}
-
 // String says it for people.
-func (u Unheard) String() string {
+func UnheardText(u meter.Unheard) string {
 	tasks := "1 leased task"
 	if u.Tasks != 1 {
 		tasks = fmt.Sprintf("%d leased tasks", u.Tasks)
@@ -41,7 +23,7 @@ func (u Unheard) String() string {
 }
 
 // Command returns a command with a filter for these leases.
-func (u Unheard) Command(sc *Scene, name string, flags ...string) string {
+func (sc *Scene) UnheardCommand(u meter.Unheard, name string, flags ...string) string {
 	return sc.Command(name, []string{sc.Queue}, append(flags, "--silent-for", u.For.Truncate(time.Second).String())...)
 }
 
@@ -55,9 +37,9 @@ func (sc *Scene) DoubtWorkers(reasons []Reason) {
 		return
 	}
 	r := &reasons[i]
-	r.Text += "; " + sc.unheard.String()
+	r.Text += "; " + UnheardText(sc.unheard)
 	if !sc.offersTakeBack(reasons) {
-		r.Remedies = append(r.Remedies, takeBackRemedy("", sc.unheard.Command(sc, "task update", "--release")))
+		r.Remedies = append(r.Remedies, takeBackRemedy("", sc.UnheardCommand(sc.unheard, "task update", "--release")))
 	}
 }
 
@@ -72,7 +54,7 @@ func (sc *Scene) LeasedTask() (r Reason, ok bool) {
 	}
 	r = Reason{Cause: Failures, Text: "it has run for " + span(t.Age)}
 	// Run times are not measured by kind. Kinds that differ widen the deviation, and so raise the bar.
-	if mean := sc.runSum / sc.runs; sc.runs > 0 && t.Age > max(longest(mean, sc.runSquares/sc.runs), leastOverdue) {
+	if mean := sc.runSum / sc.runs; sc.runs > 0 && t.Age > max(meter.Longest(mean, sc.runSquares/sc.runs), leastOverdue) {
 		r.Text, ok = r.Text+", while a task of its queue usually takes "+span(mean), true
 	}
 	switch {
@@ -89,9 +71,4 @@ func (sc *Scene) LeasedTask() (r Reason, ok bool) {
 		{"give its worker a task timeout (work --task-timeout), which ends attempts that hang", "", unknown},
 	}
 	return r, true
-}
-
-// longest returns a run time that hardly any attempt exceeds, from the mean and the mean square of some.
-func longest(mean, square float64) float64 {
-	return overdue * (mean + math.Sqrt(max(square-mean*mean, 0)))
 }

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -15,7 +16,7 @@ type Source struct {
 	View     rows.View
 	Meta     *rows.Meta // from the same view
 	Limits   *Limits
-	Activity Activity
+	Activity meter.Activity
 	// Now is the wall clock, and Drift how far that is ahead of the partition's clock, both in nanoseconds.
 	Now, Drift int64
 	// Rows bounds the rows that are read of the backlog, of each timer index, of the keys and of the task's line. Beyond
@@ -204,7 +205,7 @@ func (r *reader) readParents(t *Task) error {
 
 // readLeases summarises the leases in groups of similar age.
 func (r *reader) readLeases() error {
-	var own, others []Lease
+	var own, others []meter.Lease
 	for _, l := range r.Activity.Leases {
 		r.leased[l.Seq] = true
 		if r.listing {
@@ -229,8 +230,8 @@ func (r *reader) readLeases() error {
 		line.Admitted = max(line.Admitted, r.own)
 	}
 	// No group has leases of both working and silent workers.
-	split := func(leases []Lease) (working, stuck []Lease) {
-		slices.SortFunc(leases, func(a, b Lease) int {
+	split := func(leases []meter.Lease) (working, stuck []meter.Lease) {
+		slices.SortFunc(leases, func(a, b meter.Lease) int {
 			return cmp.Or(cmp.Compare(a.Stuck, b.Stuck), cmp.Compare(a.Age, b.Age), cmp.Compare(a.Seq, b.Seq))
 		})
 		n := sort.Search(len(leases), func(i int) bool { return leases[i].Stuck > 0 })
@@ -238,7 +239,7 @@ func (r *reader) readLeases() error {
 	}
 	own, ownStuck := split(own)
 	others, othersStuck := split(others)
-	for i, leases := range [][]Lease{own, ownStuck, others, othersStuck} {
+	for i, leases := range [][]meter.Lease{own, ownStuck, others, othersStuck} {
 		for group := range slices.Chunk(leases, len(leases)/keptGroups+1) {
 			l, b := group[len(group)/2], r.mine
 			run := Run{Count: float64(len(group)), Own: i < 2}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
 // Cause is something that keeps tasks from starting. The numbers are those of the API's WaitCause.
@@ -105,10 +107,10 @@ type Scene struct {
 	surveys []*Survey
 	task    *Task // of the first survey
 
-	workers                  map[uint64]Worker
+	workers                  map[uint64]meter.Worker
 	waiting, leased, asked   float64
 	silent                   float64 // leases of silent workers, which are not in leased
-	unheard                  Unheard
+	unheard                  meter.Unheard
 	runs, runSum, runSquares float64
 	finished, finishRate     float64
 	behind                   bool
@@ -123,11 +125,11 @@ const maxWorkers = 20_000
 func (sc *Scene) Count(s *Survey) {
 	a := &s.Activity
 	if sc.workers == nil {
-		sc.workers = map[uint64]Worker{}
+		sc.workers = map[uint64]meter.Worker{}
 	}
 	for _, w := range a.Workers {
 		if known, ok := sc.workers[w.ID]; ok || len(sc.workers) < maxWorkers {
-			sc.workers[w.ID] = Worker{w.ID, w.Present || known.Present, w.Named || known.Named, w.Handles || known.Handles}
+			sc.workers[w.ID] = meter.Worker{ID: w.ID, Present: w.Present || known.Present, Named: w.Named || known.Named, Handles: w.Handles || known.Handles}
 		}
 	}
 	sc.waiting, sc.leased, sc.asked = sc.waiting+float64(s.Waiting), sc.leased+float64(max(s.Leased-a.Silent, 0)), sc.asked+float64(a.Asked)
@@ -220,8 +222,6 @@ type world struct {
 const (
 	// minRunTime keeps the simulated time moving.
 	minRunTime = 1e-4
-	// overdue is from which multiple of the usual run time on nobody can tell when a task will end.
-	overdue = 4
 )
 
 func (sc *Scene) under(c change) *world {
@@ -232,9 +232,9 @@ func (sc *Scene) under(c change) *world {
 		w.spread = min(math.Sqrt(max(sc.runSquares/sc.runs-mean*mean, 0))/max(mean, minRunTime), 1)
 	}
 	// If most tasks have run for much longer than those that ended, the mean is out of date.
-	if median, youngest := sc.leaseAges(); !b.Measured || median > overdue*w.runTime && median > 1 {
+	if median, youngest := sc.leaseAges(); !b.Measured || median > meter.Overdue*w.runTime && median > 1 {
 		// A young lease may be that of a worker which goes on at its usual pace while the others have died.
-		if w.guessed = true; !b.Measured || youngest > overdue*w.runTime {
+		if w.guessed = true; !b.Measured || youngest > meter.Overdue*w.runTime {
 			w.runTime = median
 		}
 	}
@@ -472,7 +472,7 @@ func (sc *Scene) end(c change) Estimate {
 	if t := sc.task; t.Stuck > 0 {
 		return Estimate{Wait: t.Stuck + w.runTime, AtLeast: true}
 	} else if t.Leased {
-		return Estimate{Wait: w.remaining(t.Age, 1), AtLeast: w.guessed || t.Age > overdue*w.runTime}
+		return Estimate{Wait: w.remaining(t.Age, 1), AtLeast: w.guessed || t.Age > meter.Overdue*w.runTime}
 	}
 	e := sc.estimate(c)
 	e.Wait, e.AtLeast = e.Wait+w.runTime, e.AtLeast || w.guessed || sc.Trouble != nil

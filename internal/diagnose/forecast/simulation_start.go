@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -184,9 +185,9 @@ func (s *simulation) occupy(running []lease) {
 			}
 		}
 		if e.one = l.one; l.one != nil {
-			e.guessed = w.guessed || l.Age > overdue*w.runTime && l.one.gate != nil && l.one.gate.own
+			e.guessed = w.guessed || l.Age > meter.Overdue*w.runTime && l.one.gate != nil && l.one.gate.own
 		} else if l.Own && !w.without.has(Group) {
-			e.slots, e.guessed = l.Count, w.guessed || l.Age > overdue*w.runTime
+			e.slots, e.guessed = l.Count, w.guessed || l.Age > meter.Overdue*w.runTime
 			s.used += l.Count
 		} else if l.flow != nil {
 			e.then = following(l.Count*l.flow.part.turns, l.Followers)

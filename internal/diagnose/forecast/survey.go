@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -69,7 +70,7 @@ func (l *Limits) slots(key string) (n int32, ok bool) {
 // Survey is the summary of one partition. Its size does not depend on the number of tasks. It travels between nodes as
 // JSON.
 type Survey struct {
-	Activity Activity
+	Activity meter.Activity
 	// Root says that it is partition 0.
 	Root bool `json:",omitempty"`
 	// Waiting counts the tasks that are neither leased nor dead.

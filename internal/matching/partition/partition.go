@@ -3,9 +3,9 @@ package partition
 import (
 	"math/rand/v2"
 
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/slots"
@@ -111,7 +111,7 @@ type Partition struct {
 	stats     stats
 	measures  Measures
 	history   pollerHistory
-	meter     forecast.Meter
+	meter     meter.Meter
 	describes []*Describe // wait until the timer index has been read, and the due tasks counted
 	answers   []*Request  // of this turn
 

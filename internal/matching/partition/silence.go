@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
 // A lease says when a task may be given to another worker, and can be an hour long. Whether its worker is still at work
@@ -15,7 +15,7 @@ const (
 	// missedHeartbeats is after how many of its promised intervals without an extension a worker is silent.
 	missedHeartbeats = 2
 	// leastSilence is the shortest time after which a worker that has promised nothing is.
-	leastSilence = int64(forecast.LeastSilence)
+	leastSilence = int64(meter.LeastSilence)
 )
 
 // Silence sums up the leases of silent workers.

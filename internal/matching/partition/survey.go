@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -16,8 +16,8 @@ type Survey struct {
 	// Leases bounds Activity.Leases, and Workers bounds Activity.Workers.
 	Leases, Workers int
 
-	Activity forecast.Activity // result
-	Drift    int64             // result: how far the wall clock is ahead of the partition's
+	Activity meter.Activity // result
+	Drift    int64          // result: how far the wall clock is ahead of the partition's
 }
 
 const (
@@ -45,7 +45,7 @@ func (c *Partition) survey(s *Survey) {
 		if priority == 0 {
 			priority = rows.DefaultPriority
 		}
-		lease := forecast.Lease{Seq: l.seq, Age: time.Duration(c.ranFor(l)).Seconds(), Key: l.Ties.GetKey(), Priority: priority}
+		lease := meter.Lease{Seq: l.seq, Age: time.Duration(c.ranFor(l)).Seconds(), Key: l.Ties.GetKey(), Priority: priority}
 		if c.silenceOf(l) > 0 {
 			lease.Stuck = c.leftOf(l).Seconds()
 		} else {
@@ -80,7 +80,7 @@ func (c *Partition) surveyWorkers(s *Survey) {
 			continue
 		}
 		if d := c.unheardOf(l); d > 0 {
-			a.Unheard.Add(forecast.Unheard{Tasks: 1, For: d})
+			a.Unheard.Add(meter.Unheard{Tasks: 1, For: d})
 		}
 		if len(present) < surveyedItems {
 			present[l.Identity] = true
@@ -91,17 +91,17 @@ func (c *Partition) surveyWorkers(s *Survey) {
 		delete(present, identity)
 		// A worker that is busy in another partition may have named its kinds only here.
 		if kinds := r.namedKinds(); here || kinds != nil {
-			a.Workers = append(a.Workers, forecast.NewWorker(identity, here, kinds != nil, slices.Contains(kinds, s.Kind)))
+			a.Workers = append(a.Workers, meter.NewWorker(identity, here, kinds != nil, slices.Contains(kinds, s.Kind)))
 		}
 	}
 	for identity := range present {
-		a.Workers = append(a.Workers, forecast.NewWorker(identity, true, false, false))
+		a.Workers = append(a.Workers, meter.NewWorker(identity, true, false, false))
 	}
-	a.Workers = forecast.FirstWorkers(a.Workers, s.Workers)
+	a.Workers = meter.FirstWorkers(a.Workers, s.Workers)
 }
 
 // surveyTokens reports how far the rate limits are used up.
-func (c *Partition) surveyTokens(a *forecast.Activity) {
+func (c *Partition) surveyTokens(a *meter.Activity) {
 	if l := c.ready.limit; l != nil && l.ledger != nil {
 		state := l.ledger.State()
 		tokens := min(state.Free+l.rate*time.Duration(c.time()-state.At).Seconds(), max(l.rate, 1))

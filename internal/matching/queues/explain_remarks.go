@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -24,8 +25,8 @@ import (
 // that an operation feeds or drains it.
 func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.State, e *v1.QueueExplanation) {
 	if u := q.unheard(ctx, row, s); u.Tasks > 0 {
-		e.Summary += "; " + u.String()
-		e.NextStep = cmp.Or(e.GetNextStep(), u.Command(newScene(row), "task list"))
+		e.Summary += "; " + forecast.UnheardText(u)
+		e.NextStep = cmp.Or(e.GetNextStep(), newScene(row).UnheardCommand(u, "task list"))
 	}
 	if c := row.GetConfig(); c.GetMaxLength() > 0 {
 		// Workers keep making room, which is taken again at once. So a queue is rarely seen at its very limit.
@@ -70,13 +71,13 @@ func (q *Queues) addRemarks(ctx context.Context, row *v1.StoredQueue, s *lag.Sta
 }
 
 // unheard returns the leases of which it is not known whether anybody works on them.
-func (q *Queues) unheard(ctx context.Context, row *v1.StoredQueue, s *lag.State) forecast.Unheard {
+func (q *Queues) unheard(ctx context.Context, row *v1.StoredQueue, s *lag.State) meter.Unheard {
 	// This spares most calls a second round to the partitions.
-	if s.LongestRun <= forecast.LeastSilence {
-		return forecast.Unheard{}
+	if s.LongestRun <= meter.LeastSilence {
+		return meter.Unheard{}
 	}
 	var mu sync.Mutex
-	var sum forecast.Unheard
+	var sum meter.Unheard
 	// An error only costs the remark.
 	_ = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		req := &v1.SurveyPartitionRequest{Namespace: row.GetNamespace(), Queue: row.GetName(), Partition: n}

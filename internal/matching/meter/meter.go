@@ -1,91 +1,13 @@
-package forecast
+package meter
 
 import (
-	"cmp"
-	"hash/fnv"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
-
-// Activity is what the owner of a partition knows beyond its rows. It is zero for a partition that is not loaded.
-type Activity struct {
-	Workers []Worker
-	// Asked is the number of tasks that waiting polls ask for.
-	Asked int64
-	// Silent is the number of leases whose workers are silent.
-	Silent int64 `json:",omitempty"`
-	// Unheard has further leases, whose workers may have died.
-	Unheard Unheard `json:",omitzero"`
-	// RunTime and RunSquare are the mean and the mean square of the durations of about the last Runs attempts.
-	Runs, RunTime, RunSquare float64
-	// Finished attempts have ended within the last FinishedIn seconds. Behind says that tasks were ready all that time.
-	Finished   int64
-	FinishedIn float64
-	Behind     bool
-	Arrivals   []Arrival
-	// Tokens is what is left of the queue's rate limit. Only a root knows it. KeyTokens has the same for fairness keys
-	// that wait for their limits.
-	Tokens    *float64
-	KeyTokens map[string]float64
-	// Leases are for Read, which summarises them.
-	Leases []Lease `json:"-"`
-}
-
-// Lease is a task that a worker has had for Age seconds. Stuck is as in Running, and Unheard as in Task.
-type Lease struct {
-	Seq        uint64
-	Age, Stuck float64
-	Unheard    float64
-	Key        string
-	Priority   uint8
-}
-
-// Arrival is a steady flow of new tasks, in tasks per second. With Mixed, it stands for many fairness keys.
-type Arrival struct {
-	Priority uint8
-	Key      string
-	Mixed    bool
-	Weight   float64
-	Rate     float64
-	// Held is the rate of further tasks, which have to wait for their keys.
-	Held float64 `json:",omitempty"`
-}
-
-// Worker is a worker as one partition knows it.
-type Worker struct {
-	ID uint64 // a hash of its identity
-	// Present says that it waits for a task, holds one, or is about to poll again.
-	Present bool `json:",omitempty"`
-	// Named says that it has named its kinds, and Handles that the one in question is among them.
-	Named   bool `json:",omitempty"`
-	Handles bool `json:",omitempty"`
-}
-
-// NewWorker returns the worker with an identity.
-func NewWorker(identity string, present, named, handles bool) Worker {
-	h := fnv.New64a()
-	h.Write([]byte(identity))
-	return Worker{h.Sum64(), present, named, handles}
-}
-
-// FirstWorkers keeps at most n workers. It prefers those that are present, and of these those that may handle the kind,
-// so that no kind seems to be without a worker because of the cut.
-func FirstWorkers(all []Worker, n int) []Worker {
-	rank := func(w Worker) int {
-		switch {
-		case !w.Present:
-			return 2
-		case w.Named && !w.Handles:
-			return 1
-		}
-		return 0
-	}
-	slices.SortFunc(all, func(a, b Worker) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.ID, b.ID)) })
-	return all[:min(len(all), n)]
-}
 
 const (
 	// Arrivals are counted in periods. The newest is not over, and does not count yet.
@@ -93,8 +15,12 @@ const (
 	periods = 7
 	// meteredKeys bounds the fairness keys of a priority whose arrivals are counted separately.
 	meteredKeys = 16
-	// meteredRuns is over about how many attempts the run time is averaged.
+	// meteredRuns is roughly the number of attempts in the mean run time.
 	meteredRuns = 256
+	// maxSeconds keeps a run time within an int64 of nanoseconds.
+	maxSeconds = 100 * 365 * 24 * 3600
+	// Overdue is the multiple of the usual run time beyond which the end of a task cannot be predicted.
+	Overdue = 4
 )
 
 // Meter measures how long the tasks of a partition run and how fast they arrive. The zero value is ready for use. It
@@ -103,7 +29,7 @@ type Meter struct {
 	runs, mean, square float64
 
 	current int64  // the newest period: its time divided by period
-	blocked counts // those of all tasks that had to wait for their keys
+	blocked counts // tasks that had to wait for their keys
 	plain   [rows.MaxPriority + 1]counts
 	keyed   *[rows.MaxPriority + 1]keyedCounts
 }
@@ -113,7 +39,7 @@ type counts [periods]int32
 
 type keyedCounts struct {
 	keys  map[string]*keyCounts
-	mixed counts // of the keys for which there was no room
+	mixed counts // keys beyond meteredKeys
 }
 
 type keyCounts struct {
@@ -121,7 +47,7 @@ type keyCounts struct {
 	weight float32
 }
 
-// Ran records an attempt that has taken so many nanoseconds.
+// Ran records an attempt that took d nanoseconds.
 func (m *Meter) Ran(d int64) {
 	// Unlike a rate over the last seconds, this mean also exists for tasks that take hours, and outlasts a pause.
 	m.runs = min(m.runs+1, meteredRuns)
@@ -130,9 +56,9 @@ func (m *Meter) Ran(d int64) {
 	m.square += (s*s - m.square) * share
 }
 
-// Longest returns a number of nanoseconds that hardly any attempt takes. ok is false if too few have ended to tell.
+// Longest returns a run time in nanoseconds that few attempts exceed. ok is false until enough attempts have ended.
 func (m *Meter) Longest() (d int64, ok bool) {
-	return int64(Duration(longest(m.mean, m.square))), m.runs >= 5
+	return int64(min(Longest(m.mean, m.square), maxSeconds) * 1e9), m.runs >= 5
 }
 
 // Added records a new task. now is a monotonic clock in nanoseconds. key is the fairness key, and may alias a body.
@@ -192,14 +118,14 @@ func (c *counts) shift(by int) {
 	clear(c[:by])
 }
 
-// usual returns how many tasks most periods have had at least.
+// usual returns the median of the finished periods.
 func (c counts) usual() int64 {
 	over := c[1:]
 	slices.Sort(over)
 	return int64(over[(len(over)-1)/2])
 }
 
-// steady returns the tasks per second that can be expected to keep coming. total has the tasks of all sorts.
+// steady returns the tasks per second that can be expected to keep coming. total counts all priorities and keys.
 func (c counts) steady(total counts) float64 {
 	// A producer that has just added a million tasks is not going to do so every minute. So periods far above the usual
 	// do not count, and a few stray tasks only as part of a larger flow.
@@ -247,4 +173,9 @@ func (m *Meter) each(fn func(Arrival, counts)) {
 		}
 		fn(Arrival{Priority: priority, Mixed: true, Weight: meteredKeys}, lane.mixed)
 	}
+}
+
+// Longest returns a run time that few attempts exceed, given the mean and the mean square of their run times.
+func Longest(mean, square float64) float64 {
+	return Overdue * (mean + math.Sqrt(max(square-mean*mean, 0)))
 }
