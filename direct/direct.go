@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -21,6 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
 // Node is a matching node.
@@ -59,7 +62,12 @@ type Conn struct {
 	nodes    *peers.Static
 	follower *follower
 	front    *frontend.Frontend
-	calls    map[string]func(context.Context, any, any) error
+	calls    map[string]call
+}
+
+type backend struct {
+	*queues.Queues
+	frontend.Services
 }
 
 // New creates a Conn. Connections to nodes are established when they are first
@@ -83,26 +91,18 @@ func New(o Options) (*Conn, error) {
 	c.follower.start(c.nodes)
 	queues, err := queues.New(queues.Options{Peers: c.nodes, Logger: o.Logger})
 	if err == nil {
-		c.front, err = frontend.New(frontend.Options{Backend: queues, Limits: o.Limits, Logger: o.Logger, Registerer: o.Registerer})
+		c.front, err = frontend.New(frontend.Options{Backend: backend{Queues: queues}, Limits: o.Limits, Logger: o.Logger, Registerer: o.Registerer})
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("direct: %w", err), c.Close())
 	}
-	c.calls = map[string]func(context.Context, any, any) error{
-		v1.TaskService_AddTasks_FullMethodName:       invoke(c.front.AddTasks),
-		v1.TaskService_PollTasks_FullMethodName:      invoke(c.front.PollTasks),
-		v1.TaskService_CompleteTasks_FullMethodName:  invoke(c.front.CompleteTasks),
-		v1.TaskService_FailTasks_FullMethodName:      invoke(c.front.FailTasks),
-		v1.TaskService_ExtendLeases_FullMethodName:   invoke(c.front.ExtendLeases),
-		v1.TaskService_ReleaseTasks_FullMethodName:   invoke(c.front.ReleaseTasks),
-		v1.TaskService_GetTask_FullMethodName:        invoke(c.front.GetTask),
-		v1.TaskService_ExplainTask_FullMethodName:    invoke(c.front.ExplainTask),
-		v1.TaskService_RescheduleTask_FullMethodName: invoke(c.front.RescheduleTask),
-		v1.TaskService_CancelTask_FullMethodName:     invoke(c.front.CancelTask),
-		v1.TaskService_CloseBatch_FullMethodName:     invoke(c.front.CloseBatch),
-		v1.CallService_Call_FullMethodName:           invoke(c.front.Call),
-		v1.CallService_PollCalls_FullMethodName:      invoke(c.front.PollCalls),
-		v1.CallService_AnswerCalls_FullMethodName:    invoke(c.front.AnswerCalls),
+	c.calls = map[string]call{}
+	for _, service := range []*grpc.ServiceDesc{&v1.TaskService_ServiceDesc, &v1.CallService_ServiceDesc} {
+		for _, d := range service.Methods {
+			if m := method.Named(d.MethodName); !m.Is(method.NotDirect) {
+				c.calls[m.Name] = bind(c.front, d, m.Response())
+			}
+		}
 	}
 	return c, nil
 }
@@ -131,22 +131,22 @@ func (c *Conn) Close() error {
 // callTimeout bounds a call whose context has no deadline.
 const callTimeout = 5 * time.Minute
 
-// invoke makes a call of generated messages; the frontend may change the request.
-func invoke[Req, Resp any](fn func(context.Context, *Req) (*Resp, error)) func(context.Context, any, any) error {
-	return func(ctx context.Context, args, reply any) error {
-		req, ok := args.(*Req)
-		into, isMessage := reply.(proto.Message)
-		if _, same := reply.(*Resp); !ok || !same || !isMessage {
-			return reason.New(codes.Internal, reason.Internal, nil, "direct: a call with %T for %T", args, reply)
-		}
-		resp, err := fn(ctx, req)
-		if err != nil {
-			return err
-		}
-		proto.Reset(into)
-		proto.Merge(into, any(resp).(proto.Message))
-		return nil
-	}
+// call is a method of the frontend, which may change the request.
+type call struct {
+	request, response reflect.Type
+	handle            grpc.UnaryHandler
+}
+
+// bind takes the typed call out of a generated handler, which offers it to an interceptor.
+// Calling that directly saves a copy of every request.
+func bind(front *frontend.Frontend, d grpc.MethodDesc, response protoreflect.MessageType) (c call) {
+	_, _ = d.Handler(front, context.Background(), func(any) error { return nil },
+		func(_ context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+			c.request, c.handle = reflect.TypeOf(req), handle
+			return nil, nil
+		})
+	c.response = reflect.TypeOf(response.Zero().Interface())
+	return c
 }
 
 // Invoke implements grpc.ClientConnInterface. It ignores call options.
@@ -156,12 +156,20 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 		return reason.New(codes.Unimplemented, reason.UnknownMethod, map[string]string{"method": method},
 			"matching nodes do not support %s; call a frontend", method)
 	}
+	if reflect.TypeOf(args) != call.request || reflect.TypeOf(reply) != call.response {
+		return reason.New(codes.Internal, reason.Internal, nil, "direct: %s cannot be called with %T and %T", method, args, reply)
+	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 	}
-	return call(ctx, args, reply)
+	resp, err := call.handle(ctx, args)
+	if err == nil {
+		proto.Reset(reply.(proto.Message))
+		proto.Merge(reply.(proto.Message), resp.(proto.Message))
+	}
+	return err
 }
 
 // NewStream implements grpc.ClientConnInterface. It always fails, because no

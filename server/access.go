@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
 	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
@@ -217,23 +219,22 @@ func (g gate) byCertificate(from *origin) (*access.Identity, error) {
 type callEnded func(req, resp any, err error) error
 
 // admit returns why a call to the cluster may not be made, or else what to call at its end.
-func (g gate) admit(ctx context.Context, method string, right access.Right) (callEnded, error) {
-	method = method[strings.LastIndexByte(method, '/')+1:]
-	changes := access.Changes(method, right)
+func (g gate) admit(ctx context.Context, m *method.Method) (callEnded, error) {
+	changes := m.Changes()
 	if err := g.adminOnly(ctx); err != nil {
 		// The command line finds the admin address by a refused read, which is no news.
 		if changes {
-			g.auditCall(ctx, nil, method, nil)(err)
+			g.auditCall(ctx, nil, m.Short, nil)(err)
 		}
 		return nil, err
 	}
-	id, err := g.authorize(ctx, method, right)
+	id, err := g.authorize(ctx, m)
 	return func(req, resp any, err error) error {
 		if changes {
-			g.auditCall(ctx, id, method, auditSubject(req, resp))(err)
+			g.auditCall(ctx, id, m.Short, auditSubject(req, resp))(err)
 		} else if id == access.Everybody && g.closed() {
 			// The node has learned of keys while the call waited for the store.
-			_, refusal := g.authorize(ctx, method, right)
+			_, refusal := g.authorize(ctx, m)
 			return cmp.Or(refusal, err)
 		}
 		return err
@@ -244,8 +245,8 @@ func (g gate) admit(ctx context.Context, method string, right access.Right) (cal
 const operatorWait = 10 * time.Second
 
 // awaitKeys holds back a call that would otherwise be let in now, and take effect once a protected store is back.
-func (g gate) awaitKeys(ctx context.Context, method string, right access.Right) error {
-	if g.keys == nil || g.keys.HasRead() || g.closed() || !access.AwaitsKeys(method, right, g.open()) {
+func (g gate) awaitKeys(ctx context.Context, m *method.Method) error {
+	if g.keys == nil || g.keys.HasRead() || g.closed() || !m.AwaitsKeys(g.open()) {
 		return nil
 	}
 	select {
@@ -260,10 +261,10 @@ func (g gate) awaitKeys(ctx context.Context, method string, right access.Right) 
 }
 
 // authorize returns the caller, and an error unless it has a right to the cluster.
-func (g gate) authorize(ctx context.Context, method string, right access.Right) (*access.Identity, error) {
+func (g gate) authorize(ctx context.Context, m *method.Method) (*access.Identity, error) {
 	from := originOf(ctx)
 	if from.listener.anonymous {
-		if err := g.awaitKeys(ctx, method, right); err != nil {
+		if err := g.awaitKeys(ctx, m); err != nil {
 			return nil, err
 		}
 	}
@@ -277,37 +278,36 @@ func (g gate) authorize(ctx context.Context, method string, right access.Right) 
 		return nil, reason.New(codes.Unavailable, reason.NotReady, nil,
 			"this node has not reached the store yet, so it takes operators' commands only from its own machine, or with the key of access.root_key_file")
 	}
-	if err == nil && !id.Has(right) {
-		err = reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right.String()},
-			"the %s %q does not have the right %q", id.Credential, id.Name, right)
+	if err == nil && !id.Has(m.Right) {
+		err = reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": m.Right.String()},
+			"the %s %q does not have the right %q", id.Credential, id.Name, m.Right)
 	}
 	if audit.Refusal(err) {
-		g.auditCall(ctx, id, method, nil)(err)
+		g.auditCall(ctx, id, m.Short, nil)(err)
 	}
 	return id, err
 }
 
-// admission returns the right that a method needs before its handler runs, by its full name,
-// "/service/method". The frontend checks its own methods and those of KEDA, and health checks are for everybody.
-func admission(method string) (right access.Right, needed bool) {
-	need, ok := access.Needs[method]
-	switch {
-	case ok && !ofFrontend(method):
-		return need.Right, true
-	case ok, isHealth(method), isScaler(method):
-		return 0, false
+// admission returns the row to check before a method's handler runs, by its full name. It is nil for the
+// methods of the frontend and of KEDA, which the frontend checks, and for health checks, which are open to all.
+func admission(name string) *method.Method {
+	switch m := method.Named(name); {
+	case m != nil && !m.InFrontend():
+		return m
+	case m != nil, isHealth(name), isScaler(name):
+		return nil
 	}
-	return access.Operate, true // reflection
+	return &method.Method{Short: path.Base(name), Right: access.Operate} // reflection
 }
 
 // stream admits calls of streaming methods.
 func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	right, needed := admission(info.FullMethod)
+	m := admission(info.FullMethod)
 	// Without a service it is unknownMethod, whose answer a newer client needs in order to fall back.
-	if !needed || srv == nil {
+	if m == nil || srv == nil {
 		return handler(srv, stream)
 	}
-	ended, err := g.admit(stream.Context(), info.FullMethod, right)
+	ended, err := g.admit(stream.Context(), m)
 	if err != nil {
 		return err
 	}

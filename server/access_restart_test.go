@@ -16,6 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 )
 
 func TestAccess_nodeWithoutTheStoreAdmitsOnlyWhatCannotWait(t *testing.T) {
@@ -27,13 +28,14 @@ func TestAccess_nodeWithoutTheStoreAdmitsOnlyWhatCannotWait(t *testing.T) {
 		admits := func(method string) bool {
 			k, err := keys.New(keys.Options{File: file, Logger: slog.New(slog.DiscardHandler)})
 			require.NoError(t, err)
-			_, err = gate{keys: k}.admit(ctx, method, access.Needs[method].Right)
+			_, err = gate{keys: k}.admit(ctx, rpcs.Named(method))
 			if err != nil {
 				require.Equal(t, reason.NotReady, reason.Of(err))
 			}
 			return err == nil
 		}
-		for method, need := range access.Needs {
+		for _, need := range rpcs.All {
+			method := need.Name
 			describes := need.Right == access.Operate && method != v1.ClusterService_CheckStore_FullMethodName
 			require.Equal(t, describes || method == v1.ClusterService_BootstrapCluster_FullMethodName, admits(method), method)
 		}

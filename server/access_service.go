@@ -6,6 +6,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
 // accessService serves the cluster's keys and the node's audit log.
@@ -21,7 +22,7 @@ func (s accessService) ListAuditEvents(_ context.Context, req *v1.ListAuditEvent
 
 // CreateKey implements v1.AccessServiceServer. A caller that got in because there was no key can only create the first.
 func (s accessService) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
-	switch id, err := s.caller(ctx, "CreateKey"); {
+	switch id, err := s.caller(ctx, v1.AccessService_CreateKey_FullMethodName); {
 	case err != nil:
 		return nil, err
 	case id == access.Everybody:
@@ -32,7 +33,7 @@ func (s accessService) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) 
 
 // RevokeKey implements v1.AccessServiceServer. A caller that got in because there was no key revokes none.
 func (s accessService) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) (*v1.RevokeKeyResponse, error) {
-	switch id, err := s.caller(ctx, "RevokeKey"); {
+	switch id, err := s.caller(ctx, v1.AccessService_RevokeKey_FullMethodName); {
 	case err != nil:
 		return nil, err
 	case id == access.Everybody && req.GetAll() && req.GetId() == "":
@@ -44,9 +45,9 @@ func (s accessService) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) 
 
 // caller returns who changes the keys. A node that knows of none asks the store first, because another node may
 // just have created one.
-func (s accessService) caller(ctx context.Context, method string) (*access.Identity, error) {
+func (s accessService) caller(ctx context.Context, name string) (*access.Identity, error) {
 	if !s.gate.closed() && s.Read(ctx) != nil {
 		return nil, errKeysUnknown
 	}
-	return s.gate.authorize(ctx, method, access.Admin)
+	return s.gate.authorize(ctx, method.Named(name))
 }

@@ -26,6 +26,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -103,8 +104,8 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 	require.NoError(t, err)
 	with, without := map[access.Right]string{access.Admin: admin}, map[access.Right]string{}
 	last := ""
-	for _, need := range access.Needs {
-		if without[need.Right] == "" && need.Scope != access.ToNothing {
+	for _, need := range rpcs.All {
+		if without[need.Right] == "" && need.Scope != rpcs.ToNothing {
 			if need.Right != access.Admin {
 				_, with[need.Right] = addKey(t, s, admin, "ns", need.Right, "q")
 			}
@@ -118,7 +119,8 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 	})
 
 	conn := connect(t, s)
-	for method, need := range access.Needs {
+	for _, need := range rpcs.All {
+		method := need.Name
 		for name, c := range map[string]struct {
 			key  string
 			want codes.Code // OK stands for whatever comes after the check
@@ -133,13 +135,13 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 			"a token with the right":     {token(need.Right.String()), codes.OK},
 			"the right":                  {with[need.Right], codes.OK},
 		} {
-			if need.Scope == access.ToNothing && c.want != codes.Unauthenticated {
+			if need.Scope == rpcs.ToNothing && c.want != codes.Unauthenticated {
 				if c.key == "" || c.want == codes.OK {
 					continue // There is no such right.
 				}
 				c.want = codes.OK // Any valid credential will do.
 			}
-			if c.key == otherQueue && need.Scope == access.ToNamespace {
+			if c.key == otherQueue && (need.Scope == rpcs.ToNamespace || need.Scope == rpcs.ToQueueIfNamed) {
 				if method == v1.ScheduleService_ListSchedules_FullMethodName || method == v1.QueueService_ListOperations_FullMethodName {
 					continue // It depends on whether the request names the queue; see TestSchedules_needRights.
 				}

@@ -43,7 +43,7 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 	}
 	// The replica set with the list of the queues stays.
 	stays, goes := c.nodes["n1"], c.nodes["n2"]
-	place, err := v1.NewClusterServiceClient(client).LocateKey(ctx, &v1.LocateKeyRequest{Bucket: uint32(stays.member.queues.NamespaceBucket("default"))})
+	place, err := v1.NewClusterServiceClient(client).LocateKey(ctx, &v1.LocateKeyRequest{Bucket: uint32(stays.member.NamespaceBucket("default"))})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/access"
+	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -21,7 +21,9 @@ func TestDoubling_hasTheRightsAndTheWireFormatOfBucketSplit(t *testing.T) {
 	for _, name := range []string{"StartDoubling", "DescribeDoubling", "FinishDoubling"} {
 		successor := strings.Replace(name, "Doubling", "BucketSplit", 1)
 		const service = "/switchyard.v1.ClusterService/"
-		require.Equal(t, access.Needs[service+successor], access.Needs[service+name], name)
+		was, is := *rpcs.Named(service + name), *rpcs.Named(service + successor)
+		was.Name, was.Short, was.Index = is.Name, is.Short, is.Index
+		require.Equal(t, is, was, name)
 		former, now := methods.ByName(protoreflect.Name(name)), methods.ByName(protoreflect.Name(successor))
 		requireFieldsIn(t, former.Input(), now.Input())
 		requireFieldsIn(t, former.Output(), now.Output())

@@ -30,6 +30,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/keda"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
@@ -132,8 +133,9 @@ func (r registrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
 // turns a panic into an INTERNAL error. It does what an interceptor does, and
 // reaches the decoding, which an interceptor does not.
 func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHandler {
-	right, needed := admission("/" + name)
-	cost, frontends := costOf("/"+name, r.limits), ofFrontend("/"+name)
+	operators, cost := admission("/"+name), costOf("/"+name, r.limits)
+	needed := operators != nil
+	frontends := !needed && method.Named("/"+name) != nil
 	return func(srv any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (resp any, err error) {
 		in := &received{cost: cost, account: originOf(ctx).account}
 		defer func() {
@@ -150,7 +152,7 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 			}
 		}
 		if needed {
-			ended, err := r.gate.admit(ctx, name, right)
+			ended, err := r.gate.admit(ctx, operators)
 			if err != nil {
 				return nil, err
 			}

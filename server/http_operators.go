@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
 // withAuthorization returns the context of a request with its credential where the gate looks for it.
@@ -29,7 +30,7 @@ func handleOperators(mux *http.ServeMux, o httpOptions) {
 				err = o.gate.adminOnly(ctx)
 			}
 			if err == nil && right != 0 {
-				_, err = o.gate.authorize(ctx, r.Method+" "+path, right)
+				_, err = o.gate.authorize(ctx, &method.Method{Short: r.Method + " " + path, Right: right})
 			}
 			if err != nil {
 				writeError(w, r, o.logger, err)

@@ -29,6 +29,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 )
@@ -143,8 +144,9 @@ func TestAudit_recordsEveryChangeAndRefusals(t *testing.T) {
 	require.Equal(t, []any{"RevokeKey", "", "127.0.0.1", false}, last())
 	overGRPC(shortly(t), t, conn, v1.TaskService_AddTasks_FullMethodName, "")
 	require.Equal(t, []any{"AddTasks", "", "127.0.0.1", false}, last())
-	for method, need := range access.Needs {
-		if name := filepath.Base(method); access.Changes(name, need.Right) {
+	for _, need := range rpcs.All {
+		method := need.Name
+		if name := filepath.Base(method); need.Changes() {
 			overGRPC(shortly(t), t, conn, method, admin)
 			// A stream is recorded when it ends, which can be after its first message has arrived.
 			await.True(t, name+" is recorded", func() bool { return last()[0] == name })

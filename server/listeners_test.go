@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
 )
 
@@ -47,8 +48,9 @@ func TestAdmin_publicPortServesNoOperators(t *testing.T) {
 	s := startSmall(t, func(c *Config) { c.Admin, c.Pprof = AdminConfig{Metrics: true}, true })
 	public, admin := connect(t, s), connectTo(t, s.AdminAddr())
 	methods := []string{"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"}
-	for method, need := range access.Needs {
-		if need.Scope == access.ToCluster {
+	for _, need := range rpcs.All {
+		method := need.Name
+		if need.Scope == rpcs.ToCluster {
 			methods = append(methods, method)
 		}
 	}

@@ -44,7 +44,8 @@ const leaveTime = time.Second
 // member is the core of a node of a cluster: the parts that its roles ask for, and the port
 // on which other nodes reach them.
 type member struct {
-	frontend.Backend
+	*queues.Queues
+	frontend.Services
 	config Config
 	logger *slog.Logger
 
@@ -67,7 +68,6 @@ type member struct {
 	rebalancing     sync.WaitGroup
 	stopRebalancing context.CancelFunc
 	// With the role matching.
-	queues *queues.Queues
 	engine *matching.Engine
 
 	cluster  v1.ClusterServiceServer
@@ -167,7 +167,7 @@ func openMember(c Config, logger *slog.Logger, reg prometheus.Registerer, spans 
 	}
 	operators, err := admin.New(admin.Options{
 		Router: n.router, Members: n.members, ClusterID: c.Cluster.ID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
-		RepairQueue: n.queues.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest,
+		RepairQueue: n.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest,
 	})
 	if err != nil {
 		return nil, err
@@ -345,7 +345,7 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer, spans
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
 		})
 		if err == nil {
-			n.Backend, n.queues = q, q
+			n.Queues = q
 			n.quotas.Start(n.router, q)
 		}
 		return err
@@ -353,7 +353,7 @@ func (n *member) openQueues(security transport, reg prometheus.Registerer, spans
 	if n.engine, err = matching.New(o); err != nil {
 		return err
 	}
-	n.Backend, n.queues = n.engine, n.engine.Queues
+	n.Queues = n.engine.Queues
 	n.quotas.Start(n.router, n.engine.Queues)
 	n.peers.Attach(n.engine)
 	registerPartitions(n.grpc, n.engine, n.config.Connections.MemoryBytes, n.logger)

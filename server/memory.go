@@ -9,19 +9,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/switchyard-dev/switchyard/api"
-	"github.com/switchyard-dev/switchyard/api/externalscaler"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/link"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
@@ -80,96 +76,34 @@ func pollBytes(l *api.Limits) int {
 type cost struct {
 	limits   api.Limits
 	request  *weigh.Shape
-	response int // see responseBytes
+	response int // see method.Method.Reserve
 }
 
 // costOf returns the cost of a registered method by its full name, "/service/method".
-func costOf(method string, limits api.Limits) *cost {
-	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(method[1:], "/", ".")))
-	if err != nil {
-		panic("server: " + method + " has no descriptor: " + err.Error())
+func costOf(name string, limits api.Limits) *cost {
+	c := &cost{limits: limits, request: weigh.ShapeOf(method.Descriptor(name).Input())}
+	m := method.Named(name)
+	if m != nil {
+		c.response = m.ResponseBytes(&limits)
 	}
 	switch {
-	case isHealth(method):
-		limits.RequestBytes = healthBytes
-	case isScaler(method):
-		limits.RequestBytes = scalerBytes
-	case method == v1.TaskService_PollTasks_FullMethodName, method == v1.CallService_PollCalls_FullMethodName:
-		limits.RequestBytes = pollBytes(&limits)
-	case !ofFrontend(method):
+	case isHealth(name):
+		c.limits.RequestBytes = healthBytes
+	case isScaler(name):
+		c.limits.RequestBytes = scalerBytes
+		c.response = method.Named(v1.QueueService_ExplainQueue_FullMethodName).ResponseBytes(&limits) // The scaler calls it.
+	case m == nil || !m.InFrontend():
 		// The lists in operators' calls are not batches of tasks, so a low limit for those must not affect them.
-		limits.BatchItems = max(limits.BatchItems, api.DefaultLimits().BatchItems)
+		c.limits.BatchItems = max(limits.BatchItems, api.DefaultLimits().BatchItems)
+	case m.Is(method.Poll):
+		c.limits.RequestBytes = pollBytes(&limits)
 	}
-	return &cost{limits, weigh.ShapeOf(d.(protoreflect.MethodDescriptor).Input()), responseBytes(method, &limits)}
+	return c
 }
 
 func isHealth(method string) bool { return strings.HasPrefix(method, "/grpc.health.") }
 
 func isScaler(method string) bool { return strings.HasPrefix(method, "/externalscaler.") }
-
-// ofFrontend returns whether the frontend serves a method.
-func ofFrontend(method string) bool {
-	service, _, _ := strings.Cut(method[1:], "/")
-	return service == v1.TaskService_ServiceDesc.ServiceName || service == v1.QueueService_ServiceDesc.ServiceName ||
-		service == v1.CallService_ServiceDesc.ServiceName || service == v1.NamespaceService_ServiceDesc.ServiceName ||
-		service == v1.ScheduleService_ServiceDesc.ServiceName || service == v1.ServerService_ServiceDesc.ServiceName
-}
-
-const (
-	// fanOutBytes is the room for a queue's row with all its fairness keys, and for the goroutines that ask its partitions.
-	fanOutBytes = 256 << 10
-	// pollerBytes is the memory of a described poller without its identity.
-	pollerBytes = 128
-	// historyBytes is the memory of the last hour of a queue, on its way from the keeper and in the response.
-	historyBytes = 32 << 10
-)
-
-// responseBytes returns the room that a call needs in advance because it gathers much more than its request has.
-// Calls that wait get theirs later, from admitAnswer.
-func responseBytes(method string, l *api.Limits) int {
-	switch method {
-	case v1.TaskService_GetTask_FullMethodName:
-		return l.PayloadBytes
-	case v1.TaskService_ListTasks_FullMethodName:
-		return 2*(api.PageBytes+l.PayloadBytes) + fanOutBytes // as the store returns them, and decoded
-	case v1.TaskService_ExplainTask_FullMethodName:
-		// The task is read with its payload, and each partition answers with a summary.
-		return l.PayloadBytes + api.PageBytes
-	case v1.QueueService_ListDeadTasks_FullMethodName, v1.QueueService_RedriveDeadTasks_FullMethodName:
-		return 2*api.PageBytes + l.PayloadBytes
-	case v1.ScheduleService_GetSchedule_FullMethodName, v1.ScheduleService_PauseSchedule_FullMethodName,
-		v1.ScheduleService_ResumeSchedule_FullMethodName, v1.ScheduleService_RunSchedule_FullMethodName:
-		return 2 * l.PayloadBytes // stored and decoded
-	case v1.ScheduleService_ListSchedules_FullMethodName:
-		return 2 * (api.PageBytes + l.PayloadBytes)
-	case v1.QueueService_UpdateTasks_FullMethodName, v1.QueueService_ListOperations_FullMethodName:
-		return 3*api.PageBytes + fanOutBytes // all operations that a queue remembers
-	case v1.QueueService_GetOperation_FullMethodName, v1.QueueService_StopOperation_FullMethodName:
-		return fanOutBytes
-	// A forecast needs more than this, but a node makes only a few at a time.
-	case v1.QueueService_ExplainQueue_FullMethodName, v1.QueueService_GetQueueHistory_FullMethodName,
-		externalscaler.ExternalScaler_IsActive_FullMethodName, externalscaler.ExternalScaler_GetMetricSpec_FullMethodName, externalscaler.ExternalScaler_GetMetrics_FullMethodName:
-		return fanOutBytes + historyBytes
-	case v1.QueueService_ListQueueHistories_FullMethodName:
-		return 4*fanOutBytes + api.ListedHistories*historyBytes
-	case v1.QueueService_ListErrorGroups_FullMethodName:
-		return 2*api.PageBytes + errorgroup.TallyBytes + fanOutBytes // one step of the search, and the groups
-	case v1.QueueService_UpdateErrorGroup_FullMethodName:
-		return fanOutBytes
-	case v1.QueueService_ListQueues_FullMethodName:
-		return 2*api.PageBytes + fanOutBytes
-	case v1.QueueService_DescribeQueue_FullMethodName:
-		// A poller is listed for its partition and for the queue.
-		return api.PageBytes + 2*api.DescribedPollers*(pollerBytes+l.IdentityBytes) + 2*api.DescribedKindBytes + queues.FairnessCountBytes
-	case v1.NamespaceService_ListNamespaces_FullMethodName, v1.NamespaceService_DescribeNamespace_FullMethodName,
-		v1.NamespaceService_DeleteNamespace_FullMethodName:
-		return api.PageBytes
-	case v1.QueueService_UpdateQueue_FullMethodName, v1.QueueService_DeleteQueue_FullMethodName, v1.QueueService_PurgeQueue_FullMethodName,
-		v1.QueueService_PauseQueue_FullMethodName, v1.QueueService_ResumeQueue_FullMethodName, v1.QueueService_EndWorkerPolls_FullMethodName:
-		return fanOutBytes
-	}
-	return 0
-}
 
 // screen refuses a caller without a valid credential, whose request is not worth reading. The frontend checks the rights of the
 // others, because it needs the request for that.

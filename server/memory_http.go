@@ -1,20 +1,24 @@
 package server
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"path"
+	"regexp"
 	"strings"
+	"sync"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
@@ -23,7 +27,8 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 	// Bytes in JSON are base64, 4 for 3.
 	most := limits.RequestBytes
 	limit := int64(most)/3*4 + 64<<10
-	if strings.HasSuffix(r.URL.Path, ":poll") {
+	m := methodAt(r)
+	if m.Is(method.Poll) {
 		most = pollBytes(limits)
 		limit = int64(most)
 	}
@@ -60,7 +65,7 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 		w.Header().Set("Connection", "close")
 		return nil, work, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot read the request body: %v", err)
 	}
-	work, err = admitWork(account, weigh.JSON(body, limits), jsonResponseCopies*responseBytes(readerAt(r), limits))
+	work, err = admitWork(account, weigh.JSON(body, limits), jsonResponseCopies*m.ResponseBytes(limits))
 	return body, work, err
 }
 
@@ -74,60 +79,60 @@ func keepHeaders(r *http.Request) {
 // jsonResponseCopies counts a response, and its JSON before and after it is made compact.
 const jsonResponseCopies = 4
 
-// readers are the routes of the methods that responseBytes knows, below /v1/namespaces.
-var readers = []struct{ verb, pattern, method string }{
-	{"GET", "", v1.NamespaceService_ListNamespaces_FullMethodName},
-	{"GET", "/*", v1.NamespaceService_DescribeNamespace_FullMethodName},
-	{"DELETE", "/*", v1.NamespaceService_DeleteNamespace_FullMethodName},
-	{"GET", "/*/queues", v1.QueueService_ListQueues_FullMethodName},
-	{"GET", "/*/queues/*", v1.QueueService_DescribeQueue_FullMethodName},
-	{"GET", "/*/queues/*/explanation", v1.QueueService_ExplainQueue_FullMethodName},
-	{"GET", "/*/queues/*/history", v1.QueueService_GetQueueHistory_FullMethodName},
-	{"GET", "/*/histories", v1.QueueService_ListQueueHistories_FullMethodName},
-	{"PATCH", "/*/queues/*", v1.QueueService_UpdateQueue_FullMethodName},
-	{"DELETE", "/*/queues/*", v1.QueueService_DeleteQueue_FullMethodName},
-	{"POST", "/*/queues/*:pause", v1.QueueService_PauseQueue_FullMethodName},
-	{"POST", "/*/queues/*:resume", v1.QueueService_ResumeQueue_FullMethodName},
-	{"POST", "/*/queues/*:purge", v1.QueueService_PurgeQueue_FullMethodName},
-	{"GET", "/*/schedules", v1.ScheduleService_ListSchedules_FullMethodName},
-	{"GET", "/*/queues/*/schedules/*", v1.ScheduleService_GetSchedule_FullMethodName},
-	{"POST", "/*/queues/*/schedules/*:pause", v1.ScheduleService_PauseSchedule_FullMethodName},
-	{"POST", "/*/queues/*/schedules/*:resume", v1.ScheduleService_ResumeSchedule_FullMethodName},
-	{"POST", "/*/queues/*/schedules/*:run", v1.ScheduleService_RunSchedule_FullMethodName},
-	{"GET", "/*/queues/*/dead", v1.QueueService_ListDeadTasks_FullMethodName},
-	{"POST", "/*/queues/*/dead:redrive", v1.QueueService_RedriveDeadTasks_FullMethodName},
-	{"POST", "/*/queues/*/tasks:update", v1.QueueService_UpdateTasks_FullMethodName},
-	{"GET", "/*/operations", v1.QueueService_ListOperations_FullMethodName},
-	{"GET", "/*/queues/*/operations/*", v1.QueueService_GetOperation_FullMethodName},
-	{"POST", "/*/queues/*/operations/*:stop", v1.QueueService_StopOperation_FullMethodName},
-	{"GET", "/*/queues/*/errors", v1.QueueService_ListErrorGroups_FullMethodName},
-	{"POST", "/*/queues/*/errors/*:update", v1.QueueService_UpdateErrorGroup_FullMethodName},
-	{"POST", "/*/queues/*/pollers:end", v1.QueueService_EndWorkerPolls_FullMethodName},
-	{"GET", "/*/queues/*/tasks", v1.TaskService_ListTasks_FullMethodName},
-	{"POST", "/*/queues/*/tasks/*:explain", v1.TaskService_ExplainTask_FullMethodName},
-	{"GET", "/*/queues/*/tasks/*", v1.TaskService_GetTask_FullMethodName},
+// route is the HTTP route of a method, such as "GET /v1/namespaces". In the pattern, * stands for a variable.
+type route struct {
+	verb, pattern string
+	suffix        string // what follows the last variable
+	method        *method.Method
 }
 
-// readerAt returns the method that a request calls if it is one of those that responseBytes knows.
-func readerAt(r *http.Request) string {
-	below := strings.TrimPrefix(r.URL.Path, "/v1/namespaces")
-	for _, route := range readers {
-		// The suffix rules out adds, polls and completions cheaply.
-		if route.verb == r.Method && strings.HasSuffix(below, route.pattern[strings.LastIndexByte(route.pattern, '*')+1:]) {
-			if ok, _ := path.Match(route.pattern, below); ok {
+// routes has the methods whose admission differs from the default. The generated gateway names the method only
+// after the body has been read, so they come from the OpenAPI document, which is also generated from proto/gateway.yaml.
+var routes = sync.OnceValue(func() (all []route) {
+	var document struct {
+		Paths map[string]map[string]struct{ OperationID string }
+	}
+	if err := json.Unmarshal(api.OpenAPI(), &document); err != nil {
+		panic("the OpenAPI document is invalid: " + err.Error())
+	}
+	variable := regexp.MustCompile(`\{\w+\}`)
+	for template, operations := range document.Paths {
+		pattern := variable.ReplaceAllString(template, "*")
+		for verb, o := range operations {
+			_, name, _ := strings.Cut(o.OperationID, "_")
+			if m := method.Named(name); m != nil && (m.Reserve != nil || m.Is(method.Poll)) {
+				all = append(all, route{strings.ToUpper(verb), pattern, pattern[strings.LastIndexByte(pattern, '*')+1:], m})
+			}
+		}
+	}
+	return all
+})
+
+// ordinary stands for the methods that are not in routes.
+var ordinary = &method.Method{}
+
+// methodAt returns the method that a request calls, or ordinary.
+func methodAt(r *http.Request) *method.Method {
+	for _, route := range routes() {
+		// The suffix rules out adds and completions cheaply.
+		if route.verb == r.Method && strings.HasSuffix(r.URL.Path, route.suffix) {
+			if ok, _ := path.Match(route.pattern, r.URL.Path); ok {
 				return route.method
 			}
 		}
 	}
-	return ""
+	return ordinary
 }
 
-func isLargeRead(response proto.Message) bool {
-	switch response.(type) {
-	case *v1.GetTaskResponse, *v1.ListDeadTasksResponse, *v1.ListQueuesResponse, *v1.DescribeQueueResponse, *v1.ListNamespacesResponse,
-		*v1.ListOperationsResponse, *v1.GetQueueHistoryResponse, *v1.ListQueueHistoriesResponse,
-		*v1.GetScheduleResponse, *v1.ListSchedulesResponse, *v1.ListTasksResponse, *v1.ListErrorGroupsResponse:
-		return proto.Size(response) > budget.Small
+// largeResponses has the types of the responses for which memory is reserved.
+var largeResponses = sync.OnceValue(func() map[protoreflect.MessageType]bool {
+	types := map[protoreflect.MessageType]bool{}
+	for _, m := range method.All {
+		types[m.Response()] = m.Reserve != nil
 	}
-	return false
+	return types
+})
+
+func isLargeRead(response proto.Message) bool {
+	return largeResponses()[response.ProtoReflect().Type()] && proto.Size(response) > budget.Small
 }

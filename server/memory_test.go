@@ -24,6 +24,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/link"
+	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 )
@@ -288,18 +289,19 @@ func TestPort_clientsThatKeepBeingRefusedArePaused(t *testing.T) {
 
 func TestMemory_callsThatGatherReserveRoomOverEveryProtocol(t *testing.T) {
 	limits := api.DefaultLimits()
-	for method, need := range access.Needs {
+	for _, need := range rpcs.All {
+		method := need.Name
 		verb, path, ok := httpOf(t, method)
 		if !ok {
 			continue
 		}
-		room := responseBytes(method, &limits)
+		room := need.ResponseBytes(&limits)
 		if need.Right == access.Read || strings.Contains(method, "QueueService") && method != v1.QueueService_CreateQueue_FullMethodName {
 			require.Positive(t, room, method)
 		}
 		for _, namespace := range []string{"/ns", "/tasks", "/queues", "/"} {
 			r := httptest.NewRequest(verb, strings.Replace(path, "/ns", namespace, 1), nil)
-			require.Equal(t, room, responseBytes(readerAt(r), &limits), "%s %s", verb, r.URL)
+			require.Equal(t, room, methodAt(r).ResponseBytes(&limits), "%s %s", verb, r.URL)
 		}
 	}
 }

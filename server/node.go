@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/admin"
 	"github.com/switchyard-dev/switchyard/internal/crud"
 	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/legacy"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -41,6 +42,7 @@ const openTimeout = 5 * time.Minute
 // node is the core of a node by itself: the task queues over the router over the store.
 type node struct {
 	*matching.Engine
+	frontend.Services
 	storage  *storage.Storage
 	cluster  v1.ClusterServiceServer
 	keys     *followedKeys

@@ -153,7 +153,7 @@ func (n *node) Reconfigure(c Config) {
 
 // Reconfigure implements core.
 func (n *member) Reconfigure(c Config) {
-	n.queues.SetAutoCreate(c.AutoCreateQueues)
+	n.SetAutoCreate(c.AutoCreateQueues)
 	if n.storage != nil {
 		c.Storage.applyTo(n.storage)
 		n.rebalancer.Configure(c.Rebalancer.Threshold, c.Rebalancer.limits())

@@ -8,32 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/reflect/protoreflect"
-
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
-
-func TestNeeds_hasEveryMethodThatClientsCanCall(t *testing.T) {
-	services := []protoreflect.FileDescriptor{
-		v1.File_switchyard_v1_task_proto, v1.File_switchyard_v1_queue_proto, v1.File_switchyard_v1_call_proto, v1.File_switchyard_v1_schedule_proto,
-		v1.File_switchyard_v1_cluster_proto, v1.File_switchyard_v1_access_proto, v1.File_switchyard_v1_namespace_proto,
-		v1.File_switchyard_v1_server_proto,
-	}
-	known := 0
-	for _, file := range services {
-		for i := range file.Services().Len() {
-			s := file.Services().Get(i)
-			for j := range s.Methods().Len() {
-				name := "/" + string(s.FullName()) + "/" + string(s.Methods().Get(j).Name())
-				need, ok := Needs[name]
-				require.True(t, ok, "%s has no line in the table", name)
-				require.Equal(t, need.Scope == ToCluster, need.Right&clusterWide != 0, name)
-				known++
-			}
-		}
-	}
-	require.Len(t, Needs, known, "the table has methods that do not exist")
-}
 
 func TestIdentity_mayDoWhatItsGrantsSay(t *testing.T) {
 	id := &Identity{Grants: []Grant{

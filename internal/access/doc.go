@@ -1,10 +1,10 @@
 // Package access decides who may do what. It is pure: it knows neither connections nor the
 // store.
 //
-// An [Identity] is somebody who has shown a key, a certificate or a token. Its grants say what it may do
-// with which queues, and what it may do to the cluster. [Needs] has what each method of the API
-// needs. As long as a [Directory] has no identity, everybody may do everything; from the first one
-// on, only those may who are in it.
+// An [Identity] is a caller with a valid key, certificate or token. Its grants say what it may do
+// with which queues, and what it may do to the cluster. Package method says which right each rpc
+// needs. While a [Directory] is empty, everybody may do everything; once it has an identity, every
+// caller must be in it.
 //
 //	right      lets
 //	add        add tasks, and make calls

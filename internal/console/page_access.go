@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
 const (
@@ -83,29 +84,7 @@ func rightNamed(name string) v1.Right {
 
 type auditRow struct{ *v1.AuditEvent }
 
-// auditVerbs has what a method does, to be followed by what it does it to.
-var auditVerbs = map[string]string{
-	"AddTasks": "add a task to", "CreateQueue": "create the queue", "UpdateQueue": "change the settings of", "DeleteQueue": "delete the queue", "PauseQueue": "pause the queue",
-	"ResumeQueue": "resume the queue", "PurgeQueue": "purge the queue", "RedriveDeadTasks": "redrive tasks of", "UpdateTasks": "change tasks of",
-	"StopOperation": "stop an operation on", "CancelTask": "cancel a task of", "RescheduleTask": "reschedule a task of",
-	"UpdateErrorGroup": "mark an error of", "EndWorkerPolls": "end a worker’s polls of", "PutSchedule": "set the schedule",
-	"PauseSchedule": "pause the schedule", "ResumeSchedule": "resume the schedule", "RunSchedule": "run the schedule",
-	"DeleteSchedule": "delete the schedule", "CreateKey": "create the key", "RevokeKey": "revoke the key",
-	"PollTasks": "poll", "RepairQueue": "repair the queue", "AddReplicaSet": "add the replica set", "RemoveReplicaSet": "remove the replica set",
-	"UpdateReplicaSet": "change the replica set", "AddReplica": "add a member to", "RemoveReplica": "remove a member from",
-	"ChangeMaster": "change the master of", "MoveBuckets": "move buckets to",
-}
-
-// auditPhrases is the same for methods that need no object.
-var auditPhrases = map[string]string{
-	"SignIn": "sign in", "FinishUpgrade": "finish the upgrade", "BootstrapCluster": "create the store", "CheckStore": "check the store", "UpdateBuckets": "change the state of buckets",
-	"CancelMoves": "cancel moves of buckets", "ReloadConfig": "reload the configuration", "StartBucketSplit": "start to split the buckets",
-	"FinishBucketSplit": "complete the split of the buckets",
-	// Their former names.
-	"StartDoubling": "start to split the buckets", "FinishDoubling": "complete the split of the buckets",
-}
-
-// What says what was done or tried. Without words for a method, it is its name.
+// What describes what was done or attempted. It falls back to the name of the method.
 func (e auditRow) What() string {
 	var about struct {
 		Name, Queue, ID, ReplicaSet string
@@ -113,17 +92,22 @@ func (e auditRow) What() string {
 	}
 	// A long request is cut off, and then names nothing.
 	_ = json.Unmarshal([]byte(e.GetRequest()), &about)
-	subject, phrase := cmp.Or(about.Name, about.Queue, about.ID, about.ReplicaSet), auditPhrases[e.GetMethod()]
-	switch verb := auditVerbs[e.GetMethod()]; {
-	case verb != "" && subject != "":
-		phrase = verb + " " + subject
+	subject, phrase := cmp.Or(about.Name, about.Queue, about.ID, about.ReplicaSet), ""
+	if m := method.Named(e.GetMethod()); m != nil {
+		phrase = m.Action
+	}
+	switch verb, takesSubject := strings.CutSuffix(phrase, "%s"); {
+	case takesSubject && subject != "":
+		phrase = verb + subject
+	case e.GetMethod() == "SignIn":
+		phrase = "sign in"
 	case e.GetMethod() == "SetRebalancing" && !e.GetAllowed():
 		phrase = "start or stop rebalancing"
 	case e.GetMethod() == "SetRebalancing" && about.On:
 		phrase = "start rebalancing"
 	case e.GetMethod() == "SetRebalancing":
 		phrase = "stop rebalancing"
-	case phrase == "":
+	case phrase == "" || takesSubject:
 		return strings.TrimSpace(e.GetMethod() + " " + subject)
 	}
 	if !e.GetAllowed() {

@@ -4,52 +4,22 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
-// needs are what the methods need, from the table that all protocols share.
-var needs = func() (all [methodCount]access.Need) {
-	for name, need := range access.Needs {
-		for m := range methodCount {
-			if name[strings.LastIndexByte(name, '/')+1:] == methodNames[m] {
-				all[m] = need
-			}
-		}
-	}
-	return all
-}()
-
-// address is what requests have that concern queues.
-type address interface {
-	GetNamespace() string
-	GetQueue() string
-}
-
-// authorize returns who makes a call, if known, and why it may not be made. It comes before everything that
-// could tell whether the queue exists.
-func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Identity, error) {
-	if f.identify == nil {
-		return access.Everybody, nil
-	}
-	if needs[m].Scope == access.ToCluster {
-		if err := f.adminOnly(ctx); err != nil {
-			return nil, err
-		}
-	}
-	id, err := f.identify(ctx)
-	if err != nil || id == access.Everybody || needs[m].Scope == access.ToNothing {
-		return id, err
-	}
-	namespace, queue := "", ""
+// addressOf returns the namespace and the queue that a request names, if any.
+func addressOf(req any) (namespace, queue string) {
 	switch r := req.(type) {
-	case address:
+	case interface {
+		GetNamespace() string
+		GetQueue() string
+	}:
 		namespace, queue = r.GetNamespace(), r.GetQueue()
 	case interface{ GetNamespace() string }:
 		namespace = r.GetNamespace()
@@ -57,31 +27,57 @@ func (f *Frontend) authorize(ctx context.Context, m method, req any) (*access.Id
 	if namespace == "" {
 		namespace = DefaultNamespace
 	}
-	need := needs[m]
-	switch {
-	case (m == mListSchedules || m == mListOperations) && queue != "":
-		need.Scope = access.ToQueue
-	case m == mGetOperation && id.May(access.Manage, namespace, queue):
-		// Whoever may start an operation must be able to follow it.
-		need.Right = access.Manage
-	case m == mPutSchedule && req.(*v1.PutScheduleRequest).GetSpec() != nil && id.May(need.Right, namespace, queue):
-		// Whoever writes a schedule chooses what workers run, as a producer does.
-		need.Right = access.Add
+	return namespace, queue
+}
+
+// authorize returns who makes a call, if known, and why it may not be made. It comes before everything that
+// could tell whether the queue exists.
+func (f *Frontend) authorize(ctx context.Context, m *method.Method, req any) (*access.Identity, error) {
+	if f.identify == nil {
+		return access.Everybody, nil
 	}
-	if need.Scope == access.ToCluster && id.Has(need.Right) ||
-		need.Scope == access.ToNamespace && id.MaySome(need.Right, namespace) || need.Scope == access.ToQueue && id.May(need.Right, namespace, queue) {
+	if m.Scope == method.ToCluster {
+		if err := f.adminOnly(ctx); err != nil {
+			return nil, err
+		}
+	}
+	id, err := f.identify(ctx)
+	if err != nil || id == access.Everybody || m.Scope == method.ToNothing {
+		return id, err
+	}
+	namespace, queue := addressOf(req)
+	right, scope := m.Right, m.Scope
+	if scope == method.ToQueueIfNamed {
+		if scope = method.ToQueue; queue == "" {
+			scope = method.ToNamespace
+		}
+	}
+	switch r := req.(type) {
+	case *v1.GetOperationRequest:
+		// Whoever may start an operation must be able to follow it.
+		if id.May(access.Manage, namespace, queue) {
+			right = access.Manage
+		}
+	case *v1.PutScheduleRequest:
+		// A schedule decides what workers run, as a producer does.
+		if r.GetSpec() != nil && id.May(right, namespace, queue) {
+			right = access.Add
+		}
+	}
+	if scope == method.ToCluster && id.Has(right) ||
+		scope == method.ToNamespace && id.MaySome(right, namespace) || scope == method.ToQueue && id.May(right, namespace, queue) {
 		return id, cmp.Or(mayMove(id, namespace, queue, req), mayFilter(id, namespace, queue, req))
 	}
 	// The names have not been checked yet, and may be of any length.
 	where := fmt.Sprintf("in namespace %.100q", namespace)
-	switch need.Scope {
-	case access.ToCluster:
+	switch scope {
+	case method.ToCluster:
 		where = "on the cluster"
-	case access.ToQueue:
+	case method.ToQueue:
 		where = fmt.Sprintf("on queue %.100q %s", queue, where)
 	}
-	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": need.Right.String()},
-		"the %s %q does not have the right %q %s", id.Credential, id.Name, need.Right, where)
+	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right.String()},
+		"the %s %q does not have the right %q %s", id.Credential, id.Name, right, where)
 }
 
 // errLapsed has metadata that tells a worker to poll again, since it may have a newer key by now.
@@ -102,56 +98,4 @@ func (c *call) abandoned(ctx context.Context, req any) error {
 		}
 	}
 	return nil
-}
-
-// hide removes from an answer what its caller may not see: queues, their usage, and what tasks carry.
-func hide(id *access.Identity, req, resp any) {
-	switch resp := resp.(type) {
-	case *v1.ListQueuesResponse:
-		namespace := req.(*v1.ListQueuesRequest).GetNamespace()
-		resp.Queues = slices.DeleteFunc(resp.Queues, func(e *v1.ListQueuesResponse_Entry) bool {
-			return !id.May(access.Read, namespace, e.GetQueue().GetName())
-		})
-	case *v1.DescribeNamespaceResponse:
-		// Only a grant for all queues includes the empty name.
-		if !id.May(access.Read, req.(*v1.DescribeNamespaceRequest).GetNamespace(), "") {
-			resp.Usage = nil
-		}
-	case interface{ GetSchedule() *v1.Schedule }:
-		hideTemplates(id, resp.GetSchedule())
-	case *v1.ListSchedulesResponse:
-		hideTemplates(id, resp.GetSchedules()...)
-	case interface{ GetOperation() *v1.Operation }:
-		hideFilters(id, resp.GetOperation())
-	case *v1.ListOperationsResponse:
-		hideFilters(id, resp.GetOperations()...)
-	case *v1.GetTaskResponse:
-		r := req.(*v1.GetTaskRequest)
-		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTask())
-	case *v1.ListTasksResponse:
-		r := req.(*v1.ListTasksRequest)
-		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTasks()...)
-	case *v1.ListDeadTasksResponse:
-		r := req.(*v1.ListDeadTasksRequest)
-		hideContent(id, r.GetNamespace(), r.GetQueue(), resp.GetTasks()...)
-	}
-}
-
-func hideTemplates(id *access.Identity, schedules ...*v1.Schedule) {
-	for _, s := range schedules {
-		if t := s.GetSpec().GetTask(); t != nil && !id.May(access.Payloads, s.GetNamespace(), s.GetQueue()) {
-			t.Payload, t.PayloadFormat, t.Headers = nil, nil, nil
-		}
-	}
-}
-
-func hideContent(id *access.Identity, namespace, queue string, tasks ...*v1.Task) {
-	if id.May(access.Payloads, namespace, queue) {
-		return
-	}
-	for _, t := range tasks {
-		if t != nil {
-			t.Payload, t.PayloadFormat, t.Headers = nil, nil, nil
-		}
-	}
 }

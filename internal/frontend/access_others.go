@@ -14,13 +14,9 @@ import (
 func mayMove(id *access.Identity, namespace, queue string, req any) error {
 	var field, to string
 	switch r := req.(type) {
-	case *v1.CreateQueueRequest:
+	case interface{ GetConfig() *v1.QueueConfig }:
 		field, to = "dead_letter_queue", r.GetConfig().GetDeadLetterQueue()
-	case *v1.UpdateQueueRequest:
-		field, to = "dead_letter_queue", r.GetConfig().GetDeadLetterQueue()
-	case *v1.RedriveDeadTasksRequest:
-		field, to = "to_queue", r.GetToQueue()
-	case *v1.UpdateTasksRequest:
+	case interface{ GetToQueue() string }:
 		field, to = "to_queue", r.GetToQueue()
 	}
 	if to == "" || to == queue {

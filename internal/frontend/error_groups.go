@@ -12,7 +12,7 @@ import (
 
 // ListErrorGroups implements v1.QueueServiceServer.
 func (f *Frontend) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest) (*v1.ListErrorGroupsResponse, error) {
-	return serve(ctx, f, mListErrorGroups, req, f.backend.ListErrorGroups, func() error {
+	return serve(ctx, f, v1.QueueService_ListErrorGroups_FullMethodName, req, f.backend.ListErrorGroups, func() error {
 		if req.MaxGroups < 0 || req.MaxGroups > api.MaxErrorGroups {
 			return tooLarge(reason.InvalidLimit, "max_groups", api.MaxErrorGroups, "max_groups is %d; it must be between 0 and %d", req.MaxGroups, api.MaxErrorGroups)
 		}
@@ -26,7 +26,7 @@ func (f *Frontend) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsR
 
 // UpdateErrorGroup implements v1.QueueServiceServer.
 func (f *Frontend) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error) {
-	return serve(ctx, f, mUpdateErrorGroup, req, f.backend.UpdateErrorGroup, func() error {
+	return serve(ctx, f, v1.QueueService_UpdateErrorGroup_FullMethodName, req, f.backend.UpdateErrorGroup, func() error {
 		if _, ok := v1.UpdateErrorGroupRequest_Action_name[int32(req.Action)]; !ok || req.Action == v1.UpdateErrorGroupRequest_ACTION_UNSPECIFIED {
 			return invalidEnum(reason.InvalidErrorGroup, "action", req.Action)
 		}

@@ -18,7 +18,7 @@ const defaultListedHistories = 20
 
 // ExplainQueue implements v1.QueueServiceServer.
 func (f *Frontend) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) (*v1.ExplainQueueResponse, error) {
-	return serve(ctx, f, mExplainQueue, req, f.backend.ExplainQueue, func() error {
+	return serve(ctx, f, v1.QueueService_ExplainQueue_FullMethodName, req, f.backend.ExplainQueue, func() error {
 		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkHorizon("late_after", req.LateAfter), checkHorizon("drain_time", req.DrainTime),
 			checkWhatIf(req.WhatIf))
 	})
@@ -26,7 +26,7 @@ func (f *Frontend) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest
 
 // GetQueueHistory implements v1.QueueServiceServer.
 func (f *Frontend) GetQueueHistory(ctx context.Context, req *v1.GetQueueHistoryRequest) (*v1.GetQueueHistoryResponse, error) {
-	return serve(ctx, f, mGetQueueHistory, req, f.backend.GetQueueHistory, func() error {
+	return serve(ctx, f, v1.QueueService_GetQueueHistory_FullMethodName, req, f.backend.GetQueueHistory, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
@@ -36,7 +36,7 @@ const maxContainsBytes = 255
 
 // ListQueueHistories implements v1.QueueServiceServer.
 func (f *Frontend) ListQueueHistories(ctx context.Context, req *v1.ListQueueHistoriesRequest) (*v1.ListQueueHistoriesResponse, error) {
-	return serve(ctx, f, mListQueueHistories, req, f.backend.ListQueueHistories, func() error {
+	return serve(ctx, f, v1.QueueService_ListQueueHistories_FullMethodName, req, f.backend.ListQueueHistories, func() error {
 		l := f.limits.Load()
 		if err := cmp.Or(l.namespace(&req.Namespace), checkHorizon("late_after", req.LateAfter)); err != nil {
 			return err

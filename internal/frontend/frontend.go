@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
 // Options is what a Frontend is made of.
@@ -130,10 +131,23 @@ func (f *Frontend) Draining() <-chan struct{} { return f.draining.Done() }
 // InFlight returns the number of calls in progress, polls included.
 func (f *Frontend) InFlight() int64 { return f.requests.Load() + f.polls.Load() }
 
+// The methods of the hot path are looked up once.
+var (
+	mAddTasks      = method.Named(v1.TaskService_AddTasks_FullMethodName)
+	mPollTasks     = method.Named(v1.TaskService_PollTasks_FullMethodName)
+	mCompleteTasks = method.Named(v1.TaskService_CompleteTasks_FullMethodName)
+	mFailTasks     = method.Named(v1.TaskService_FailTasks_FullMethodName)
+	mExtendLeases  = method.Named(v1.TaskService_ExtendLeases_FullMethodName)
+	mReleaseTasks  = method.Named(v1.TaskService_ReleaseTasks_FullMethodName)
+	mPollCalls     = method.Named(v1.CallService_PollCalls_FullMethodName)
+	mAnswerCalls   = method.Named(v1.CallService_AnswerCalls_FullMethodName)
+	mCall          = method.Named(v1.CallService_Call_FullMethodName)
+)
+
 // call is one call in progress.
 type call struct {
 	f       *Frontend
-	method  method
+	method  *method.Method
 	counter *atomic.Int64 // the one that counts it; nil when it was not admitted
 	start   time.Time
 	bytes   int64
@@ -146,12 +160,12 @@ type call struct {
 // begin admits a call or returns why not. Its caller defers end in either case.
 // The context that it returns has a deadline, except for polls, which end with
 // their wait.
-func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Context, call, error) {
+func (f *Frontend) begin(ctx context.Context, m *method.Method, req any) (context.Context, call, error) {
 	c := call{f: f, method: m, start: time.Now()}
 	var err error
 	c.identity, err = f.authorize(ctx, m, req)
-	if f.audit != nil && (audit.Refusal(err) || err == nil && access.Changes(methodNames[m], needs[m].Right)) {
-		c.audit = f.audit(ctx, c.identity, methodNames[m], req)
+	if f.audit != nil && (audit.Refusal(err) || err == nil && m.Changes()) {
+		c.audit = f.audit(ctx, c.identity, m.Short, req)
 	}
 	if err != nil {
 		return ctx, c, err
@@ -163,7 +177,7 @@ func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Contex
 		return ctx, c, ended(err)
 	}
 	counter, limit, what := &f.requests, int64(f.limits.Load().InFlightRequests), "requests"
-	waits := m == mPollTasks || m == mPollCalls || m == mCall
+	waits := m.Is(method.Waits)
 	if waits {
 		counter, limit, what = &f.polls, int64(f.limits.Load().InFlightPolls), "polls"
 	}
@@ -178,7 +192,7 @@ func (f *Frontend) begin(ctx context.Context, m method, req any) (context.Contex
 		ctx, cancel = context.WithCancel(ctx)
 		stop := context.AfterFunc(c.identity.Valid, cancel)
 		c.cancel = func() { stop(); cancel() }
-	} else if waits && m != mCall && !c.identity.Expires.IsZero() {
+	} else if m.Is(method.Poll) && !c.identity.Expires.IsZero() {
 		ctx, c.cancel = context.WithDeadline(ctx, c.identity.Expires)
 	}
 	if !waits {
@@ -214,8 +228,8 @@ func (c *call) hold(n int64) error {
 // panic in the call becomes an INTERNAL error.
 func (c *call) end(err *error) {
 	if p := recover(); p != nil {
-		c.f.logger.Error("call panicked", "method", methodNames[c.method], "panic", p, "stack", string(debug.Stack()))
-		*err = reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the log of the server", methodNames[c.method])
+		c.f.logger.Error("call panicked", "method", c.method.Short, "panic", p, "stack", string(debug.Stack()))
+		*err = reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the log of the server", c.method.Short)
 	}
 	if c.cancel != nil {
 		c.cancel()
@@ -236,17 +250,17 @@ func (c *call) end(err *error) {
 	}
 	e := reason.From(*err)
 	if e.Code() == codes.Internal || e.Code() == codes.Unknown {
-		c.f.logger.Error("call failed", "method", methodNames[c.method], "err", *err)
+		c.f.logger.Error("call failed", "method", c.method.Short, "err", *err)
 	}
 	c.f.metrics.observe(c.method, took, e.Code(), e.Reason())
 	*err = e
 }
 
-// serve runs a call that hands its request on as it is once it is checked, as
-// all do but polls and batches.
-func serve[Req, Resp any](ctx context.Context, f *Frontend, m method, req *Req,
+// serve checks a request, passes it to the backend and redacts the response. Polls and batches have their own paths.
+func serve[Req, Resp any](ctx context.Context, f *Frontend, name string, req *Req,
 	backend func(context.Context, *Req) (*Resp, error), check func() error,
 ) (resp *Resp, err error) {
+	m := method.Named(name)
 	ctx, c, err := f.begin(ctx, m, req)
 	defer c.end(&err)
 	if err != nil {
@@ -255,8 +269,7 @@ func serve[Req, Resp any](ctx context.Context, f *Frontend, m method, req *Req,
 	if err := check(); err != nil {
 		return nil, err
 	}
-	switch m {
-	case mListQueues, mListQueueHistories, mListSchedules, mListOperations, mUpdateTasks, mExplainTask, mDescribeQueue, mUpdateQueue, mPauseQueue:
+	if m.Is(method.Viewer) {
 		ctx = access.WithViewer(ctx, c.identity)
 	}
 	if r, ok := any(req).(*v1.ListTasksRequest); ok && !c.identity.May(access.Payloads, r.Namespace, r.Queue) {
@@ -265,13 +278,14 @@ func serve[Req, Resp any](ctx context.Context, f *Frontend, m method, req *Req,
 	}
 	resp, err = backend(ctx, req)
 	if err == nil && c.identity != access.Everybody {
-		hide(c.identity, req, resp)
+		namespace, queue := addressOf(req)
+		m.Redact.Apply(c.identity, namespace, queue, resp)
 	}
 	return resp, err
 }
 
 // items records the size of a batch.
-func (c *call) items(n int) { c.f.metrics.items[c.method].Observe(float64(n)) }
+func (c *call) items(n int) { c.f.metrics.items[c.method.Index].Observe(float64(n)) }
 
 func overloaded(setting string, limit int64, format string, args ...any) error {
 	return reason.New(codes.ResourceExhausted, reason.Overloaded,

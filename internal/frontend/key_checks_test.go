@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
 // parsed fills m from text, in which ID stands for an id and LONG for a key that is too long.
@@ -109,13 +110,13 @@ func TestAuthorize_movingTasksNeedsRightsOnBothQueues(t *testing.T) {
 		{"manage-payloads", "read", reason.AccessDenied},
 	} {
 		config := &v1.QueueConfig{DeadLetterQueue: c.to}
-		for m, req := range map[method]any{
-			mCreateQueue:      &v1.CreateQueueRequest{Queue: c.from, Config: config},
-			mUpdateQueue:      &v1.UpdateQueueRequest{Queue: c.from, Config: config},
-			mRedriveDeadTasks: &v1.RedriveDeadTasksRequest{Queue: c.from, ToQueue: c.to},
-			mUpdateTasks:      &v1.UpdateTasksRequest{Queue: c.from, ToQueue: c.to},
+		for m, req := range map[string]any{
+			"CreateQueue":      &v1.CreateQueueRequest{Queue: c.from, Config: config},
+			"UpdateQueue":      &v1.UpdateQueueRequest{Queue: c.from, Config: config},
+			"RedriveDeadTasks": &v1.RedriveDeadTasksRequest{Queue: c.from, ToQueue: c.to},
+			"UpdateTasks":      &v1.UpdateTasksRequest{Queue: c.from, ToQueue: c.to},
 		} {
-			_, err := f.authorize(t.Context(), m, req)
+			_, err := f.authorize(t.Context(), method.Named(m), req)
 			assert.Equal(t, c.want, reason.Of(err), "%T %v", req, c)
 		}
 	}

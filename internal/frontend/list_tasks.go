@@ -15,7 +15,7 @@ import (
 
 // ListTasks implements v1.TaskServiceServer.
 func (f *Frontend) ListTasks(ctx context.Context, req *v1.ListTasksRequest) (*v1.ListTasksResponse, error) {
-	return serve(ctx, f, mListTasks, req, f.backend.ListTasks, func() error {
+	return serve(ctx, f, v1.TaskService_ListTasks_FullMethodName, req, f.backend.ListTasks, func() error {
 		l := f.limits.Load()
 		if req.ScanLimit < 0 || req.ScanLimit > api.MaxScanLimit {
 			return tooLarge(reason.InvalidLimit, "scan_limit", api.MaxScanLimit, "scan_limit is %d; it must be between 0 and %d", req.ScanLimit, api.MaxScanLimit)

@@ -4,16 +4,16 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/switchyard-dev/switchyard/internal/method"
 	"google.golang.org/grpc/codes"
 )
 
-// metrics counts and times calls. What a successful call touches is resolved
-// once per method.
+// metrics counts and times calls. The slices, by Method.Index, save a successful call the lookup of its labels.
 type metrics struct {
 	requests *prometheus.CounterVec
-	ok       [methodCount]prometheus.Counter
-	duration [methodCount]prometheus.Observer
-	items    [methodCount]prometheus.Observer
+	ok       []prometheus.Counter
+	duration []prometheus.Observer
+	items    []prometheus.Observer
 	faults   *prometheus.CounterVec
 }
 
@@ -38,12 +38,16 @@ func newMetrics(reg prometheus.Registerer, f *Frontend) (*metrics, error) {
 		Help:    "Items per call: tasks added or polled, leases completed, failed, extended or released, calls polled or answered.",
 		Buckets: []float64{0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10000},
 	}, []string{"method"})
-	for i := range methodCount {
-		m.ok[i] = m.requests.WithLabelValues(methodNames[i], codes.OK.String(), "")
-		m.duration[i] = duration.WithLabelValues(methodNames[i])
-		if i <= mAnswerCalls {
-			m.items[i] = items.WithLabelValues(methodNames[i])
-			m.faults.WithLabelValues(methodNames[i])
+	n := len(method.All)
+	m.ok, m.duration, m.items = make([]prometheus.Counter, n), make([]prometheus.Observer, n), make([]prometheus.Observer, n)
+	for i, rpc := range method.All {
+		if rpc.InFrontend() {
+			m.ok[i] = m.requests.WithLabelValues(rpc.Short, codes.OK.String(), "")
+			m.duration[i] = duration.WithLabelValues(rpc.Short)
+		}
+		if rpc.Is(method.Batch) {
+			m.items[i] = items.WithLabelValues(rpc.Short)
+			m.faults.WithLabelValues(rpc.Short)
 		}
 	}
 	gauge := func(name, help string, value func() int64) prometheus.Collector {
@@ -63,11 +67,11 @@ func newMetrics(reg prometheus.Registerer, f *Frontend) (*metrics, error) {
 }
 
 // observe records the end of a call; code and reason are zero for success.
-func (m *metrics) observe(i method, took time.Duration, code codes.Code, why string) {
-	m.duration[i].Observe(took.Seconds())
+func (m *metrics) observe(rpc *method.Method, took time.Duration, code codes.Code, why string) {
+	m.duration[rpc.Index].Observe(took.Seconds())
 	if code == codes.OK {
-		m.ok[i].Inc()
+		m.ok[rpc.Index].Inc()
 		return
 	}
-	m.requests.WithLabelValues(methodNames[i], code.String(), why).Inc()
+	m.requests.WithLabelValues(rpc.Short, code.String(), why).Inc()
 }

@@ -12,12 +12,11 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
 // UpdateTasks implements v1.QueueServiceServer.
 func (f *Frontend) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) (*v1.UpdateTasksResponse, error) {
-	return serve(ctx, f, mUpdateTasks, req, f.backend.UpdateTasks, func() error {
+	return serve(ctx, f, v1.QueueService_UpdateTasks_FullMethodName, req, f.backend.UpdateTasks, func() error {
 		l := f.limits.Load()
 		if req.OperationId == "" {
 			req.OperationId = uuid.Must(uuid.NewV7()).String()
@@ -100,7 +99,7 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 
 // GetOperation implements v1.QueueServiceServer.
 func (f *Frontend) GetOperation(ctx context.Context, req *v1.GetOperationRequest) (*v1.GetOperationResponse, error) {
-	return serve(ctx, f, mGetOperation, req, f.backend.GetOperation, func() error {
+	return serve(ctx, f, v1.QueueService_GetOperation_FullMethodName, req, f.backend.GetOperation, func() error {
 		l := f.limits.Load()
 		return cmp.Or(l.address(&req.Namespace, req.Queue), l.checkOperationID("id", req.Id))
 	})
@@ -108,7 +107,7 @@ func (f *Frontend) GetOperation(ctx context.Context, req *v1.GetOperationRequest
 
 // StopOperation implements v1.QueueServiceServer.
 func (f *Frontend) StopOperation(ctx context.Context, req *v1.StopOperationRequest) (*v1.StopOperationResponse, error) {
-	return serve(ctx, f, mStopOperation, req, f.backend.StopOperation, func() error {
+	return serve(ctx, f, v1.QueueService_StopOperation_FullMethodName, req, f.backend.StopOperation, func() error {
 		l := f.limits.Load()
 		return cmp.Or(l.address(&req.Namespace, req.Queue), l.checkOperationID("id", req.Id))
 	})
@@ -116,19 +115,8 @@ func (f *Frontend) StopOperation(ctx context.Context, req *v1.StopOperationReque
 
 // ListOperations implements v1.QueueServiceServer.
 func (f *Frontend) ListOperations(ctx context.Context, req *v1.ListOperationsRequest) (*v1.ListOperationsResponse, error) {
-	return serve(ctx, f, mListOperations, req, f.backend.ListOperations, func() error {
+	return serve(ctx, f, v1.QueueService_ListOperations_FullMethodName, req, f.backend.ListOperations, func() error {
 		l := f.limits.Load()
 		return cmp.Or(l.namespace(&req.Namespace), l.checkOtherQueue("queue", req.Queue), l.page(&req.PageSize, req.PageToken))
 	})
-}
-
-// hideFilters empties the values of headers by which operations select tasks, since they tell what tasks carry.
-func hideFilters(id *access.Identity, operations ...*v1.Operation) {
-	for _, op := range operations {
-		if headers := op.GetRequest().GetFilter().GetHeaders(); !id.May(access.Payloads, op.GetNamespace(), op.GetQueue()) {
-			for name := range headers {
-				headers[name] = ""
-			}
-		}
-	}
 }

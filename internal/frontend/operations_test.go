@@ -9,6 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
 func TestUpdateTasks_refusesWhatIsEmptyOrAmbiguous(t *testing.T) {
@@ -43,13 +44,13 @@ func TestOperations_showValuesOfHeadersOnlyWithTheRightToPayloads(t *testing.T) 
 	id, _ := f.identify(t.Context())
 	for queue, want := range map[string]string{"manage": "", "manage-payloads": "acme"} {
 		filter := &v1.TaskFilter{Headers: map[string]string{"customer": "acme"}}
-		_, err := f.authorize(t.Context(), mUpdateTasks, &v1.UpdateTasksRequest{Queue: queue, Filter: filter})
+		_, err := f.authorize(t.Context(), method.Named("UpdateTasks"), &v1.UpdateTasksRequest{Queue: queue, Filter: filter})
 		assert.Equal(t, id.May(access.Payloads, DefaultNamespace, queue), err == nil)
 		op := &v1.Operation{Namespace: DefaultNamespace, Queue: queue, Request: &v1.UpdateTasksRequest{Filter: filter}}
-		hide(id, nil, &v1.GetOperationResponse{Operation: op})
+		method.Named("GetOperation").Redact.Apply(id, "", "", &v1.GetOperationResponse{Operation: op})
 		assert.Equal(t, want, filter.Headers["customer"])
 		filter.Headers["customer"] = "acme"
-		hide(id, nil, &v1.ListOperationsResponse{Operations: []*v1.Operation{op}})
+		method.Named("ListOperations").Redact.Apply(id, "", "", &v1.ListOperationsResponse{Operations: []*v1.Operation{op}})
 		assert.Equal(t, want, filter.Headers["customer"])
 	}
 }
@@ -57,7 +58,7 @@ func TestOperations_showValuesOfHeadersOnlyWithTheRightToPayloads(t *testing.T) 
 func TestGetOperation_isForThoseWhoMayReadOrStartOne(t *testing.T) {
 	f, _ := restricted()
 	for queue, want := range map[string]string{"manage": "", "read": "", "add": reason.AccessDenied} {
-		_, err := f.authorize(t.Context(), mGetOperation, &v1.GetOperationRequest{Queue: queue})
+		_, err := f.authorize(t.Context(), method.Named("GetOperation"), &v1.GetOperationRequest{Queue: queue})
 		assert.Equal(t, want, reason.Of(err), queue)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // CreateQueue implements v1.QueueServiceServer.
 func (f *Frontend) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*v1.CreateQueueResponse, error) {
-	return serve(ctx, f, mCreateQueue, req, f.backend.CreateQueue, func() error {
+	return serve(ctx, f, v1.QueueService_CreateQueue_FullMethodName, req, f.backend.CreateQueue, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
@@ -21,7 +21,7 @@ func (f *Frontend) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) 
 
 // UpdateQueue implements v1.QueueServiceServer.
 func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*v1.UpdateQueueResponse, error) {
-	return serve(ctx, f, mUpdateQueue, req, f.backend.UpdateQueue, func() error {
+	return serve(ctx, f, v1.QueueService_UpdateQueue_FullMethodName, req, f.backend.UpdateQueue, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
@@ -40,14 +40,14 @@ func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) 
 
 // DeleteQueue implements v1.QueueServiceServer.
 func (f *Frontend) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*v1.DeleteQueueResponse, error) {
-	return serve(ctx, f, mDeleteQueue, req, f.backend.DeleteQueue, func() error {
+	return serve(ctx, f, v1.QueueService_DeleteQueue_FullMethodName, req, f.backend.DeleteQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
 // ListQueues implements v1.QueueServiceServer.
 func (f *Frontend) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1.ListQueuesResponse, error) {
-	return serve(ctx, f, mListQueues, req, f.backend.ListQueues, func() error {
+	return serve(ctx, f, v1.QueueService_ListQueues_FullMethodName, req, f.backend.ListQueues, func() error {
 		if err := f.limits.Load().namespace(&req.Namespace); err != nil {
 			return err
 		}
@@ -57,35 +57,35 @@ func (f *Frontend) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*
 
 // DescribeQueue implements v1.QueueServiceServer.
 func (f *Frontend) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest) (*v1.DescribeQueueResponse, error) {
-	return serve(ctx, f, mDescribeQueue, req, f.backend.DescribeQueue, func() error {
+	return serve(ctx, f, v1.QueueService_DescribeQueue_FullMethodName, req, f.backend.DescribeQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
 // PauseQueue implements v1.QueueServiceServer.
 func (f *Frontend) PauseQueue(ctx context.Context, req *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error) {
-	return serve(ctx, f, mPauseQueue, req, f.backend.PauseQueue, func() error {
+	return serve(ctx, f, v1.QueueService_PauseQueue_FullMethodName, req, f.backend.PauseQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
 // ResumeQueue implements v1.QueueServiceServer.
 func (f *Frontend) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*v1.ResumeQueueResponse, error) {
-	return serve(ctx, f, mResumeQueue, req, f.backend.ResumeQueue, func() error {
+	return serve(ctx, f, v1.QueueService_ResumeQueue_FullMethodName, req, f.backend.ResumeQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
 // PurgeQueue implements v1.QueueServiceServer.
 func (f *Frontend) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
-	return serve(ctx, f, mPurgeQueue, req, f.backend.PurgeQueue, func() error {
+	return serve(ctx, f, v1.QueueService_PurgeQueue_FullMethodName, req, f.backend.PurgeQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
 // ListDeadTasks implements v1.QueueServiceServer.
 func (f *Frontend) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksRequest) (*v1.ListDeadTasksResponse, error) {
-	return serve(ctx, f, mListDeadTasks, req, f.backend.ListDeadTasks, func() error {
+	return serve(ctx, f, v1.QueueService_ListDeadTasks_FullMethodName, req, f.backend.ListDeadTasks, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (f *Frontend) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksReque
 
 // RedriveDeadTasks implements v1.QueueServiceServer.
 func (f *Frontend) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksRequest) (*v1.RedriveDeadTasksResponse, error) {
-	return serve(ctx, f, mRedriveDeadTasks, req, f.backend.RedriveDeadTasks, func() error {
+	return serve(ctx, f, v1.QueueService_RedriveDeadTasks_FullMethodName, req, f.backend.RedriveDeadTasks, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func (f *Frontend) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTask
 
 // EndWorkerPolls implements v1.QueueServiceServer.
 func (f *Frontend) EndWorkerPolls(ctx context.Context, req *v1.EndWorkerPollsRequest) (*v1.EndWorkerPollsResponse, error) {
-	return serve(ctx, f, mEndWorkerPolls, req, f.backend.EndWorkerPolls, func() error {
+	return serve(ctx, f, v1.QueueService_EndWorkerPolls_FullMethodName, req, f.backend.EndWorkerPolls, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}

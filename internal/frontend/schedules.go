@@ -29,7 +29,7 @@ const (
 
 // PutSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
-	return serve(ctx, f, mPutSchedule, req, f.backend.PutSchedule, func() error {
+	return serve(ctx, f, v1.ScheduleService_PutSchedule_FullMethodName, req, f.backend.PutSchedule, func() error {
 		l := f.limits.Load()
 		return cmp.Or(l.schedule(&req.Namespace, req.Queue, req.Name), checkTimes(req.Spec), checkPolicies(req.Spec), l.checkTemplate(req.Spec))
 	})
@@ -37,7 +37,7 @@ func (f *Frontend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) 
 
 // GetSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
-	return serve(ctx, f, mGetSchedule, req, f.backend.GetSchedule, func() error {
+	return serve(ctx, f, v1.ScheduleService_GetSchedule_FullMethodName, req, f.backend.GetSchedule, func() error {
 		if req.NextFires = cmp.Or(req.NextFires, api.DefaultNextFires); req.NextFires < 0 || req.NextFires > maxNextFires {
 			return tooLarge(reason.InvalidLimit, "next_fires", maxNextFires, "next_fires is %d; it must be between 1 and %d", req.NextFires, maxNextFires)
 		}
@@ -47,7 +47,7 @@ func (f *Frontend) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) 
 
 // ListSchedules implements v1.ScheduleServiceServer.
 func (f *Frontend) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
-	return serve(ctx, f, mListSchedules, req, f.backend.ListSchedules, func() error {
+	return serve(ctx, f, v1.ScheduleService_ListSchedules_FullMethodName, req, f.backend.ListSchedules, func() error {
 		l := f.limits.Load()
 		err := l.namespace(&req.Namespace)
 		if req.Queue != "" {
@@ -59,7 +59,7 @@ func (f *Frontend) ListSchedules(ctx context.Context, req *v1.ListSchedulesReque
 
 // RunSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error) {
-	return serve(ctx, f, mRunSchedule, req, f.backend.RunSchedule, func() error {
+	return serve(ctx, f, v1.ScheduleService_RunSchedule_FullMethodName, req, f.backend.RunSchedule, func() error {
 		if req.TaskId == "" {
 			req.TaskId = uuid.Must(uuid.NewV7()).String()
 		}
@@ -69,21 +69,21 @@ func (f *Frontend) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) 
 
 // PauseSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) PauseSchedule(ctx context.Context, req *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error) {
-	return serve(ctx, f, mPauseSchedule, req, f.backend.PauseSchedule, func() error {
+	return serve(ctx, f, v1.ScheduleService_PauseSchedule_FullMethodName, req, f.backend.PauseSchedule, func() error {
 		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
 	})
 }
 
 // ResumeSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) ResumeSchedule(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error) {
-	return serve(ctx, f, mResumeSchedule, req, f.backend.ResumeSchedule, func() error {
+	return serve(ctx, f, v1.ScheduleService_ResumeSchedule_FullMethodName, req, f.backend.ResumeSchedule, func() error {
 		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
 	})
 }
 
 // DeleteSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
-	return serve(ctx, f, mDeleteSchedule, req, f.backend.DeleteSchedule, func() error {
+	return serve(ctx, f, v1.ScheduleService_DeleteSchedule_FullMethodName, req, f.backend.DeleteSchedule, func() error {
 		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
 	})
 }

@@ -34,7 +34,7 @@ func (f *Frontend) require(name string) error {
 
 // GetServerInfo implements v1.ServerServiceServer.
 func (f *Frontend) GetServerInfo(ctx context.Context, req *v1.GetServerInfoRequest) (*v1.GetServerInfoResponse, error) {
-	return serve(ctx, f, mGetServerInfo, req, f.serverInfo, func() error {
+	return serve(ctx, f, v1.ServerService_GetServerInfo_FullMethodName, req, f.serverInfo, func() error {
 		if n := len(req.Require); n > maxRequired {
 			return tooLarge(reason.InvalidRequest, "require", maxRequired, "require has %d features, but at most %d are allowed", n, maxRequired)
 		}

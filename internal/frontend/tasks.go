@@ -36,7 +36,7 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 		if err := c.checkAdd(req, t); err != nil {
 			// The call as a whole is allowed, so the audit log would not hear of a task that names a forbidden queue.
 			if !audited && audit.Refusal(err) {
-				f.audit(ctx, c.identity, methodNames[mAddTasks], req)(err)
+				f.audit(ctx, c.identity, c.method.Short, req)(err)
 				audited = true
 			}
 			bad.add(i, len(req.Tasks), err)
@@ -305,7 +305,7 @@ func (f *Frontend) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest
 
 // GetTask implements v1.TaskServiceServer.
 func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.GetTaskResponse, error) {
-	return serve(ctx, f, mGetTask, req, f.backend.GetTask, func() error {
+	return serve(ctx, f, v1.TaskService_GetTask_FullMethodName, req, f.backend.GetTask, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
@@ -315,7 +315,7 @@ func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.Get
 
 // RescheduleTask implements v1.TaskServiceServer.
 func (f *Frontend) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskRequest) (*v1.RescheduleTaskResponse, error) {
-	return serve(ctx, f, mRescheduleTask, req, f.backend.RescheduleTask, func() error {
+	return serve(ctx, f, v1.TaskService_RescheduleTask_FullMethodName, req, f.backend.RescheduleTask, func() error {
 		l := f.limits.Load()
 		return cmp.Or(l.address(&req.Namespace, req.Queue), checkID("id", &req.Id), checkKey("key", req.Key), l.checkStart(req.RunAt, req.Delay, time.Now()))
 	})
@@ -323,7 +323,7 @@ func (f *Frontend) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskReq
 
 // CancelTask implements v1.TaskServiceServer.
 func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*v1.CancelTaskResponse, error) {
-	return serve(ctx, f, mCancelTask, req, f.backend.CancelTask, func() error {
+	return serve(ctx, f, v1.TaskService_CancelTask_FullMethodName, req, f.backend.CancelTask, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
@@ -333,7 +333,7 @@ func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*
 
 // CloseBatch implements v1.TaskServiceServer.
 func (f *Frontend) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
-	return serve(ctx, f, mCloseBatch, req, f.backend.CloseBatch, func() error {
+	return serve(ctx, f, v1.TaskService_CloseBatch_FullMethodName, req, f.backend.CloseBatch, func() error {
 		if req.Size < 0 {
 			return invalid(reason.InvalidDependency, "size", "size is %d; it must be the number of members", req.Size)
 		}
@@ -356,7 +356,7 @@ func (f *Frontend) batch(c *call, namespace *string, queue, field string, n int)
 // counted records the number of faults and returns them.
 func (f *Frontend) counted(c *call, bad faults) faults {
 	if bad != nil {
-		f.metrics.faults.WithLabelValues(methodNames[c.method]).Add(float64(bad.count()))
+		f.metrics.faults.WithLabelValues(c.method.Short).Add(float64(bad.count()))
 	}
 	return bad
 }

@@ -86,7 +86,10 @@ func (c *cluster) start(i int) error {
 	if err != nil {
 		return err
 	}
-	f, err := frontend.New(frontend.Options{Backend: e})
+	f, err := frontend.New(frontend.Options{Backend: struct {
+		*matching.Engine
+		frontend.Services
+	}{Engine: e}})
 	c.mu.Lock()
 	c.nodes[i] = &node{f, e, store}
 	c.mu.Unlock()

@@ -1,0 +1,92 @@
+package method
+
+import (
+	"slices"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
+)
+
+// Redaction removes from a response what its caller may not see. Only the frontend applies it, and
+// not to batches or to methods that wait.
+type Redaction struct {
+	hide func(id *access.Identity, namespace, queue string, resp any)
+}
+
+// Apply changes resp in place. namespace and queue are those of the request.
+func (r *Redaction) Apply(id *access.Identity, namespace, queue string, resp any) {
+	if r.hide != nil {
+		r.hide(id, namespace, queue, resp)
+	}
+}
+
+var (
+	// None is for responses without payloads, headers or errors of tasks.
+	None = &Redaction{}
+	// errorsOnly is for responses that can quote errors, which need no further right, but no payloads or headers.
+	errorsOnly = &Redaction{}
+	// forReceiver is for responses whose purpose is to deliver a payload to the caller.
+	forReceiver = &Redaction{}
+)
+
+var taskContent = &Redaction{func(id *access.Identity, namespace, queue string, resp any) {
+	if id.May(access.Payloads, namespace, queue) {
+		return
+	}
+	var tasks []*v1.Task
+	if one, ok := resp.(interface{ GetTask() *v1.Task }); ok {
+		tasks = append(tasks, one.GetTask())
+	} else {
+		tasks = resp.(interface{ GetTasks() []*v1.Task }).GetTasks()
+	}
+	for _, t := range tasks {
+		if t != nil {
+			t.Payload, t.PayloadFormat, t.Headers = nil, nil, nil
+		}
+	}
+}}
+
+var scheduleTasks = &Redaction{func(id *access.Identity, _, _ string, resp any) {
+	var schedules []*v1.Schedule
+	if one, ok := resp.(interface{ GetSchedule() *v1.Schedule }); ok {
+		schedules = append(schedules, one.GetSchedule())
+	} else {
+		schedules = resp.(*v1.ListSchedulesResponse).GetSchedules()
+	}
+	for _, s := range schedules {
+		if t := s.GetSpec().GetTask(); t != nil && !id.May(access.Payloads, s.GetNamespace(), s.GetQueue()) {
+			t.Payload, t.PayloadFormat, t.Headers = nil, nil, nil
+		}
+	}
+}}
+
+// operationFilters empties the header values by which operations select tasks, since they reveal the tasks' headers.
+var operationFilters = &Redaction{func(id *access.Identity, _, _ string, resp any) {
+	var operations []*v1.Operation
+	if one, ok := resp.(interface{ GetOperation() *v1.Operation }); ok {
+		operations = append(operations, one.GetOperation())
+	} else {
+		operations = resp.(*v1.ListOperationsResponse).GetOperations()
+	}
+	for _, op := range operations {
+		if headers := op.GetRequest().GetFilter().GetHeaders(); !id.May(access.Payloads, op.GetNamespace(), op.GetQueue()) {
+			for name := range headers {
+				headers[name] = ""
+			}
+		}
+	}
+}}
+
+var queueNames = &Redaction{func(id *access.Identity, namespace, _ string, resp any) {
+	list := resp.(*v1.ListQueuesResponse)
+	list.Queues = slices.DeleteFunc(list.Queues, func(e *v1.ListQueuesResponse_Entry) bool {
+		return !id.May(access.Read, namespace, e.GetQueue().GetName())
+	})
+}}
+
+var namespaceUsage = &Redaction{func(id *access.Identity, namespace, _ string, resp any) {
+	// Only a grant for all queues includes the empty name.
+	if !id.May(access.Read, namespace, "") {
+		resp.(*v1.DescribeNamespaceResponse).Usage = nil
+	}
+}}
