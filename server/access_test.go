@@ -27,7 +27,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	rpcs "github.com/switchyard-dev/switchyard/internal/method"
+	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"google.golang.org/grpc/encoding"
 )
 
 // withKey makes calls with an API key.
@@ -196,7 +198,7 @@ func overGRPC(ctx context.Context, t *testing.T, conn *grpc.ClientConn, method, 
 }
 
 func overLink(ctx context.Context, t *testing.T, s *Server, method, key string) (codes.Code, bool) {
-	o := link.ClientOptions{Codec: newCodec(), MaxMessage: 1 << 20, Dial: func(ctx context.Context) (net.Conn, error) {
+	o := link.ClientOptions{Codec: encoding.GetCodecV2("proto"), MaxMessage: 1 << 20, Dial: func(ctx context.Context) (net.Conn, error) {
 		var d net.Dialer
 		return d.DialContext(ctx, "tcp", s.Addr())
 	}}
@@ -342,14 +344,14 @@ func TestAccess_keysOutliveARestartWithoutTheStore(t *testing.T) {
 	await.True(t, "the file has the key", func() bool { return s.core.Keys().Directory().ByKey(admin) != nil })
 	require.NoError(t, stop())
 
-	info, err := os.Stat(filepath.Join(dir, accessFile))
+	info, err := os.Stat(filepath.Join(dir, node.AccessFile))
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
 	// A damaged file keeps no node out: the keys are in the store.
-	data, err := os.ReadFile(filepath.Join(dir, accessFile))
+	data, err := os.ReadFile(filepath.Join(dir, node.AccessFile))
 	require.NoError(t, err)
 	data[len(data)/2] ^= 1
-	require.NoError(t, os.WriteFile(filepath.Join(dir, accessFile), data, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, node.AccessFile), data, 0o600))
 	s, stop = startReal(t, func(c *Config) { c.DataDir = dir })
 	_, err = v1.NewAccessServiceClient(connect(t, s)).ListKeys(withKey(shortly(t), root), &v1.ListKeysRequest{})
 	require.Equal(t, reason.Unauthenticated, reason.Of(err), "the root key is gone with the setting")

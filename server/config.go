@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/traceexport"
 )
 
 // DefaultListen is the default address of nodes and clients.
@@ -359,6 +360,23 @@ func checkAddress(address string) error {
 	}
 	if _, _, err := net.SplitHostPort(address); err != nil {
 		return fmt.Errorf("%q is not host:port, such as 127.0.0.1:7480 or [::1]:7480", address)
+	}
+	return nil
+}
+
+// TracingConfig has the settings of OpenTelemetry tracing; see docs/tracing.md.
+type TracingConfig struct {
+	// Endpoint is the URL of a collector that accepts OTLP over HTTP. If it is
+	// empty, the node records no spans.
+	Endpoint string `yaml:"endpoint"`
+}
+
+func (c TracingConfig) validate() error {
+	if c.Endpoint == "" {
+		return nil
+	}
+	if err := traceexport.CheckEndpoint(c.Endpoint); err != nil {
+		return fmt.Errorf("tracing.endpoint: %w", err)
 	}
 	return nil
 }

@@ -135,16 +135,6 @@ func (c SpreadConfig) gradual() (routing.Gradual[int], error) {
 	return g, nil
 }
 
-// announced returns the setting as other nodes hear of it.
-func (c SpreadConfig) announced() (membership.Spread, error) {
-	g, err := c.gradual()
-	s := membership.Spread{Known: true, Size: uint16(g.New), From: uint16(g.Old)}
-	if !g.End.IsZero() {
-		s.Start, s.End = g.Start.Unix(), g.End.Unix()
-	}
-	return s, err
-}
-
 // clustered says that the node is part of a cluster.
 func (c Config) clustered() bool { return c.Cluster.ID != "" }
 

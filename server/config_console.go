@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // ConsoleConfig has the settings of the web console. It is off unless Listen or Shared is set.
@@ -45,5 +47,5 @@ func (c ConsoleConfig) origin() string { return strings.TrimSuffix(c.URL, "/") }
 // host returns the host of URL, or "".
 func (c ConsoleConfig) host() string {
 	_, address, _ := strings.Cut(c.origin(), "://")
-	return hostOf(address)
+	return port.Host(address)
 }

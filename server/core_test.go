@@ -16,11 +16,20 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/upgrade"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+type (
+	core      = node.Core
+	errorBody = gateway.ErrorBody
+)
+
+var httpStatus = gateway.HTTPStatus
 
 // tinyCore is a backend for tests of what stands before the real one: a list of
 // tasks per queue, in memory.
@@ -165,7 +174,7 @@ func start(t testing.TB, core core, change func(*Config)) *Server {
 }
 
 // startUntil runs a node until the function that it returns is called.
-func startUntil(t testing.TB, node core, change func(*Config)) (*Server, func() error) {
+func startUntil(t testing.TB, backend core, change func(*Config)) (*Server, func() error) {
 	t.Helper()
 	c := DefaultConfig()
 	c.Listen, c.Admin.Shared = "127.0.0.1:0", true
@@ -173,7 +182,7 @@ func startUntil(t testing.TB, node core, change func(*Config)) (*Server, func() 
 	if change != nil {
 		change(&c)
 	}
-	s, err := newServer(c, slog.New(slog.DiscardHandler), func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error) { return node, nil })
+	s, err := newServer(c, slog.New(slog.DiscardHandler), func(prometheus.Registerer, *node.Spans) (core, error) { return backend, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,11 +193,11 @@ func startUntil(t testing.TB, node core, change func(*Config)) (*Server, func() 
 }
 
 // startEnding runs a node that is to end by itself, within a time of the failure, and tells how.
-func startEnding(t testing.TB, node core, within time.Duration) (*Server, <-chan error) {
+func startEnding(t testing.TB, backend core, within time.Duration) (*Server, <-chan error) {
 	t.Helper()
 	c := DefaultConfig()
 	c.Listen, c.Memory = "127.0.0.1:0", true
-	s, err := newServer(c, slog.New(slog.DiscardHandler), func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error) { return node, nil })
+	s, err := newServer(c, slog.New(slog.DiscardHandler), func(prometheus.Registerer, *node.Spans) (core, error) { return backend, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,4 +215,4 @@ type hangingCore struct {
 
 func (c *hangingCore) Stop(context.Context) error { <-c.free; return nil }
 
-func (c *tinyCore) Reconfigure(Config) {}
+func (c *tinyCore) Reconfigure(node.Settings) {}

@@ -1,10 +1,7 @@
-// Package server runs a node. It reads the configuration, connects the storage
-// engine, the store, the router, the task queues and the frontend, and serves
-// all protocols on one port. A second port, the admin address, also serves
-// operators' calls.
+// Package server runs a Switchyard node inside your program: create it from a [Config] with [New],
+// serve with [Server.Run], and change its settings with [Server.Reload].
 //
-// The first bytes of a connection determine its protocol: gRPC, the protocol of
-// the Go SDK (package internal/link), or HTTP. The HTTP server has the JSON
-// API, /openapi.json, /healthz, /readyz and /metrics and, if enabled,
-// /debug/pprof. All protocols call the same frontend.
+// A node serves all protocols on one port. The first bytes of a connection select gRPC, the
+// transport of the Go SDK, or HTTP. HTTP has the JSON API, /openapi.json, /healthz, /readyz,
+// /metrics and, if enabled, /debug/pprof. A second port, the admin address, also serves operators.
 package server

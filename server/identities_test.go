@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -28,6 +29,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -89,7 +91,7 @@ func TestAccess_certificatesHaveTheRightsOfTheirRules(t *testing.T) {
 		conn := connectTo(t, s.Addr(), grpc.WithTransportCredentials(credentials.NewTLS(config)))
 		require.Equal(t, c.code, overGRPC(shortly(t), t, conn, method, ""), c)
 
-		fast := link.NewClient(link.ClientOptions{Codec: newCodec(), MaxMessage: 1 << 20, Dial: func(context.Context) (net.Conn, error) {
+		fast := link.NewClient(link.ClientOptions{Codec: encoding.GetCodecV2("proto"), MaxMessage: 1 << 20, Dial: func(context.Context) (net.Conn, error) {
 			return tls.Dial("tcp", s.Addr(), config)
 		}})
 		defer fast.Close()
@@ -122,7 +124,7 @@ func TestAccess_keyIsNotRefusedBeforeTheKeysAreRead(t *testing.T) {
 	require.NoError(t, err)
 	onlyRoot, err := keys.New(keys.Options{Root: root})
 	require.NoError(t, err)
-	_, err = gate{keys: onlyRoot}.identify(metadata.NewIncomingContext(t.Context(), metadata.Pairs("authorization", "Bearer swyd_other")))
+	_, err = gateway.Gate{Keys: onlyRoot}.Identify(metadata.NewIncomingContext(t.Context(), metadata.Pairs("authorization", "Bearer swyd_other")))
 	require.Equal(t, reason.NotReady, reason.Of(err))
 }
 

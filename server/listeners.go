@@ -2,13 +2,21 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"net/url"
 	"strconv"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/switchyard-dev/switchyard/internal/budget"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
+	"github.com/switchyard-dev/switchyard/internal/node"
+	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // AdminPortOffset is how far the default admin port is above the public port.
@@ -20,6 +28,9 @@ const adminConns = 256
 
 // adminMemoryShare sizes the admin address's own memory budget: that of clients divided by this.
 const adminMemoryShare = 4
+
+// unauthenticatedBytes is the memory, including garbage, that a connection can use outside its account before it authenticates.
+const unauthenticatedBytes = 128 << 10
 
 // AdminConfig has the settings of the address for operators.
 type AdminConfig struct {
@@ -49,12 +60,9 @@ func (c AdminConfig) validate() error {
 
 // IsLoopback reports whether only this machine can reach an address, "host:port".
 func IsLoopback(address string) bool {
-	host := hostOf(address)
+	host := port.Host(address)
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
-
-// hostOf returns the host of an address, whose port is optional.
-func hostOf(address string) string { return (&url.URL{Host: address}).Hostname() }
 
 // defaultAdminAddress returns the admin address that goes with a public one.
 func defaultAdminAddress(listen string) string {
@@ -76,7 +84,7 @@ func listenAdmin(c Config, logger *slog.Logger) (net.Listener, error) {
 	if err != nil && c.Admin.Listen == "" {
 		// A port that nobody asked for must not keep the node from starting.
 		logger.Warn("the default admin address is not available; using a free port", "err", err)
-		l, err = net.Listen("tcp", net.JoinHostPort(hostOf(address), "0"))
+		l, err = net.Listen("tcp", net.JoinHostPort(port.Host(address), "0"))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("admin.listen: cannot listen on %s: %w", address, err)
@@ -84,17 +92,8 @@ func listenAdmin(c Config, logger *slog.Logger) (net.Listener, error) {
 	return l, nil
 }
 
-// listener is an address on which the node serves clients or operators.
-type listener struct {
-	net.Listener
-	admin     bool // It serves operators' calls.
-	reserved  bool // It is for operators alone, and has resources that clients cannot use up.
-	console   bool // It serves the console alone, and has resources of its own too.
-	anonymous bool // It needs no credentials as long as none exist.
-}
-
-func newListener(l net.Listener, c Config, admin bool) *listener {
-	return &listener{Listener: l, admin: admin, reserved: admin && !c.Admin.Shared, anonymous: c.admitsAnonymous(l.Addr().String())}
+func newListener(l net.Listener, c Config, admin bool) *gateway.Listener {
+	return &gateway.Listener{Listener: l, Admin: admin, Reserved: admin && !c.Admin.Shared, Anonymous: c.admitsAnonymous(l.Addr().String())}
 }
 
 // admitsAnonymous reports whether an address serves everybody who reaches it while there are no credentials.
@@ -117,17 +116,17 @@ func (s *Server) AdminAddr() string {
 // ClusterAddr returns the address at which other nodes and clients of package store reach the
 // node. It is empty for a single node.
 func (s *Server) ClusterAddr() string {
-	if m, ok := s.core.(*member); ok {
-		return m.address()
+	if m, ok := s.core.(*node.Member); ok {
+		return m.Address()
 	}
 	return ""
 }
 
 // refuseOpen returns an error if other machines can reach a node that has no credentials. A node
 // that has yet to learn the keys from its cluster starts, and the gate keeps strangers out.
-func (s *Server) refuseOpen(g gate) error {
+func (s *Server) refuseOpen(g gateway.Gate) error {
 	for _, l := range s.listeners {
-		if !l.anonymous && g.open() {
+		if !l.Anonymous && g.Open() {
 			return errOpen(l.Addr().String())
 		}
 	}
@@ -144,4 +143,47 @@ func closeAll[C io.Closer](all []C) (err error) {
 		err = errors.Join(err, c.Close())
 	}
 	return err
+}
+
+// watchMemory returns a budget for each listener, whose timeouts apply until stop is called.
+func (s *Server) watchMemory() (pools []*budget.Pool, stop func()) {
+	c := s.config.Connections
+	ctx, cancel := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	for _, l := range s.listeners {
+		o := budget.Options{
+			NodeBytes: c.MemoryBytes, ConnectionBytes: c.MemoryBytesEach, Timeout: c.TransferTimeout, RefusalsPerSecond: c.RefusalsPerSecond,
+			Logger: s.logger, Registerer: s.registry,
+		}
+		if l.Reserved || l.Console {
+			// The metrics describe the public address only.
+			o.NodeBytes, o.Registerer = c.MemoryBytes/adminMemoryShare, prometheus.NewRegistry()
+		}
+		pool := budget.NewPool(o)
+		watching.Go(func() { pool.Watch(ctx) })
+		pools = append(pools, pool)
+	}
+	return pools, func() { cancel(); watching.Wait() }
+}
+
+// openPorts starts to accept connections on all listeners.
+func (s *Server) openPorts(memory []*budget.Pool) (ports []*port.Port, err error) {
+	conns := s.config.descriptors()
+	for i, l := range s.listeners {
+		o := port.Options{
+			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: gateway.HelloTimeout, Budget: memory[i],
+			MaxConns: conns.public, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns.public), Distrust: true,
+			MaxStrangers: int(max(s.config.Connections.MemoryBytes/unauthenticatedBytes, gateway.MinUnauthenticated)),
+			Logger:       s.logger, Registerer: s.registry,
+		}
+		if l.Reserved || l.Console {
+			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = conns.admin, conns.admin, nil
+		}
+		p, err := port.New(o)
+		if err != nil {
+			return nil, errors.Join(err, closeAll(ports))
+		}
+		ports = append(ports, p)
+	}
+	return ports, nil
 }

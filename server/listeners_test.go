@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/node"
 )
 
 // startSmall runs a real node in memory until the test ends.
@@ -87,7 +88,7 @@ func TestAdmin_internalFunctionsCannotBeCalled(t *testing.T) {
 		_, err = stream.Recv()
 		require.Equal(t, reason.AccessDenied, reason.Of(err), name)
 	}
-	require.False(t, functions(namespaces.New(nil), nil).Internal("kv.put"))
+	require.False(t, node.Functions(namespaces.New(nil), nil).Internal("kv.put"))
 }
 
 func TestAccess_exposedAddressIsNeverOpenByAccident(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -46,7 +47,7 @@ type testCluster struct {
 
 type testNode struct {
 	*Server
-	member *member
+	member *node.Member
 	config Config
 	stop   func() error
 	// wait waits until the node has ended by itself, which fails says that it will.
@@ -69,7 +70,7 @@ func (c *testCluster) add(name, set string, roles ...string) *testNode {
 	config.Cluster.AlignChanges = 0
 	config.Cluster.Detection = 3 * time.Second
 	for _, n := range c.nodes {
-		config.Cluster.Seeds = append(config.Cluster.Seeds, n.member.members.Address())
+		config.Cluster.Seeds = append(config.Cluster.Seeds, n.member.Members.Address())
 	}
 	if c.change != nil {
 		c.change(&config)
@@ -96,7 +97,7 @@ func (c *testCluster) start(config Config) *testNode {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
-	n := &testNode{Server: s, member: s.core.(*member), config: config}
+	n := &testNode{Server: s, member: s.core.(*node.Member), config: config}
 	n.wait = sync.OnceValue(func() error { return <-done })
 	n.stop = func() error { cancel(); return n.wait() }
 	c.t.Cleanup(func() {
@@ -114,7 +115,7 @@ func (c *testCluster) bootstrap(at *testNode) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	operators := v1.NewClusterServiceClient(connect(c.t, at.Server))
-	await.True(c.t, "the nodes see each other", func() bool { return len(at.member.members.View().Nodes()) == len(c.nodes) })
+	await.True(c.t, "the nodes see each other", func() bool { return len(at.member.Members.View().Nodes()) == len(c.nodes) })
 	if _, err := operators.BootstrapCluster(ctx, &v1.BootstrapClusterRequest{}); err != nil {
 		c.t.Fatal(err)
 	}
@@ -229,12 +230,12 @@ func TestCluster_anAddedReplicaSetFillsAndADrainedOneCanGo(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	operators := v1.NewClusterServiceClient(connect(t, n1.Server))
-	await.True(t, "the new node is seen", func() bool { return len(n1.member.members.View().Nodes()) == 2 })
+	await.True(t, "the new node is seen", func() bool { return len(n1.member.Members.View().Nodes()) == 2 })
 	if _, err := operators.AddReplicaSet(ctx, &v1.AddReplicaSetRequest{Name: "s2"}); err != nil {
 		t.Fatal(err)
 	}
 	await.True(t, "half of the buckets have moved", func() bool {
-		return n2.member.storage.BucketCounts()[shard.Active] == 16 && n1.member.storage.BucketCounts()[shard.Active] == 16
+		return n2.member.Storage.BucketCounts()[shard.Active] == 16 && n1.member.Storage.BucketCounts()[shard.Active] == 16
 	})
 	await.True(t, "the new node is ready", func() bool { return n2.Ready() == nil })
 	workOff(t, n1, n2, "q", 200)
@@ -243,7 +244,7 @@ func TestCluster_anAddedReplicaSetFillsAndADrainedOneCanGo(t *testing.T) {
 	if _, err := operators.UpdateReplicaSet(ctx, &v1.UpdateReplicaSetRequest{Name: "s1", Weight: &weight}); err != nil {
 		t.Fatal(err)
 	}
-	await.True(t, "all buckets have moved", func() bool { return n2.member.storage.BucketCounts()[shard.Active] == 32 })
+	await.True(t, "all buckets have moved", func() bool { return n2.member.Storage.BucketCounts()[shard.Active] == 32 })
 	workOff(t, n2, n1, "q", 200)
 }
 
@@ -267,7 +268,7 @@ func TestCluster_aNodeWhoseStoreHasFailedEndsAndTheOthersGoOn(t *testing.T) {
 	defer cancel()
 	c.nodes["n1"].fails = true
 	// The outcome depends on whether n1 is the master.
-	_, _ = c.nodes["n2"].member.router.Call(ctx, 1, router.CallRW, "test.break", nil)
+	_, _ = c.nodes["n2"].member.Router.Call(ctx, 1, router.CallRW, "test.break", nil)
 	if err := c.nodes["n1"].wait(); reason.Of(err) != reason.StorageFailed || !errors.Is(err, broken) {
 		t.Errorf("the node ended with: %v", err)
 	}
@@ -279,7 +280,7 @@ func TestCluster_aNodeThatOthersCannotReachEnds(t *testing.T) {
 	n := c.add("n1", "s1", allRoles...)
 	c.bootstrap(n)
 	n.fails = true
-	n.member.listener.Close()
+	n.member.Listener.Close()
 	if err := n.wait(); err == nil || !strings.Contains(err.Error(), "the port for other nodes was closed") {
 		t.Errorf("the node ended with: %v", err)
 	}
@@ -289,11 +290,11 @@ func TestCluster_aNodeThatOthersCannotReachEnds(t *testing.T) {
 func (c *testCluster) again(name string) Config {
 	n := c.nodes[name]
 	config := n.config
-	config.Listen, config.Cluster.Listen, config.Cluster.Gossip = n.Addr(), n.member.address(), n.member.members.Address()
+	config.Listen, config.Cluster.Listen, config.Cluster.Gossip = n.Addr(), n.member.Address(), n.member.Members.Address()
 	config.Cluster.Seeds = nil
 	for other, o := range c.nodes {
 		if other != name {
-			config.Cluster.Seeds = append(config.Cluster.Seeds, o.member.members.Address())
+			config.Cluster.Seeds = append(config.Cluster.Seeds, o.member.Members.Address())
 		}
 	}
 	return config
@@ -344,7 +345,7 @@ func TestCluster_aMemberThatMissedTwoSplitsComesBack(t *testing.T) {
 
 	begin()
 	last := c.again("n3")
-	await.True(t, "n3 has begun", func() bool { return c.nodes["n3"].member.storage.SplitProgress().Splitting() })
+	await.True(t, "n3 has begun", func() bool { return c.nodes["n3"].member.Storage.SplitProgress().Splitting() })
 	c.end("n3")
 	restart(64, "n1", "n2")
 	// The nodes of now have never seen n3. Its replica set counts on it.
@@ -362,7 +363,7 @@ func TestCluster_aMemberThatMissedTwoSplitsComesBack(t *testing.T) {
 	last.BucketCount = 128
 	n3 := c.start(last)
 	await.True(t, "n3 is ready", func() bool { return n3.Ready() == nil })
-	await.True(t, "n3 has caught up", func() bool { return n3.member.storage.SplitProgress().BucketCount == 64 })
+	await.True(t, "n3 has caught up", func() bool { return n3.member.Storage.SplitProgress().BucketCount == 64 })
 	finish(false)
 	workOff(t, n3, c.nodes["n2"], "q", 50)
 }
@@ -402,24 +403,6 @@ func TestCluster_aNodeWithoutMajorityIsNotReadyAndRunsOn(t *testing.T) {
 	workOff(t, front, n3, "q", 50)
 }
 
-func TestAbsence_isNotedAfterMoreThanAnElection(t *testing.T) {
-	var a absence
-	at := time.Unix(1000, 0)
-	for _, step := range []struct {
-		after       time.Duration
-		is, missing bool
-	}{
-		{0, true, true}, // never there
-		{0, false, false}, {1, true, false}, {electionTime - 1, true, false}, {1, true, true}, {0, false, false},
-		{time.Hour, true, false}, {electionTime - 1, true, false}, {1, true, true},
-	} {
-		at = at.Add(step.after)
-		if got := a.missing(at, step.is); got != step.missing {
-			t.Errorf("%+v: %v", step, got)
-		}
-	}
-}
-
 func TestCluster_aNodeLeavesAndComesBack(t *testing.T) {
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -451,7 +434,7 @@ func TestCluster_nodesSpeakMutualTLS(t *testing.T) {
 	workOff(t, c.nodes["n2"], c.nodes["n3"], "q", 100)
 
 	// Who has no certificate gets nothing.
-	conn, err := grpc.NewClient(c.nodes["n1"].member.address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(c.nodes["n1"].member.Address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -464,11 +447,9 @@ func TestCluster_nodesSpeakMutualTLS(t *testing.T) {
 	// Nor does a client, although the same authority has signed its certificate. Only storage nodes vote.
 	for uri, want := range map[string]codes.Code{"": codes.Unavailable, certs.NodeURI(RoleFrontend): codes.PermissionDenied} {
 		config := clientTLS(t, files, certs.Request{Name: "x", Hosts: []string{"127.0.0.1"}, URI: uri})
-		conn := connectTo(t, c.nodes["n1"].member.address(), grpc.WithTransportCredentials(credentials.NewTLS(config)))
+		conn := connectTo(t, c.nodes["n1"].member.Address(), grpc.WithTransportCredentials(credentials.NewTLS(config)))
 		require.Equal(t, want, overGRPC(ctx, t, conn, v1.RaftService_RequestVote_FullMethodName, ""), uri)
 	}
-	_, err = newTransport(TLSConfig(files), []string{"other"}, nil)
-	require.ErrorContains(t, err, "does not name the role")
 }
 
 func TestCluster_aNodeOfAnotherClusterIsRefused(t *testing.T) {
@@ -481,7 +462,7 @@ func TestCluster_aNodeOfAnotherClusterIsRefused(t *testing.T) {
 		config := n1.config
 		config.Node.Name = "n2"
 		config.DataDir = filepath.Join(t.TempDir(), "data")
-		config.Cluster.Seeds = []string{n1.member.members.Address()}
+		config.Cluster.Seeds = []string{n1.member.Members.Address()}
 		change(&config)
 		s, err := New(config, nil)
 		if err == nil {

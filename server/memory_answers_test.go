@@ -10,11 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/grpc/encoding"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/budget"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
@@ -59,11 +60,11 @@ func TestMemory_pollsWithoutRoomForTheirAnswersAreUndone(t *testing.T) {
 	core := &answeringCore{tinyCore: newTinyCore(), before: func(ctx context.Context) {
 		// The first call of a connection fills what large messages may use.
 		for range 2 {
-			_, _ = originOf(ctx).account.Respond(share/8*3 - budget.Small/2)
+			_, _ = gateway.OriginOf(ctx).Account.Respond(share/8*3 - budget.Small/2)
 		}
 	}}
 	s := start(t, core, func(c *Config) { c.Connections.MemoryBytesEach = 4 * share })
-	fast := link.NewClient(link.ClientOptions{Codec: newCodec(), MaxMessage: 1 << 20,
+	fast := link.NewClient(link.ClientOptions{Codec: encoding.GetCodecV2("proto"), MaxMessage: 1 << 20,
 		Dial: func(context.Context) (net.Conn, error) { return net.Dial("tcp", s.Addr()) }})
 	defer fast.Close()
 	for _, conn := range []grpc.ClientConnInterface{connect(t, s), fast} {
@@ -87,7 +88,7 @@ func TestHTTP_onlyAnswersThatCannotBeWrittenAreUndone(t *testing.T) {
 	var broken atomic.Bool
 	core := &answeringCore{tinyCore: newTinyCore(), before: func(ctx context.Context) {
 		if broken.Load() {
-			_ = originOf(ctx).conn.SetWriteDeadline(time.Unix(1, 0))
+			_ = gateway.OriginOf(ctx).Conn.SetWriteDeadline(time.Unix(1, 0))
 		}
 	}}
 	s := start(t, core, nil)
@@ -99,21 +100,4 @@ func TestHTTP_onlyAnswersThatCannotBeWrittenAreUndone(t *testing.T) {
 	hostile.Send(t, s.Addr(), hostile.HTTP("POST "+queuePath+"/tasks:poll", []byte("{}"), 0))
 	await.True(t, "the task is back", func() bool { return core.back.Load() == 1 })
 	awaitNoMemory(t, s)
-}
-
-func TestHTTP_largeResponsesHaveTheSameJSONAsSmallOnes(t *testing.T) {
-	polled := &v1.PollTasksResponse{Tasks: []*v1.LeasedTask{{}, {Payload: []byte{0xff}, Headers: map[string]string{"payload": "x"}}}}
-	all := []proto.Message{polled}
-	for n := range v1.PayloadFormat_name {
-		payload, format := []byte("{ \"a\":\n\"<é\u202e\x7f\\n\" }"), v1.PayloadFormat(n).Enum()
-		polled.Tasks = append(polled.Tasks, &v1.LeasedTask{Payload: payload, PayloadFormat: format})
-		all = append(all, &v1.CallResponse{Payload: payload, PayloadFormat: format})
-	}
-	for _, m := range all {
-		got, err := marshalLarge(t.Context(), m)
-		require.NoError(t, err)
-		want, err := marshalJSON(m)
-		require.NoError(t, err)
-		require.Equal(t, string(want), string(got))
-	}
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -19,12 +18,11 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/link"
-	rpcs "github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 )
@@ -199,14 +197,14 @@ func TestMemory_healthChecksAreLimited(t *testing.T) {
 		_, err = stream.Recv()
 		return err
 	}
-	require.Equal(t, reason.RequestTooLarge, reason.Of(watch(strings.Repeat("x", healthBytes))))
-	for range maxStrangerWatches {
+	require.Equal(t, reason.RequestTooLarge, reason.Of(watch(strings.Repeat("x", gateway.HealthBytes))))
+	for range gateway.MaxUnauthenticatedWatches {
 		require.NoError(t, watch(""))
 	}
 	require.Equal(t, reason.Overloaded, reason.Of(watch("")))
 	_, err := v1.NewTaskServiceClient(conn).AddTasks(shortly(t), someTask(""))
 	require.NoError(t, err)
-	for range maxStreamingCalls - maxStrangerWatches {
+	for range gateway.MaxStreamingCalls - gateway.MaxUnauthenticatedWatches {
 		require.NoError(t, watch(""))
 	}
 	require.Equal(t, reason.Overloaded, reason.Of(watch("")))
@@ -243,7 +241,7 @@ func TestAdmin_getsThroughWhenClientsHaveUsedUpMemoryAndCalls(t *testing.T) {
 	core, free := newTinyCore(), make(chan struct{})
 	defer close(free)
 	core.onAdd = func(ctx context.Context) error {
-		if !originOf(ctx).listener.admin {
+		if !gateway.OriginOf(ctx).Listener.Admin {
 			<-free
 		}
 		return nil
@@ -284,24 +282,5 @@ func TestPort_clientsThatKeepBeingRefusedArePaused(t *testing.T) {
 				return memoryMetric(t, s, "paused_seconds_total", "") > 0
 			})
 		})
-	}
-}
-
-func TestMemory_callsThatGatherReserveRoomOverEveryProtocol(t *testing.T) {
-	limits := api.DefaultLimits()
-	for _, need := range rpcs.All {
-		method := need.Name
-		verb, path, ok := httpOf(t, method)
-		if !ok {
-			continue
-		}
-		room := need.ResponseBytes(&limits)
-		if need.Right == access.Read || strings.Contains(method, "QueueService") && method != v1.QueueService_CreateQueue_FullMethodName {
-			require.Positive(t, room, method)
-		}
-		for _, namespace := range []string{"/ns", "/tasks", "/queues", "/"} {
-			r := httptest.NewRequest(verb, strings.Replace(path, "/ns", namespace, 1), nil)
-			require.Equal(t, room, methodAt(r).ResponseBytes(&limits), "%s %s", verb, r.URL)
-		}
 	}
 }

@@ -17,8 +17,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
-	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // reloadable reports whether a setting can change while the node runs.
@@ -134,7 +132,7 @@ func (s *Server) reload() ([]Change, error) {
 		h.level.Set(level)
 	}
 	s.frontend.SetLimits(next.Limits)
-	s.core.Reconfigure(next)
+	s.core.Reconfigure(next.nodeSettings())
 	s.current.Store(&next)
 	return changes, nil
 }
@@ -143,30 +141,6 @@ func (s *Server) reload() ([]Change, error) {
 type leveledHandler struct {
 	slog.Handler
 	level *slog.LevelVar
-}
-
-// Reconfigure implements core.
-func (n *node) Reconfigure(c Config) {
-	n.SetAutoCreate(c.AutoCreateQueues)
-	c.Storage.applyTo(n.storage)
-}
-
-// Reconfigure implements core.
-func (n *member) Reconfigure(c Config) {
-	n.SetAutoCreate(c.AutoCreateQueues)
-	if n.storage != nil {
-		c.Storage.applyTo(n.storage)
-		n.rebalancer.Configure(c.Rebalancer.Threshold, c.Rebalancer.limits())
-	}
-}
-
-func (c StorageConfig) applyTo(s *storage.Storage) {
-	s.SetRates(c.CopyBytesPerSecond, c.CompareBytesPerSecond)
-	s.SetMinFreeBytes(uint64(c.MinFreeBytes))
-}
-
-func (c RebalancerConfig) limits() rebalancer.Limits {
-	return rebalancer.Limits{MaxSending: c.MaxSending, MaxReceiving: c.MaxReceiving, MaxSendingBytes: c.MaxSendingBytes, BusyShare: c.BusyShare}
 }
 
 // operators adds the call that concerns this node alone to those of the cluster.

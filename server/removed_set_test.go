@@ -13,7 +13,7 @@ func TestCluster_aRemovedReplicaSetKeepsItsBucketsAndDoesNotServeThem(t *testing
 	n1 := c.add("n1", "s1", allRoles...)
 	n2 := c.add("n2", "s2", allRoles...)
 	c.bootstrap(n1)
-	s1, s2, last := n1.member.storage, n2.member.storage, []shard.BucketID{32}
+	s1, s2, last := n1.member.Storage, n2.member.Storage, []shard.BucketID{32}
 	ok := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -28,7 +28,7 @@ func TestCluster_aRemovedReplicaSetKeepsItsBucketsAndDoesNotServeThem(t *testing
 		err := n2.Ready()
 		return err != nil && strings.Contains(err.Error(), "was removed from the store, and serves no buckets")
 	})
-	await.True(t, "n2 routes to the new owner", func() bool { set, _ := n2.member.router.Route(32); return set == "s1" })
+	await.True(t, "n2 routes to the new owner", func() bool { set, _ := n2.member.Router.Route(32); return set == "s1" })
 	if !s2.BucketRow(32).Owns() {
 		t.Fatal("the copy was deleted")
 	}

@@ -22,53 +22,25 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
-	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
-	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/logthrottle"
-	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/port"
-	"github.com/switchyard-dev/switchyard/internal/upgrade"
 	"github.com/switchyard-dev/switchyard/store"
 )
 
 // watchInterval is how often a node looks at the state of its store.
 const watchInterval = 100 * time.Millisecond
 
-// core is what stands behind the frontend.
-type core interface {
-	frontend.Backend
-	// Status returns nil when the node can serve calls. With the reasons NOT_READY and
-	// SHUTTING_DOWN it cannot yet, or for a while. All others, such as STORAGE_FAILED, are
-	// for good: the node ends, because only a new process may do better.
-	Status() error
-	// Ready returns why load balancers should pass the node by although it takes calls, nil when
-	// there is nothing. The node asks it again and again, from one goroutine, with the time of now.
-	Ready(now time.Time) error
-	// Cluster answers operators; nil for nobody.
-	Cluster() v1.ClusterServiceServer
-	// Upgrades has the feature level; nil for a core that is always at the newest.
-	Upgrades() *upgrade.Service
-	// Keys decide who may do what; nil lets everybody do everything.
-	Keys() *keys.Service
-	// Namespaces has the quotas; nil for none.
-	Namespaces() *namespaces.Service
-	// Reconfigure applies the reloadable settings of a valid configuration.
-	Reconfigure(Config)
-	// Stop ends waiting polls, hands back what it can, flushes and closes the
-	// store. It returns when all is done, or soon after ctx is.
-	Stop(ctx context.Context) error
-}
-
 // Server is a node.
 type Server struct {
 	config   Config // as of the start
 	logger   *slog.Logger
-	core     core
+	core     node.Core
 	frontend *frontend.Frontend
 	tokens   *tokens.Verifier // nil without an issuer
 	audit    *audit.Log
@@ -78,10 +50,10 @@ type Server struct {
 	http     *http.Server
 	tls      *tls.Config // nil when clients' connections are not encrypted
 	registry prometheus.Registerer
-	spans    *spans // nil without tracing
+	spans    *node.Spans // nil without tracing
 	expiry   expiryWatch
 
-	listeners []*listener // the public one, then the admin one and that of the console if they are separate
+	listeners []*gateway.Listener // the public one, then the admin one and that of the console if they are separate
 
 	current    atomic.Pointer[Config] // as of the last Reload
 	reloading  sync.Mutex
@@ -106,15 +78,23 @@ func New(config Config, logger *slog.Logger, register ...func(*store.Functions))
 		return nil, fmt.Errorf("server: %w", err)
 	}
 	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
-	parts, err := prepareNode(config, logger, register)
+	options, err := config.nodeOptions()
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	return newServer(config, logger, parts.open)
+	prepared, err := node.Prepare(options, logger, register, func() error { return rehearse(config) })
+	if err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
+	s, err := newServer(config, logger, prepared.Open)
+	if err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
+	return s, nil
 }
 
-// opener makes the core of a node. Its metrics go to the registerer.
-type opener func(Config, *slog.Logger, prometheus.Registerer, *spans) (core, error)
+// opener opens the core of a node.
+type opener func(prometheus.Registerer, *node.Spans) (node.Core, error)
 
 // newServer needs a valid configuration, and a logger.
 func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err error) {
@@ -123,109 +103,108 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 
 	secure, err := publicTLS(config.TLS, config.Access.CertificateOptional, logger)
 	if err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+		return nil, err
 	}
 	public, err := net.Listen("tcp", config.Listen)
 	if err != nil {
-		return nil, fmt.Errorf("server: cannot listen on %s: %w", config.Listen, err)
+		return nil, fmt.Errorf("cannot listen on %s: %w", config.Listen, err)
 	}
-	listeners := []*listener{newListener(public, config, config.Admin.Shared)}
+	listeners := []*gateway.Listener{newListener(public, config, config.Admin.Shared)}
 	defer func() {
 		if err != nil {
 			closeAll(listeners)
 		}
 	}()
-	spans, err := openSpans(config, logger)
+	spans, err := node.OpenSpans(config.Tracing.Endpoint, config.Node.Name, logger)
 	if err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			spans.close()
+			spans.Close()
 		}
 	}()
-	node, err := open(config, logger, registry, spans)
+	core, err := open(registry, spans)
 	if err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, stopCore(node, config.ShutdownTimeout))
+			err = errors.Join(err, stopCore(core, config.ShutdownTimeout))
 		}
 	}()
 	// This comes last, so that its default port is not one that the node needs for its cluster.
 	if !config.Admin.Shared {
 		admin, err := listenAdmin(config, logger)
 		if err != nil {
-			return nil, fmt.Errorf("server: %w", err)
+			return nil, err
 		}
 		listeners = append(listeners, newListener(admin, config, true))
 	}
 	if address := config.Console.Listen; address != "" {
 		l, err := net.Listen("tcp", address)
 		if err != nil {
-			return nil, fmt.Errorf("server: console.listen: cannot listen on %s: %w", address, err)
+			return nil, fmt.Errorf("console.listen: cannot listen on %s: %w", address, err)
 		}
 		// Its pages make operators' calls for those who have the right.
 		own := newListener(l, config, true)
-		own.console, own.reserved = true, false
+		own.Console, own.Reserved = true, false
 		listeners = append(listeners, own)
 	}
 	s := &Server{
-		config: config, logger: logger, core: node, listeners: listeners, tls: secure, registry: registry, spans: spans,
+		config: config, logger: logger, core: core, listeners: listeners, tls: secure, registry: registry, spans: spans,
 		health: health.NewServer(), failedStopLimit: failedStopLimit,
 	}
 	s.current.Store(&config)
 	if s.expiry, err = newExpiryWatch(config, registry); err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+		return nil, err
 	}
-	gate, err := newGate(config, node.Keys(), s.AdminAddr(), logger)
+	gate, err := newGate(config, core.Keys(), s.AdminAddr(), logger)
 	if err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+		return nil, err
 	}
 	root, _ := rootKey(config.Access.RootKeyFile) // the core has reported any error
-	s.tokens, s.audit, s.rootKeySum = gate.tokens, gate.audit, sha256.Sum256([]byte(root))
+	s.tokens, s.audit, s.rootKeySum = gate.Tokens, gate.Audit, sha256.Sum256([]byte(root))
 	if err := s.refuseOpen(gate); err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+		return nil, err
 	}
 	// Clients can cause what is logged from here on.
 	logger = logthrottle.New(logger)
-	front := frontend.Options{Backend: node, Identify: gate.identify, AdminOnly: gate.adminOnly, Audit: gate.auditCall, Limits: config.Limits, Logger: logger, Registerer: registry}
-	if upgrades := node.Upgrades(); upgrades != nil {
+	front := frontend.Options{Backend: core, Identify: gate.Identify, AdminOnly: gate.AdminOnly, Audit: gate.AuditCall, Limits: config.Limits, Logger: logger, Registerer: registry}
+	if upgrades := core.Upgrades(); upgrades != nil {
 		front.Level = upgrades.Gate()
 		registry.MustRegister(upgrades.Collectors()...)
 	}
-	front.Reserved = func(ctx context.Context) bool { return originOf(ctx).listener.reserved }
-	if quotas := node.Namespaces(); quotas != nil {
+	front.Reserved = func(ctx context.Context) bool { return gateway.OriginOf(ctx).Listener.Reserved }
+	if quotas := core.Namespaces(); quotas != nil {
 		front.Namespaces = quotas
-		front.Backend = quotas.Enforce(node, func(ctx context.Context) context.Context { return originOf(ctx).life })
+		front.Backend = quotas.Enforce(core, func(ctx context.Context) context.Context { return gateway.OriginOf(ctx).Life })
 	}
-	front.Backend = spans.around(front.Backend)
+	front.Backend = spans.Around(front.Backend)
 	s.frontend, err = frontend.New(front)
 	if err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+		return nil, err
 	}
-	s.grpc = newGRPCServer(s.frontend, s.registerOperators, gate, s.health, logger)
-	s.link = newLinkServer(s.frontend, gate, logger)
-	pages, err := s.newConsole(gate, logger)
-	if err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+	o := gateway.Options{
+		Frontend: s.frontend, Gate: gate, Logger: logger, Operators: s.registerOperators, Health: s.health,
+		Hosts: config.hosts(), TransferTimeout: config.Connections.TransferTimeout, ConsoleOnAdmin: config.Console.Shared,
 	}
-	s.http, err = newHTTPServer(httpOptions{
-		frontend: s.frontend, gate: gate, registry: registry, logger: logger, config: config, ready: s.Ready, console: pages,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("server: %w", err)
+	s.grpc, s.link = gateway.NewGRPCServer(o), gateway.NewLinkServer(o)
+	if o.Console, err = s.newConsole(o); err != nil {
+		return nil, err
 	}
-	if pages != nil {
-		s.http.RegisterOnShutdown(pages.Close)
+	if s.http, err = gateway.NewHTTPServer(o, s.pages(o, registry)); err != nil {
+		return nil, err
+	}
+	if o.Console != nil {
+		s.http.RegisterOnShutdown(o.Console.Close)
 	}
 	s.look()
 	return s, nil
 }
 
 // stopCore stops a core within timeout, but gives it minStopTime.
-func stopCore(c core, timeout time.Duration) error {
+func stopCore(c node.Core, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), max(timeout, minStopTime))
 	defer cancel()
 	return c.Stop(ctx)
@@ -255,7 +234,7 @@ func (s *Server) Close() error {
 	if s.started.Swap(true) {
 		return nil
 	}
-	defer s.spans.close()
+	defer s.spans.Close()
 	return errors.Join(closeAll(s.listeners), stopCore(s.core, s.config.ShutdownTimeout))
 }
 
@@ -291,7 +270,7 @@ func (s *Server) Run(ctx context.Context) error {
 	ended := make(chan error, 3*len(ports))
 	for i, p := range ports {
 		serveGRPC, serveLink := s.grpc.Serve, s.link.Serve
-		if s.listeners[i].console {
+		if s.listeners[i].Console {
 			serveGRPC, serveLink = turnAway, turnAway
 		}
 		go func() { ended <- serveGRPC(p.HTTP2()) }()
@@ -340,28 +319,6 @@ func (s *Server) Run(ctx context.Context) error {
 	case <-time.After(limit):
 		return errors.Join(failure, fmt.Errorf("server: the node did not stop within %v; its disk may be stuck", limit))
 	}
-}
-
-// openPorts starts to accept connections on all listeners.
-func (s *Server) openPorts(memory []*budget.Pool) (ports []*port.Port, err error) {
-	conns := s.config.descriptors()
-	for i, l := range s.listeners {
-		o := port.Options{
-			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: helloTimeout, Budget: memory[i],
-			MaxConns: conns.public, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns.public), Distrust: true,
-			MaxStrangers: int(max(s.config.Connections.MemoryBytes/strangerBytes, minStrangers)),
-			Logger:       s.logger, Registerer: s.registry,
-		}
-		if l.reserved || l.console {
-			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = conns.admin, conns.admin, nil
-		}
-		p, err := port.New(o)
-		if err != nil {
-			return nil, errors.Join(err, closeAll(ports))
-		}
-		ports = append(ports, p)
-	}
-	return ports, nil
 }
 
 // look takes over the state of the store, and returns why the node is not ready.
@@ -434,7 +391,7 @@ func (s *Server) shutdown(ports []*port.Port, ended <-chan error, running int, t
 		<-ended
 	}
 	err = errors.Join(err, stopCore(s.core, timeout))
-	s.spans.close()
+	s.spans.Close()
 	s.logger.Info("stopped", "took", time.Since(begin).Round(time.Millisecond))
 	return err
 }

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
@@ -27,8 +26,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	queuerows "github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -51,10 +52,13 @@ func ofRelease(t *testing.T, commit string) Config {
 func atBase(t *testing.T, register func(*storage.Registry), stored func(*storage.Storage)) Config {
 	c := DefaultConfig()
 	c.Listen, c.Admin.Listen, c.DataDir, c.BucketCount = "127.0.0.1:0", "127.0.0.1:0", t.TempDir(), 16
-	registry := functions(namespaces.New(nil), nil)
+	registry := node.Functions(namespaces.New(nil), nil)
 	register(registry)
 	s, err := storage.Open(t.Context(), storage.Options{Registry: registry, BucketCount: 16, OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-		return openEngine(ctx, c, m, nil, nil, nil, prometheus.NewRegistry())
+		o, err := c.nodeOptions()
+		require.NoError(t, err)
+		o.Engine.Machine = m
+		return raftengine.Open(ctx, o.Engine)
 	}})
 	require.NoError(t, err)
 	require.NoError(t, s.Bootstrap(t.Context()))
@@ -216,7 +220,7 @@ func TestUpgrade_aSingleNodeKeepsTheOldFormatsUntilItIsFinished(t *testing.T) {
 	metaVersion := func() (version byte) {
 		_, err := v1.NewTaskServiceClient(conn).AddTasks(t.Context(), &v1.AddTasksRequest{Queue: "q", Tasks: []*v1.TaskSpec{{Kind: "k"}}})
 		require.NoError(t, err)
-		require.NoError(t, s.core.(*node).storage.ScanAll(t.Context(), queuerows.SpaceMeta, func(r storage.Row) bool { version = r.Value[0]; return true }))
+		require.NoError(t, s.core.(*node.Single).Storage.ScanAll(t.Context(), queuerows.SpaceMeta, func(r storage.Row) bool { version = r.Value[0]; return true }))
 		return version
 	}
 	needsRows := &v1.GetServerInfoRequest{Require: []string{"keys", "extensible_rows"}}
@@ -276,14 +280,14 @@ func TestUpgrade_everyPartOfANewClusterIsAtTheNewestLevel(t *testing.T) {
 	first := c.add("n1", "s1", allRoles...)
 	front := c.add("front", "", RoleFrontend)
 	c.bootstrap(front)
-	assert.Equal(t, feature.Newest, front.member.level.Level())
-	assert.Equal(t, feature.Newest, first.member.storage.Status().Level)
+	assert.Equal(t, feature.Newest, front.member.Upgrades().Gate().Level())
+	assert.Equal(t, feature.Newest, first.member.Storage.Status().Level)
 
 	later := c.add("n2", "s2", RoleStorage)
-	await.True(t, "the nodes see each other", func() bool { return len(first.member.members.View().Nodes()) == 3 })
+	await.True(t, "the nodes see each other", func() bool { return len(first.member.Members.View().Nodes()) == 3 })
 	_, err := v1.NewClusterServiceClient(connect(t, first.Server)).AddReplicaSet(t.Context(), &v1.AddReplicaSetRequest{Name: "s2"})
 	require.NoError(t, err)
-	await.True(t, "the added replica set has the level", func() bool { return later.member.storage.Status().Level == feature.Newest })
+	await.True(t, "the added replica set has the level", func() bool { return later.member.Storage.Status().Level == feature.Newest })
 
 	c.end("front")
 	await.True(t, "a node without storage still counts when it is down", func() bool {
@@ -296,7 +300,7 @@ func TestUpgrade_anOlderNodeCannotTakePartitionsButAnOlderProgramCanWrite(t *tes
 	c := newTestCluster(t)
 	n := c.add("n1", "s1", allRoles...)
 	c.bootstrap(n)
-	conn, err := grpc.NewClient(n.member.address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(n.member.Address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	defer conn.Close()
 	calls, err := v1.NewStorageServiceClient(conn).Calls(t.Context()) // without a level, as from 1c08e9f6

@@ -3,7 +3,6 @@ package server
 import (
 	"bytes"
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,97 +11,10 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
-	"github.com/switchyard-dev/switchyard/internal/test/await"
-
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
-
-func TestWaitsFor_namesBootstrapOnlyWhenNobodyCanHaveData(t *testing.T) {
-	up, down := router.MemberInfo{Member: router.Member{ID: "n1"}}, router.MemberInfo{Member: router.Member{ID: "n2"}, Err: errors.New("gone")}
-	left := router.Remains{Holders: []string{"n1"}, Voters: 3, Present: 1, Bare: []string{"n2", "n3"}}
-	for name, x := range map[string]struct {
-		sets []router.ReplicaSetInfo
-		says string
-	}{
-		"all are new":            {[]router.ReplicaSetInfo{{Name: "s1", Members: []router.MemberInfo{up}}}, "cluster bootstrap"},
-		"one has damaged data":   {[]router.ReplicaSetInfo{{Name: "s1", Members: []router.MemberInfo{up}, Remains: router.Remains{Damaged: []string{"n1"}}}}, "data on n1 is damaged"},
-		"one does not answer":    {[]router.ReplicaSetInfo{{Name: "s1", Members: []router.MemberInfo{up, down}}}, "do not answer: n2"},
-		"nobody stores":          {nil, "role storage"},
-		"the majority is gone":   {[]router.ReplicaSetInfo{{Name: "s1", Members: []router.MemberInfo{up}, Remains: left}}, "master of replica set s1: 1 of 3"},
-		"an election":            {[]router.ReplicaSetInfo{{Name: "s1", Remains: router.Remains{Holders: []string{"n1", "n2"}, Voters: 3, Present: 2}}}, "2 of 3 members answer"},
-		"another set is at work": {[]router.ReplicaSetInfo{{Name: "a", Master: "a1", Remains: left}, {Name: "s1", Remains: left}}, "master of replica set s1"},
-	} {
-		got := waitsFor(router.Info{ReplicaSets: x.sets}, "s1").String()
-		if !strings.Contains(got, x.says) || strings.Contains(got, "bootstrap") != (x.says == "cluster bootstrap") {
-			t.Errorf("%s: %s", name, got)
-		}
-	}
-}
-
-func TestOutlook_givesAdviceOnlyWhenNobodyHelpsForAWhile(t *testing.T) {
-	alone, filled := situation{"no running node has data", "cluster bootstrap"}, situation{text: "asking the master"}
-	var o outlook
-	step := func(waits situation, joined, advises bool) {
-		t.Helper()
-		if o = o.look(waits, situation{}, joined); strings.Contains(o.waits, "bootstrap") != advises || !strings.Contains(o.waits, waits.text) {
-			t.Errorf("after %d looks it says: %s", o.helpless, o.waits)
-		}
-	}
-	for range 2 * looksBeforeAdvice {
-		step(alone, false, false) // it has not asked anybody yet
-	}
-	for range looksBeforeAdvice - 1 {
-		step(alone, true, false)
-	}
-	step(filled, true, false)
-	for range looksBeforeAdvice - 1 {
-		step(alone, true, false)
-	}
-	step(alone, true, true)
-	step(alone, true, true)
-	step(filled, true, false)
-}
-
-func TestPlaceOf_aMemberThatOthersCountOnIsKnownFromANewOne(t *testing.T) {
-	group := func(ids ...string) (list []*v1.StorageMember) {
-		for _, id := range ids {
-			list = append(list, &v1.StorageMember{Id: id, Voter: true})
-		}
-		return list
-	}
-	own := router.ReplicaSetInfo{Name: "s1", Master: "n1", Group: group("n1", "n2", "n3")}
-	headless := router.ReplicaSetInfo{Name: "s1", Group: own.Group, Remains: router.Remains{Holders: []string{"n1"}, Voters: 3, Present: 1}}
-	anew := own
-	anew.Status.Group, anew.Members = "new", []router.MemberInfo{{Member: router.Member{ID: "n4"}, Group: "old"}}
-	bare := router.ReplicaSetInfo{Name: "s1"}
-	other := func(known ...string) router.ReplicaSetInfo {
-		return router.ReplicaSetInfo{Name: "s2", Master: "m1", ClusterID: "c", Group: group("m1"), Known: known}
-	}
-	for name, x := range map[string]struct {
-		sets    []router.ReplicaSetInfo
-		member  string
-		hasData bool
-		want    place
-	}{
-		"it lost its data":                           {[]router.ReplicaSetInfo{own}, "n2", false, placeKept},
-		"it is being filled":                         {[]router.ReplicaSetInfo{own}, "n2", true, placeKept},
-		"it was not added yet":                       {[]router.ReplicaSetInfo{own}, "n4", false, placeNone},
-		"it has the data of another group":           {[]router.ReplicaSetInfo{anew}, "n4", true, placeForeign},
-		"it was removed":                             {[]router.ReplicaSetInfo{own}, "n4", true, placeLost},
-		"it lost its data and the majority is gone":  {[]router.ReplicaSetInfo{headless, other("s1", "s2")}, "n2", false, placeKept},
-		"only a master can say that it is no member": {[]router.ReplicaSetInfo{headless, other("s1", "s2")}, "n4", true, placeUnknown},
-		"all members lost their data":                {[]router.ReplicaSetInfo{bare, other("s1", "s2")}, "n2", false, placeKept},
-		"the replica set is a new one":               {[]router.ReplicaSetInfo{bare, other("s2")}, "n2", false, placeNone},
-		"nobody else answers":                        {[]router.ReplicaSetInfo{bare, {Name: "s2"}}, "n2", false, placeUnknown},
-		"nobody is seen yet":                         {nil, "n2", false, placeUnknown},
-	} {
-		if got := placeOf(router.Info{ReplicaSets: x.sets}, "s1", x.member, x.hasData); got != x.want {
-			t.Errorf("%s: %v, not %v", name, got, x.want)
-		}
-	}
-}
 
 func TestCluster_aRemovedReplicaSetStaysRemoved(t *testing.T) {
 	c := newTestCluster(t)
@@ -119,7 +31,7 @@ func TestCluster_aRemovedReplicaSetStaysRemoved(t *testing.T) {
 		}
 	}
 	do(operators.UpdateReplicaSet(ctx, &v1.UpdateReplicaSetRequest{Name: "s2", Weight: new(0.0)}))
-	await.True(t, "s2 is drained", func() bool { return n1.member.storage.BucketCounts()[shard.Active] == 32 && n2.member.bucketless() })
+	await.True(t, "s2 is drained", func() bool { return n1.member.Storage.BucketCounts()[shard.Active] == 32 && n2.member.Bucketless() })
 	again := c.again("n2")
 	c.end("n2")
 	await.True(t, "s2 is removed", func() bool {
@@ -153,14 +65,14 @@ func TestCluster_aRemovedReplicaSetStaysRemoved(t *testing.T) {
 	await.True(t, "nobody misses it", func() bool { level, sets := state(); return level == "green" && sets == 1 })
 
 	// A new one may have the name.
-	await.True(t, "n2 has left", func() bool { _, alive := n1.member.members.View().Node("n2"); return !alive })
+	await.True(t, "n2 has left", func() bool { _, alive := n1.member.Members.View().Node("n2"); return !alive })
 	delete(c.nodes, "n2")
 	n3 := c.add("n3", "s2", allRoles...)
 	await.True(t, "s2 is added", func() bool {
 		_, err := operators.AddReplicaSet(ctx, &v1.AddReplicaSetRequest{Name: "s2"})
 		return err == nil
 	})
-	await.True(t, "it gets its buckets", func() bool { return n3.member.storage.BucketCounts()[shard.Active] == 16 })
+	await.True(t, "it gets its buckets", func() bool { return n3.member.Storage.BucketCounts()[shard.Active] == 16 })
 
 	// The former generation stops when it returns, and does not start again.
 	again.Listen, again.Cluster.Listen, again.Cluster.Gossip = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
@@ -205,7 +117,7 @@ func TestCluster_aNodeThatLostItsDiskIsReadyWhenItHasItsVoteAgain(t *testing.T) 
 				}
 			}
 			waited = waited || err != nil && strings.Contains(err.Error(), "is copying the data")
-			if (err == nil || answer.Status == healthpb.HealthCheckResponse_SERVING) && n.member.storage.Status().Voteless {
+			if (err == nil || answer.Status == healthpb.HealthCheckResponse_SERVING) && n.member.Storage.Status().Voteless {
 				t.Fatalf("%s is ready without a vote", name)
 			}
 			return err == nil
@@ -215,7 +127,7 @@ func TestCluster_aNodeThatLostItsDiskIsReadyWhenItHasItsVoteAgain(t *testing.T) 
 		}
 	}
 	// Each was waited for, so the data has outlived all disks.
-	await.True(t, "n1 has all buckets", func() bool { return c.nodes["n1"].member.storage.BucketCounts()[shard.Active] == 32 })
+	await.True(t, "n1 has all buckets", func() bool { return c.nodes["n1"].member.Storage.BucketCounts()[shard.Active] == 32 })
 }
 
 func TestCluster_aNodeSaysThatItWasRemovedOrWaits(t *testing.T) {

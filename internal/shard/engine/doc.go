@@ -14,7 +14,7 @@
 //	BucketCount, Close   report the number of buckets; shut down
 //
 // Package raftengine is the only implementation. To add another, make it pass the conformance tests of package
-// enginetest, and open it in openEngine (server/node.go). Replica sets of several members also need [Group],
+// enginetest, and open it in openEngine (internal/node/core.go). Replica sets of several members also need [Group],
 // verifying files needs [Verifier], and comparing members needs a Tx that is a [Freezer]. The offline commands
 // "switchyard check" and "switchyard recover" know only raftengine's files.
 package engine

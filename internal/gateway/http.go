@@ -1,0 +1,319 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	rpccode "google.golang.org/genproto/googleapis/rpc/code"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/redact"
+	"github.com/switchyard-dev/switchyard/internal/safejson"
+)
+
+const (
+	httpHeaderTimeout = 10 * time.Second
+	httpIdleTimeout   = 2 * time.Minute
+	httpHeaderBytes   = 32 << 10
+)
+
+// useStrictQuery installs strictQuery. It looks like an option of one gateway, but sets a variable that all gateways of the
+// process read, so a second node must not set it again.
+var useStrictQuery = sync.OnceFunc(func() { runtime.NewServeMux(runtime.SetQueryParameterParser(strictQuery{})) })
+
+// NewHTTPServer returns a server for the JSON API, the console, and the pages that mux already has.
+func NewHTTPServer(o Options, mux *http.ServeMux) (*http.Server, error) {
+	useStrictQuery()
+	routes := runtime.NewServeMux(
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, jsonMarshaler{}),
+		runtime.WithForwardResponseOption(statusOfOneTask),
+		runtime.WithForwardResponseRewriter(encodeAnswer),
+		runtime.WithMiddlewares(func(next runtime.HandlerFunc) runtime.HandlerFunc { return useAll(next, o.Logger) }),
+		// Otherwise a POST to a path that has only a GET is taken for that.
+		runtime.WithDisablePathLengthFallback(),
+		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
+			if b, ok := r.Body.(*requestBody); ok && b.refused != nil {
+				err = b.refused
+			}
+			writeError(w, r, o.Logger, err)
+		}),
+		runtime.WithRoutingErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int) {
+			writeRoutingError(w, r, o.Logger, code)
+		}),
+	)
+	ctx := context.Background()
+	if err := errors.Join(
+		v1.RegisterTaskServiceHandlerServer(ctx, routes, httpFrontend{o.Frontend}),
+		v1.RegisterCallServiceHandlerServer(ctx, routes, httpFrontend{o.Frontend}),
+		v1.RegisterQueueServiceHandlerServer(ctx, routes, o.Frontend),
+		v1.RegisterScheduleServiceHandlerServer(ctx, routes, o.Frontend),
+		v1.RegisterNamespaceServiceHandlerServer(ctx, routes, o.Frontend),
+		v1.RegisterServerServiceHandlerServer(ctx, routes, o.Frontend),
+	); err != nil {
+		return nil, err
+	}
+	mux.Handle("/v1/", guardHTTP(routes, o))
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		writeRoutingError(w, r, o.Logger, http.StatusNotFound)
+	})
+	return &http.Server{
+		Handler:           guardBrowsers(withConsole(mux, o), o),
+		ConnContext:       withOrigin,
+		ReadHeaderTimeout: httpHeaderTimeout,
+		ReadTimeout:       o.TransferTimeout,
+		IdleTimeout:       httpIdleTimeout,
+		MaxHeaderBytes:    httpHeaderBytes,
+		ErrorLog:          slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
+		ConnState: func(c net.Conn, state http.ConnState) {
+			if p, ok := c.(*port.Conn); ok {
+				p.SetHTTPState(state)
+			}
+		},
+	}, nil
+}
+
+// guardHTTP reads the body whole and within a limit and a deadline before next
+// sees the request. That it is read to its end lets net/http notice when the
+// client hangs up, which ends the request's context and so a waiting poll.
+func guardHTTP(next http.Handler, o Options) http.Handler {
+	limits, logger := o.Frontend.Limits(), o.Logger
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := o.Gate.screen(withAuthorization(r), r.Method+" "+r.URL.Path); err != nil {
+			writeError(w, r, logger, err)
+			return
+		}
+		body, work, err := admitBody(w, r, &limits)
+		from := OriginOf(r.Context())
+		from.bodyBytes.Store(int64(len(body)))
+		defer from.bodyBytes.Store(0)
+		if err != nil {
+			writeError(w, r, logger, err)
+			return
+		}
+		defer work.Release()
+		keepHeaders(r)
+		if from != unknownOrigin {
+			from.writer.ResponseWriter, w = w, &from.writer
+			defer from.writer.finish()
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		defer func() {
+			if p := recover(); p != nil {
+				writeError(w, r, logger, panicked(logger, r.URL.Path, p))
+			}
+		}()
+		next.ServeHTTP(w, r)
+	})
+}
+
+func requestTooLarge(limit int) error {
+	return reason.New(codes.InvalidArgument, reason.RequestTooLarge, map[string]string{"limit": strconv.Itoa(limit)}, "the request is larger than %d bytes; split it", limit)
+}
+
+// jsonMarshaler is the JSON of the API: names in camel case (both cases are
+// read), bytes in base64, empty fields written. A field that does not exist is
+// an error, and so is anything after the document.
+type jsonMarshaler struct{}
+
+var (
+	jsonOut = protojson.MarshalOptions{EmitDefaultValues: true}
+	jsonIn  = protojson.UnmarshalOptions{}
+)
+
+func (jsonMarshaler) ContentType(any) string { return "application/json" }
+
+func (jsonMarshaler) Marshal(v any) ([]byte, error) {
+	if data, ok := v.(encodedJSON); ok {
+		return data, nil
+	}
+	m, ok := v.(proto.Message)
+	if !ok {
+		return json.Marshal(v)
+	}
+	if isLargeRead(m) {
+		return marshalLarge(context.Background(), m)
+	}
+	return marshalJSON(m)
+}
+
+func marshalJSON(m proto.Message) ([]byte, error) {
+	data, err := jsonOut.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	if mayHaveFormat(data) {
+		if data, err = editPayloads(m.ProtoReflect().Descriptor(), data, writePayload); err != nil {
+			return nil, err
+		}
+	}
+	// protojson varies its spaces from build to build; readers with sed and
+	// grep need them to stay.
+	var out bytes.Buffer
+	out.Grow(len(data) + 1)
+	if err := json.Compact(&out, data); err != nil {
+		return nil, err
+	}
+	out.WriteByte('\n')
+	return safejson.Escape(out.Bytes()), nil
+}
+
+func (jsonMarshaler) Unmarshal(data []byte, v any) error {
+	m, ok := v.(proto.Message)
+	if !ok {
+		return json.Unmarshal(data, v)
+	}
+	if mayHaveText(data) {
+		var err error
+		if data, err = editPayloads(m.ProtoReflect().Descriptor(), data, readPayload); err != nil {
+			return err
+		}
+	}
+	if err := jsonIn.Unmarshal(data, m); err != nil {
+		return findError(m.ProtoReflect().Type(), data, err)
+	}
+	return nil
+}
+
+func (j jsonMarshaler) NewDecoder(r io.Reader) runtime.Decoder {
+	return runtime.DecoderFunc(func(v any) error {
+		data, err := io.ReadAll(r)
+		if err != nil {
+			return err
+		}
+		if len(bytes.TrimSpace(data)) == 0 {
+			err = io.EOF // no body at all is an empty request
+		} else if err := j.Unmarshal(data, v); err != nil {
+			return err
+		}
+		if b, ok := r.(*requestBody); ok {
+			if b.refused = b.complete(v, data); b.refused != nil {
+				return b.refused
+			}
+		}
+		return err
+	})
+}
+
+func (j jsonMarshaler) NewEncoder(w io.Writer) runtime.Encoder {
+	return runtime.EncoderFunc(func(v any) error {
+		data, err := j.Marshal(v)
+		if err != nil {
+			return err
+		}
+		_, err = w.Write(data)
+		return err
+	})
+}
+
+// ErrorBody is the JSON of an error.
+type ErrorBody struct {
+	Status   int               `json:"status"`
+	Code     string            `json:"code"`
+	Reason   string            `json:"reason"`
+	Message  string            `json:"message"`
+	Metadata map[string]string `json:"metadata,omitempty"`
+	// Results is the answer that a batch would have got.
+	Results json.RawMessage `json:"results,omitempty"`
+}
+
+// rejectedTask is the error of a request that adds one task, which was rejected.
+type rejectedTask struct {
+	error
+	results json.RawMessage
+}
+
+func (e *rejectedTask) Unwrap() error { return e.error }
+
+// statusOfOneTask makes the rejection of a single task the error of its request. Whoever adds one task looks at the
+// status, not for errors in a list of one.
+func statusOfOneTask(_ context.Context, _ http.ResponseWriter, m proto.Message) error {
+	added, ok := m.(*v1.AddTasksResponse)
+	if !ok || len(added.GetResults()) != 1 || added.GetResults()[0].GetError() == nil {
+		return nil
+	}
+	data, err := jsonMarshaler{}.Marshal(added)
+	if err != nil {
+		return err
+	}
+	var answer struct{ Results json.RawMessage }
+	if err := json.Unmarshal(data, &answer); err != nil {
+		return err
+	}
+	return &rejectedTask{reason.FromItem(added.GetResults()[0].GetError()), answer.Results}
+}
+
+// writeError answers with an error.
+func writeError(w http.ResponseWriter, r *http.Request, logger *slog.Logger, err error) {
+	countWaste(r.Context(), err, weigh.JSONCopies*int(OriginOf(r.Context()).bodyBytes.Load()))
+	e := reason.From(err)
+	if reason.Retryable(e.Reason()) || reason.RetryAfter(e) > 0 {
+		w.Header().Set("Retry-After", "1")
+	}
+	body := ErrorBody{
+		Status: HTTPStatus(e), Code: rpccode.Code(e.Code()).String(),
+		Reason: e.Reason(), Message: e.Message(), Metadata: e.Meta(),
+	}
+	var one *rejectedTask
+	if errors.As(err, &one) {
+		body.Results = one.results
+	}
+	writeErrorBody(w, logger, body)
+}
+
+func writeErrorBody(w http.ResponseWriter, logger *slog.Logger, body ErrorBody) {
+	body.Message = redact.String(body.Message) // Those of the gateway quote the URL.
+	data, err := json.Marshal(body)
+	if err != nil {
+		logger.Error("cannot write an error as JSON", "err", err)
+		w.WriteHeader(http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(body.Status)
+	if _, err := w.Write(append(safejson.Escape(data), '\n')); err != nil {
+		logger.Debug("the client disconnected before it received its error", "err", err)
+	}
+}
+
+// writeRoutingError answers a request that no call has.
+func writeRoutingError(w http.ResponseWriter, r *http.Request, logger *slog.Logger, code int) {
+	OriginOf(r.Context()).Account.Waste(0)
+	message := "nothing was found at " + r.URL.Path + "; see /openapi.json for all calls"
+	if code == http.StatusMethodNotAllowed {
+		message = r.Method + " is not a method of " + r.URL.Path + "; see /openapi.json for all calls"
+	}
+	body := ErrorBody{Status: code, Code: rpccode.Code_UNIMPLEMENTED.String(), Reason: reason.UnknownMethod, Message: message}
+	if code == http.StatusBadRequest {
+		body.Code, body.Reason, body.Message = rpccode.Code_INVALID_ARGUMENT.String(), reason.InvalidRequest, "the path "+r.URL.Path+" is malformed"
+	}
+	writeErrorBody(w, logger, body)
+}
+
+// HTTPStatus is the HTTP status of an error: the usual one of its code, except
+// where HTTP has a better word.
+func HTTPStatus(e *reason.Error) int {
+	switch e.Reason() {
+	case reason.PayloadTooLarge, reason.RequestTooLarge:
+		return http.StatusRequestEntityTooLarge
+	}
+	if e.Code() == codes.FailedPrecondition {
+		return http.StatusConflict
+	}
+	return runtime.HTTPStatusFromCode(e.Code())
+}

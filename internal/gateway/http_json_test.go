@@ -1,0 +1,51 @@
+package gateway
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"google.golang.org/protobuf/proto"
+)
+
+// interruptedMessage calls a function whenever its fields are looked at.
+type interruptedMessage struct {
+	protoreflect.MessageDescriptor
+	meanwhile func()
+}
+
+func (m interruptedMessage) Fields() protoreflect.FieldDescriptors {
+	m.meanwhile()
+	return m.MessageDescriptor.Fields()
+}
+
+func TestHTTP_aRequestThatOverlapsTheFirstFindsItsPayload(t *testing.T) {
+	add := new(v1.AddTasksRequest).ProtoReflect().Descriptor()
+	withPayload.Clear()
+	require.True(t, hasPayload(interruptedMessage{add, func() { require.True(t, hasPayload(add)) }}))
+}
+
+func TestHTTP_responsesCannotControlATerminal(t *testing.T) {
+	data, err := jsonMarshaler{}.Marshal(&v1.Task{Kind: "é\u202e\u009b"})
+	require.NoError(t, err)
+	require.Contains(t, string(data), `"é\u202e\u009b"`)
+}
+
+func TestHTTP_largeResponsesHaveTheSameJSONAsSmallOnes(t *testing.T) {
+	polled := &v1.PollTasksResponse{Tasks: []*v1.LeasedTask{{}, {Payload: []byte{0xff}, Headers: map[string]string{"payload": "x"}}}}
+	all := []proto.Message{polled}
+	for n := range v1.PayloadFormat_name {
+		payload, format := []byte("{ \"a\":\n\"<é\u202e\x7f\\n\" }"), v1.PayloadFormat(n).Enum()
+		polled.Tasks = append(polled.Tasks, &v1.LeasedTask{Payload: payload, PayloadFormat: format})
+		all = append(all, &v1.CallResponse{Payload: payload, PayloadFormat: format})
+	}
+	for _, m := range all {
+		got, err := marshalLarge(t.Context(), m)
+		require.NoError(t, err)
+		want, err := marshalJSON(m)
+		require.NoError(t, err)
+		require.Equal(t, string(want), string(got))
+	}
+}

@@ -1,0 +1,154 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/crud"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/legacy"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/storehook"
+	"github.com/switchyard-dev/switchyard/internal/upgrade"
+	"github.com/switchyard-dev/switchyard/store"
+)
+
+// Core is the part of a node behind the frontend.
+type Core interface {
+	frontend.Backend
+	// Status returns nil when the node can serve calls. With the reasons NOT_READY and
+	// SHUTTING_DOWN it cannot yet, or for a while. All others, such as STORAGE_FAILED, are
+	// for good: the node ends, because only a new process may do better.
+	Status() error
+	// Ready returns why load balancers should pass the node by although it takes calls, nil when
+	// there is nothing. The node asks it again and again, from one goroutine, with the time of now.
+	Ready(now time.Time) error
+	// Cluster answers operators; nil for nobody.
+	Cluster() v1.ClusterServiceServer
+	// Upgrades has the feature level; nil for a core that is always at the newest.
+	Upgrades() *upgrade.Service
+	// Keys decide who may do what; nil lets everybody do everything.
+	Keys() *keys.Service
+	// Namespaces has the quotas; nil for none.
+	Namespaces() *namespaces.Service
+	// Reconfigure applies new settings.
+	Reconfigure(Settings)
+	// Stop ends waiting polls, hands back what it can, flushes and closes the
+	// store. It returns when all is done, or soon after ctx is.
+	Stop(ctx context.Context) error
+}
+
+// Options describes a node. Only Matching, Engine, RootKey and Settings apply to a single node.
+type Options struct {
+	// ClusterID is empty for a single node.
+	ClusterID, ReplicaSet, Name, Zone string
+	Roles                             membership.Role
+	// PublicAddress is for clients. Listen is for other nodes, which use Advertise if it is set.
+	PublicAddress, Listen, Advertise string
+	// TLS, MaxConns and MemoryBytes secure and limit the traffic with other nodes.
+	TLS         certs.Files
+	MaxConns    int
+	MemoryBytes int64
+	Spread      routing.Gradual[int]
+	RootKey     string
+	// The node fills in the fields of these that refer to its other parts.
+	Gossip   membership.Options
+	Matching matching.Options
+	Engine   raftengine.Options
+	Settings
+}
+
+// Settings are the options that can change while a node runs.
+type Settings struct {
+	AutoCreateQueues      bool
+	MinFreeBytes          uint64
+	CopyRate, CompareRate int64
+	RebalanceThreshold    float64
+	RebalanceLimits       rebalancer.Limits
+}
+
+func (c Settings) applyTo(s *storage.Storage) {
+	s.SetRates(c.CopyRate, c.CompareRate)
+	s.SetMinFreeBytes(c.MinFreeBytes)
+}
+
+// openTimeout bounds the recovery of the store at start.
+const openTimeout = 5 * time.Minute
+
+// Prepared is a node that has checked its data directory, but has not changed anything yet.
+type Prepared struct {
+	options   Options
+	logger    *slog.Logger
+	quotas    *namespaces.Service
+	functions *storage.Registry
+}
+
+// Prepare checks the data directory. A migration cannot be undone, so it is allowed only if rehearse,
+// which tries the rest of the configuration, succeeds.
+func Prepare(o Options, logger *slog.Logger, register []func(*store.Functions), rehearse func() error) (p Prepared, err error) {
+	p = Prepared{options: o, logger: logger, quotas: namespaces.New(logger)}
+	p.functions = Functions(p.quotas, register)
+	p.options.Engine.Adopt, err = inspectData(o, p.functions, rehearse, logger)
+	return p, err
+}
+
+// Open starts the node. It does not wait for the cluster.
+func (p Prepared) Open(reg prometheus.Registerer, spans *Spans) (Core, error) {
+	if err := reg.Register(p.quotas); err != nil {
+		return nil, fmt.Errorf("cannot register the namespace metrics: %w", err)
+	}
+	o := &p.options.Matching
+	o.Logger, o.Registerer, o.AutoCreateQueues = p.logger, reg, p.options.AutoCreateQueues
+	o.Quota, o.AdmitTasks, o.OnDispatch = p.quotas.QueueQuota, p.quotas.AdmitTasks, spans.onDispatch()
+	if p.options.ClusterID != "" {
+		return openMember(p, reg)
+	}
+	return openSingle(p, reg)
+}
+
+// Functions returns the functions that can be called in the store of a node.
+func Functions(quotas *namespaces.Service, register []func(*store.Functions)) *storage.Registry {
+	r := storage.NewRegistry()
+	matching.RegisterFunctions(r)
+	legacy.RegisterFunctions(r)
+	keys.Register(r)
+	quotas.Register(r)
+	own := storehook.Functions(r).(*store.Functions)
+	crud.Register(own)
+	r.MarkInternal()
+	for _, add := range register {
+		add(own)
+	}
+	return r
+}
+
+// openEngine opens the engine of the store and registers its metrics. tr is nil for a single node.
+func (p Prepared) openEngine(ctx context.Context, m engine.Machine, tr *raftrpc.Transport, reg prometheus.Registerer) (engine.Engine, error) {
+	// OnFatal is not needed, because the server watches the engine's status.
+	o := p.options.Engine
+	o.Machine, o.Transport, o.ClusterID, o.MinFreeBytes, o.Logger = m, tr, p.options.ClusterID, p.options.MinFreeBytes, p.logger
+	e, err := raftengine.Open(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := reg.Register(e); err != nil {
+		return nil, errors.Join(fmt.Errorf("metrics of the store: %w", err), e.Close(ctx))
+	}
+	return e, nil
+}

@@ -1,0 +1,459 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/matching/peers"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer/routed"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage/transferrpc"
+	"github.com/switchyard-dev/switchyard/internal/upgrade"
+)
+
+// handOverTime bounds how long a stopping master tries to make another member the master.
+const handOverTime = 3 * time.Second
+
+// leaveTime bounds the leave notice.
+const leaveTime = time.Second
+
+// Member is the core of a node of a cluster: the parts that its roles ask for, and the port
+// on which other nodes reach them.
+type Member struct {
+	*queues.Queues
+	frontend.Services
+	config Options
+	logger *slog.Logger
+
+	Listener net.Listener // for other nodes
+	port     *port.Port   // has the listener once the node serves
+	grpc     *grpc.Server
+	served   sync.WaitGroup
+
+	Members  *membership.Membership
+	topology atomic.Pointer[topology]
+	Router   *router.Router
+	peers    *peers.Peers
+
+	// With the role storage.
+	raft    *raftrpc.Transport
+	Storage *storage.Storage
+	server  *storagerpc.Server
+	// Of the rebalancer.
+	rebalancer      *routed.Node
+	rebalancing     sync.WaitGroup
+	stopRebalancing context.CancelFunc
+	// With the role matching.
+	engine *matching.Engine
+
+	cluster  v1.ClusterServiceServer
+	keys     *followedKeys
+	quotas   *namespaces.Service
+	level    feature.Gate
+	upgrades *upgrade.Service
+	deaf     atomic.Pointer[error] // why other nodes cannot reach this one any more
+	unfit    atomic.Pointer[error] // why it cannot work with the other nodes, before it becomes active
+	opened   atomic.Bool           // it has once seen a bucket
+	// What the node waits for, if it does.
+	outlook     atomic.Pointer[outlook]
+	looking     sync.WaitGroup
+	stopLooking context.CancelFunc
+	// For Ready: the master of its own replica set, and of any.
+	ownMaster, anyMaster absence
+	// For checkFit: when it last logged.
+	warnedUnfit time.Time
+}
+
+// openMember opens the parts of a node of a cluster. It does not wait for the cluster.
+func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
+	c, logger, functions, quotas := p.options, p.logger, p.functions, p.quotas
+	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
+	defer cancel()
+	security, err := newTransport(c.TLS, strings.Split(c.Roles.String(), ","), logger)
+	if err != nil {
+		return nil, err
+	}
+	n := &Member{config: c, logger: logger, quotas: quotas}
+	n.outlook.Store(&outlook{waits: "this node has just started to look for it"})
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, n.close(ctx))
+		}
+	}()
+	if n.Listener, err = Listen(c.Listen); err != nil {
+		return nil, err
+	}
+	n.grpc = gateway.NewPeerServer(logger, security.serve...)
+
+	// The storage sends buckets through the router, and the router calls the storage. So the storage
+	// gets a link that is connected to the router below.
+	link := new(transferrpc.Link)
+	if c.Roles.Has(membership.Storage) {
+		if err := n.openStorage(ctx, p, link, security, reg); err != nil {
+			return nil, err
+		}
+	}
+	upgrades := upgrade.Options{Gate: &n.level, Storage: n.Storage, Dial: security.dial, Logger: logger}
+	var known *knownNodes
+	if n.Storage != nil && !c.Engine.Memory { // the others need no data directory
+		known = loadKnownNodes(c.Engine.Dir, logger)
+		upgrades.Known, upgrades.Remember = known.Nodes, known.setNodes
+	}
+	if err := n.join(ctx, known, security, reg); err != nil {
+		return nil, err
+	}
+	t := newTopology(n.Members)
+	n.topology.Store(t)
+	if n.Storage != nil {
+		if err := n.checkRivals(ctx); err != nil {
+			return nil, err
+		}
+	}
+	retries, balancers, err := clientStack(reg)
+	if err != nil {
+		return nil, err
+	}
+	lift := n.fenceStart(t) // before any router hears of this member's buckets
+	if n.Router, err = router.New(router.Options{
+		Topology: t, Local: n.server, ClusterID: c.ClusterID, BucketCount: c.Engine.BucketCount,
+		Zone: c.Zone, Dial: security.dial, Secure: security.secure, Logger: logger,
+		Retries: retries, Balancers: balancers,
+	}); err != nil {
+		return nil, err
+	}
+	link.Attach(n.Router)
+	upgrades.Router, upgrades.Members = n.Router, n.Members
+	n.upgrades = upgrade.New(upgrades)
+	v1.RegisterUpgradeServiceServer(n.grpc, n.upgrades.ForPeers())
+	if err := n.openQueues(security, reg); err != nil {
+		return nil, err
+	}
+	operators, err := admin.New(admin.Options{
+		Router: n.Router, Members: n.Members, ClusterID: c.ClusterID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
+		RepairQueue: n.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest,
+	})
+	if err != nil {
+		return nil, err
+	}
+	n.cluster = operators
+	v1.RegisterClusterServiceServer(n.grpc, n.cluster)
+	if n.keys, err = openKeys(c, n.Router, logger); err != nil {
+		return nil, err
+	}
+	n.keys.follow()
+	if n.Storage != nil {
+		if err := n.rebalance(reg); err != nil {
+			return nil, err
+		}
+	}
+	// ctx ends when the start is over, but these go on until the node stops.
+	look, stop := context.WithCancel(context.Background())
+	n.stopLooking = stop
+	n.looking.Go(func() { n.lookAround(look) })
+	n.looking.Go(func() { operators.Watch(look) })
+	n.looking.Go(func() { n.watchMajorities(look) })
+	if n.Storage != nil {
+		n.looking.Go(func() { n.watchNamesake(look) })
+		n.looking.Go(func() { n.watchRivals(look) })
+		n.looking.Go(func() { n.dropStaleBuckets(look) })
+		n.looking.Go(func() { n.watchRemoval(look, lift) })
+	}
+	if err := n.serve(security); err != nil {
+		return nil, err
+	}
+	logger.Info("accepting connections from other nodes", "node", c.Name, "cluster", c.ClusterID,
+		"addr", n.Listener.Addr().String(), "gossip", n.Members.Address(), "roles", c.Roles.String())
+	return n, nil
+}
+
+// Listen binds the address for other nodes.
+func Listen(address string) (net.Listener, error) {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("cannot listen for other nodes on %s: %w", address, err)
+	}
+	return l, nil
+}
+
+// Address returns where other nodes reach this one.
+func (n *Member) Address() string {
+	if a := n.config.Advertise; a != "" {
+		return a
+	}
+	return n.Listener.Addr().String()
+}
+
+// openStorage opens this node's member of its replica set.
+func (n *Member) openStorage(ctx context.Context, p Prepared, link storage.Link, security transport, reg prometheus.Registerer) error {
+	c := n.config
+	tr, err := raftrpc.New(raftrpc.Options{
+		ID: c.Name, ReplicaSet: c.ReplicaSet, Address: n.Address(), DialOptions: security.dial, Logger: n.logger,
+		Resolve: func(id string) string {
+			if t := n.topology.Load(); t != nil {
+				return t.address(id)
+			}
+			return ""
+		},
+		Others: func() map[string]string {
+			if t := n.topology.Load(); t != nil {
+				return t.addresses(c.ReplicaSet)
+			}
+			return nil
+		},
+	})
+	if err != nil {
+		return err
+	}
+	tr.KeepOut(errNotJoined)
+	n.raft = tr
+	n.Storage, err = storage.Open(ctx, storage.Options{
+		Registry:    p.functions,
+		BucketCount: c.Engine.BucketCount,
+		ReplicaSet:  c.ReplicaSet,
+		Logger:      n.logger,
+		Link:        link,
+		CopyRate:    c.CopyRate,
+		CompareRate: cmp.Or(c.CompareRate, -1), // 0 would select the default
+		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
+			return p.openEngine(ctx, m, tr, reg)
+		},
+	})
+	if err != nil {
+		return errors.Join(err, tr.Close())
+	}
+	if err := reg.Register(n.Storage.Collector()); err != nil {
+		return fmt.Errorf("metrics of the store: %w", err)
+	}
+	n.server, err = storagerpc.NewServer(storagerpc.ServerOptions{
+		Storage: n.Storage, Member: c.Name, Level: &n.level, NodeFunctions: matching.FunctionPrefix, Logger: n.logger,
+	})
+	if err != nil {
+		return err
+	}
+	tr.Register(n.grpc)
+	n.server.Register(n.grpc)
+	transferrpc.Register(n.grpc, n.Storage, n.logger)
+	return nil
+}
+
+// join begins to gossip. known is nil without a data directory.
+func (n *Member) join(ctx context.Context, known *knownNodes, security transport, reg prometheus.Registerer) (err error) {
+	c := n.config
+	self := membership.Node{
+		Name: c.Name, ClusterID: c.ClusterID, BucketCount: c.Engine.BucketCount, SplitFrom: n.splitFrom(), Roles: c.Roles,
+		PublicAddress: c.PublicAddress, InternalAddress: n.Address(), Zone: c.Zone, Levels: upgrade.Levels(&n.level, n.Storage),
+	}
+	self.Spread = membership.Spread{Known: true, Size: uint16(c.Spread.New), From: uint16(c.Spread.Old)}
+	if !c.Spread.End.IsZero() {
+		self.Spread.Start, self.Spread.End = c.Spread.Start.Unix(), c.Spread.End.Unix()
+	}
+	if c.Roles.Has(membership.Storage) {
+		self.ReplicaSet, self.Member = c.ReplicaSet, c.Name
+	}
+	o := c.Gossip
+	o.Self, o.Level, o.Logger = self, &n.level, n.logger
+	o.Check = func(ctx context.Context, nodes []membership.Node) error { return n.checkFit(ctx, security, nodes) }
+	if known != nil {
+		o.Known, o.Remember = known.Gossip, known.setGossip
+	}
+	n.Members, err = membership.Start(ctx, o)
+	if err != nil {
+		return fmt.Errorf("cannot join cluster %q: %w", c.ClusterID, err)
+	}
+	err = reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "switchyard_cluster_clock_ahead_seconds",
+		Help: "Seconds by which the clock of this node is ahead of the active nodes; negative if it is behind.",
+	}, func() float64 { return n.Members.ClockAhead().Seconds() }))
+	if err != nil {
+		return fmt.Errorf("metrics of the cluster: %w", err)
+	}
+	return nil
+}
+
+// openQueues opens what stands behind the frontend, and this node's partitions.
+func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err error) {
+	n.peers, err = peers.New(peers.Options{Members: n.Members, DialOptions: append(gateway.PeerDialOptions(), security.dial...), BatchSize: n.config.Spread, Logger: n.logger})
+	if err != nil {
+		return err
+	}
+	err = reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "switchyard_cluster_spread_differs",
+		Help: "Number of matching nodes that place partitions differently than this one, because matching.spread is not the same.",
+	}, func() float64 { return float64(n.peers.Disagreeing()) }))
+	if err != nil {
+		return fmt.Errorf("metrics of the cluster: %w", err)
+	}
+	o := n.config.Matching
+	o.Router, o.Peers, o.Owns, o.Level = n.Router, n.peers, n.peers.Owns, &n.level
+	if !n.config.Roles.Has(membership.Matching) {
+		q, err := queues.New(queues.Options{
+			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
+		})
+		if err == nil {
+			n.Queues = q
+			n.quotas.Start(n.Router, q)
+		}
+		return err
+	}
+	if n.engine, err = matching.New(o); err != nil {
+		return err
+	}
+	n.Queues = n.engine.Queues
+	n.quotas.Start(n.Router, n.engine.Queues)
+	n.peers.Attach(n.engine)
+	gateway.RegisterPartitions(n.grpc, n.engine, n.config.MemoryBytes, n.logger)
+	return nil
+}
+
+// Cluster implements core.
+func (n *Member) Cluster() v1.ClusterServiceServer { return n.cluster }
+
+// Upgrades implements core.
+func (n *Member) Upgrades() *upgrade.Service { return n.upgrades }
+
+// Keys implements core.
+func (n *Member) Keys() *keys.Service { return n.keys.Service }
+
+// Namespaces implements core.
+func (n *Member) Namespaces() *namespaces.Service { return n.quotas }
+
+// rebalance begins to spread the buckets, whenever this node is the one to do so.
+func (n *Member) rebalance(reg prometheus.Registerer) error {
+	node, err := routed.New(routed.Options{
+		Router: n.Router, Storage: n.Storage, Server: n.server, Threshold: n.config.RebalanceThreshold,
+		Limits: n.config.RebalanceLimits, Logger: n.logger, Registerer: reg,
+	})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	n.rebalancer, n.stopRebalancing = node, cancel
+	n.rebalancing.Go(func() { _ = node.Run(ctx) }) // its error is that of ctx
+	n.rebalancing.Go(func() { n.announceSplit(ctx) })
+	return nil
+}
+
+func (n *Member) Reconfigure(c Settings) {
+	n.SetAutoCreate(c.AutoCreateQueues)
+	if n.Storage != nil {
+		c.applyTo(n.Storage)
+		n.rebalancer.Configure(c.RebalanceThreshold, c.RebalanceLimits)
+	}
+}
+
+// Stop lets the other nodes take over first.
+func (n *Member) Stop(ctx context.Context) error {
+	var errs []error
+	if a := n.config.Gossip.Align; a > 0 {
+		errs = append(errs, n.Members.Drain(ctx, time.Now().Add(a)))
+	}
+	return errors.Join(append(errs, n.close(ctx))...)
+}
+
+// close ends what there is, from the top to the ground.
+func (n *Member) close(ctx context.Context) error {
+	var errs []error
+	add := func(err error) { errs = append(errs, err) }
+	// The parts stop in an order in which each still has what it needs. The queues come first: they write
+	// through the store until the end. Then the node gives up its duties, while others can still reach it.
+	if n.engine != nil {
+		add(n.engine.Stop(ctx))
+	}
+	n.quotas.Stop()
+	if n.keys != nil {
+		n.keys.stop()
+	}
+	if n.stopLooking != nil {
+		n.stopLooking()
+		n.looking.Wait()
+	}
+	if n.stopRebalancing != nil {
+		n.stopRebalancing()
+		n.rebalancing.Wait()
+	}
+	if n.server != nil {
+		n.handOver(ctx)
+		add(n.server.Drain(ctx))
+	}
+	if n.Members != nil {
+		// When all nodes stop at once, nobody is left to hear it.
+		bounded, cancel := context.WithTimeout(ctx, leaveTime)
+		err := n.Members.Leave(bounded)
+		cancel()
+		if err != nil {
+			n.logger.Warn("the other nodes may not have been notified that this one is leaving; they will detect it", "err", err)
+		}
+	}
+	if n.upgrades != nil {
+		n.upgrades.Stop() // It may wait for the disk, so it comes after the duties.
+	}
+	// From here on, no other node needs this one, so its port can close.
+	if n.grpc != nil {
+		n.grpc.Stop()
+		n.served.Wait()
+	}
+	if n.port != nil {
+		_ = n.port.Close() // Status has reported a listener that was closed already.
+	} else if n.Listener != nil {
+		add(n.Listener.Close())
+	}
+	if n.server != nil {
+		n.server.Close()
+	}
+	if n.Router != nil {
+		n.Router.Close()
+	}
+	if n.Storage != nil {
+		add(n.Storage.Close(ctx))
+	}
+	if n.peers != nil {
+		add(n.peers.Close())
+	}
+	if t := n.topology.Load(); t != nil {
+		t.close()
+	}
+	if n.Members != nil {
+		add(n.Members.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// handOver makes another member the master, so that nobody has to find out that this one is
+// gone.
+func (n *Member) handOver(ctx context.Context) {
+	s := n.Storage.Status()
+	if s.State != engine.Master || len(s.Members) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	defer cancel()
+	if err := n.Storage.HandOver(ctx, ""); err != nil {
+		n.logger.Warn("cannot hand over mastership; the other members will elect a new master", "replicaset", n.config.ReplicaSet, "err", err)
+	}
+}

@@ -1,0 +1,157 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/upgrade"
+)
+
+// loneReplicaSet is the name of the one replica set of a node by itself.
+const loneReplicaSet = "main"
+
+// Single is the core of a node without a cluster.
+type Single struct {
+	*matching.Engine
+	frontend.Services
+	Storage  *storage.Storage
+	cluster  v1.ClusterServiceServer
+	keys     *followedKeys
+	quotas   *namespaces.Service
+	upgrades *upgrade.Service
+}
+
+// openSingle opens the store, or makes it, and starts the queues over it.
+func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
+	c, logger, functions, quotas := p.options, p.logger, p.functions, p.quotas
+	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
+	defer cancel()
+	store, err := storage.Open(ctx, storage.Options{
+		Registry:    functions,
+		BucketCount: c.Engine.BucketCount,
+		ReplicaSet:  loneReplicaSet,
+		Logger:      logger,
+		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
+			return p.openEngine(ctx, m, nil, reg)
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, store.Close(ctx))
+		}
+	}()
+	if err := createStore(ctx, store); err != nil {
+		return nil, err
+	}
+	level := new(feature.Gate)
+	upgrade.Levels(level, store) // raises the gate to the stored level, before any partition writes
+	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{store}})
+	if err != nil {
+		return nil, err
+	}
+	o := c.Matching
+	o.Router, o.Level, o.Partitions = r, level, max(o.Partitions, 1)
+	queues, err := matching.New(o)
+	if err != nil {
+		return nil, err
+	}
+	operators, err := admin.New(admin.Options{Router: r, Level: level, Internal: functions.Internal, RepairQueue: queues.RepairQueue, Logger: logger})
+	if err != nil {
+		return nil, errors.Join(err, queues.Stop(ctx))
+	}
+	access, err := openKeys(c, r, logger)
+	if err == nil {
+		err = access.Read(ctx) // nobody is let in before it is known who may come
+	}
+	if err != nil {
+		return nil, errors.Join(err, queues.Stop(ctx))
+	}
+	access.follow()
+	quotas.Start(r, queues.Queues)
+	upgrades := upgrade.New(upgrade.Options{Gate: level, Storage: store, Router: r, Logger: logger})
+	return &Single{Engine: queues, Storage: store, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades}, nil
+}
+
+// createStore makes the buckets of a single node at its first start, at the newest feature level.
+func createStore(ctx context.Context, store *storage.Storage) error {
+	// The level comes first, so that a crash in between does not leave what looks like the store of an earlier release.
+	if store.BucketCounts()[shard.Absent] == int(store.BucketCount()) && !store.Status().Migrating {
+		if err := store.RaiseLevel(ctx, feature.Newest); err != nil {
+			return fmt.Errorf("cannot record the feature level: %w", err)
+		}
+	}
+	if err := store.Bootstrap(ctx); err != nil && !errors.Is(err, shard.NonEmpty) {
+		return fmt.Errorf("cannot create the buckets: %w", err)
+	}
+	return nil
+}
+
+// Cluster implements core.
+func (n *Single) Cluster() v1.ClusterServiceServer { return n.cluster }
+
+// Upgrades implements core.
+func (n *Single) Upgrades() *upgrade.Service { return n.upgrades }
+
+// Keys implements core.
+func (n *Single) Keys() *keys.Service { return n.keys.Service }
+
+// Namespaces implements core.
+func (n *Single) Namespaces() *namespaces.Service { return n.quotas }
+
+// Status implements core.
+func (n *Single) Status() error {
+	s := n.Storage.Status()
+	switch s.State {
+	case engine.Master:
+		return n.upgrades.Ready()
+	case engine.Failed:
+		return s.Err
+	case engine.Closed:
+		return reason.New(codes.Unavailable, reason.ShuttingDown, nil, "the store is closed")
+	}
+	return reason.New(codes.Unavailable, reason.NotReady, nil, "the store is %v and does not accept writes yet", s.State)
+}
+
+// Ready implements core.
+func (n *Single) Ready(time.Time) error { return stalled(n.Storage.Status()) }
+
+// stalled returns why nothing can be written to a store that has no other member to take its place.
+func stalled(s engine.Status) error {
+	if s.State == engine.Master && s.DiskStalled {
+		return reason.New(codes.Unavailable, reason.NotReady, nil, "%s", s.Warning)
+	}
+	return nil
+}
+
+// Stop implements core.
+func (n *Single) Stop(ctx context.Context) error {
+	n.upgrades.Stop()
+	n.keys.stop()
+	n.quotas.Stop()
+	return errors.Join(n.Engine.Stop(ctx), n.Storage.Close(ctx))
+}
+
+func (n *Single) Reconfigure(c Settings) {
+	n.SetAutoCreate(c.AutoCreateQueues)
+	c.applyTo(n.Storage)
+}

@@ -1,0 +1,93 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/tap"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
+	"github.com/switchyard-dev/switchyard/internal/membership"
+)
+
+// transport is how nodes speak to each other: mutual TLS, or in the clear.
+type transport struct {
+	source *certs.Source // nil in the clear, as is server
+	server *tls.Config
+	serve  []grpc.ServerOption
+	dial   []grpc.DialOption
+	secure bool
+}
+
+// newTransport reads the certificates, if there are any.
+func newTransport(c certs.Files, roles []string, logger *slog.Logger) (transport, error) {
+	if c == (certs.Files{}) {
+		return transport{dial: []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}}, nil
+	}
+	source, err := certs.Open(c, logger)
+	if err != nil {
+		return transport{}, fmt.Errorf("cluster.tls: %w", err)
+	}
+	own, err := source.Leaf()
+	if err != nil {
+		return transport{}, fmt.Errorf("cluster.tls: %w", err)
+	}
+	for _, role := range roles {
+		if !slices.Contains(certs.Roles(own), role) {
+			return transport{}, fmt.Errorf("cluster.tls: %s does not name the role %s; it needs the URI %s, which \"switchyard cert node\" adds", c.Cert, role, certs.NodeURI(roles...))
+		}
+	}
+	server := source.Server(certs.ServerOptions{
+		MinVersion: tls.VersionTLS13,
+		ClientAuth: tls.RequireAndVerifyClientCert,
+		Protocols:  func([]string) []string { return []string{"h2"} },
+		Verify:     verifyNode,
+	})
+	return transport{
+		source: source,
+		server: server,
+		serve:  []grpc.ServerOption{grpc.Creds(gateway.Credentials()), grpc.InTapHandle(checkRole)},
+		dial:   []grpc.DialOption{grpc.WithTransportCredentials(nodeCreds(source))},
+		secure: true,
+	}, nil
+}
+
+// verifyNode refuses certificates of clients, which the same authority may have signed.
+func verifyNode(s tls.ConnectionState) error {
+	if len(s.PeerCertificates) == 0 || certs.Roles(s.PeerCertificates[0]) == nil {
+		return errors.New("not a node certificate: it names no roles")
+	}
+	return nil
+}
+
+// checkRole lets only storage nodes replicate the log and transfer buckets.
+func checkRole(ctx context.Context, call *tap.Info) (context.Context, error) {
+	service, _, _ := strings.Cut(strings.TrimPrefix(call.FullMethodName, "/"), "/")
+	if service != v1.RaftService_ServiceDesc.ServiceName && service != v1.TransferService_ServiceDesc.ServiceName {
+		return ctx, nil
+	}
+	if c := gateway.OriginOf(ctx).Certificate; c != nil && slices.Contains(certs.Roles(c), membership.Storage.String()) {
+		return ctx, nil
+	}
+	return ctx, reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "the certificate does not name the role storage")
+}
+
+// nodeCreds dial other nodes with the certificates that the files have at that moment.
+func nodeCreds(source *certs.Source) certs.Credentials {
+	return func() *tls.Config {
+		config := source.Client(tls.VersionTLS13)
+		config.VerifyConnection = verifyNode
+		return config
+	}
+}
