@@ -20,6 +20,8 @@ type Add struct {
 	Refused, Overflowed bool
 }
 
+func (r *Add) step(c *Partition) { c.add(r) }
+
 // AddItem is one task to add.
 type AddItem struct {
 	ID routing.TaskID

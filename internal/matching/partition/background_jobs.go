@@ -89,6 +89,8 @@ type CheckIn struct {
 	Ended bool // result
 }
 
+func (r *CheckIn) step(c *Partition) { c.checkIn(r) }
+
 func (c *Partition) checkIn(r *CheckIn) {
 	b := c.open()
 	r.From, c.jobs.running[r.Job] = c.jobs.running[r.Job], NoNews

@@ -94,8 +94,21 @@ func (c *Partition) checkBounds() {
 	b.seen.droppable, b.seen.dead = c.m.Droppable(), now.Dead
 }
 
+func (c *Partition) retentionWake() int64 {
+	if at := c.deadDueAt(); at != rows.Never {
+		return at - c.early()
+	}
+	return rows.Never
+}
+
 // OldestDeath reports when the oldest task died that ExpireDead has left, in unix nanoseconds.
 type OldestDeath struct{ At int64 }
+
+func (e OldestDeath) step(c *Partition) {
+	if c.failure == nil {
+		c.noteDeath(e.At)
+	}
+}
 
 func (c *Partition) noteDeath(at int64) { c.bounds.oldestDeath = min(c.bounds.oldestDeath, at) }
 
@@ -117,6 +130,8 @@ type Trim struct {
 	// InOrder also stops it at a task that has changed, which may still be the oldest.
 	InOrder bool
 }
+
+func (r *Trim) step(c *Partition) { c.trim(r) }
 
 func (c *Partition) trim(r *Trim) {
 	for i := range r.Tasks {

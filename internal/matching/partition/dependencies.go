@@ -125,12 +125,19 @@ type DescribeWatches struct {
 	Crowded bool // result
 }
 
+func (r *DescribeWatches) step(c *Partition) {
+	r.Crowded = c.crowded()
+	c.answerNow(r, nil)
+}
+
 // ApplyPlan carries out a plan that was made during a lookup.
 type ApplyPlan struct {
 	Request
 	Look uint64 // BeginLookup.Number
 	Plan depend.Plan
 }
+
+func (r *ApplyPlan) step(c *Partition) { c.applyPlan(r) }
 
 func (c *Partition) applyPlan(l *ApplyPlan) {
 	defer c.endLookup()
@@ -182,6 +189,8 @@ type PostNotes struct {
 	Notes    []depend.Note
 	From, To uint64 // result: the range of their numbers, without To
 }
+
+func (r *PostNotes) step(c *Partition) { c.postNotes(r) }
 
 func (c *Partition) postNotes(p *PostNotes) {
 	p.From = c.m.NextSeq

@@ -46,6 +46,11 @@ type Describe struct {
 	asked [len(rows.Clocks)]int64 // when it arrived; see timerTimes
 }
 
+func (r *Describe) step(c *Partition) {
+	r.asked = c.timerTimes()
+	c.describe(r)
+}
+
 // PollerInfo describes a worker that has polled within the last minutes.
 type PollerInfo struct {
 	Identity string

@@ -59,7 +59,7 @@
 // And the ends of work that Ready has handed out:
 //
 //	Written, WriteFailed      of a batch
-//	the result of Read        of a read, or ReadFailed
+//	the result of Read.Run    of a read, or ReadFailed
 //	PollReturned              of ForwardPoll and PollChild
 //	OfferReturned             of OfferTasks
 //	SchedulesFired            of FireSchedules
@@ -111,7 +111,7 @@
 //
 // # Files
 //
-//	step.go, events.go               the entry points
+//	step.go, events.go, tick.go      the entry points, and what happens as time passes
 //	add.go, poll.go, settle.go       the requests of producers and workers; match.go joins them
 //	remove.go, reschedule.go         requests about tasks that a lookup has found; also move.go
 //	update_tasks.go, priority.go     operations, which change many tasks

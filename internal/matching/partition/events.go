@@ -2,8 +2,9 @@ package partition
 
 import "errors"
 
-// What goes into a partition, and what comes out. The package comment lists all events; those of a request or a
-// protocol are defined beside the code that takes them.
+// Event is what a partition takes in. Only this package can define one. The package comment lists them all; each is
+// defined beside the code that takes it.
+type Event interface{ step(*Partition) }
 
 // Request is the part that all requests to a partition have in common. The results are fields of the request that
 // embeds it, and valid once it has been answered. Until then it belongs to the partition.
@@ -18,7 +19,41 @@ type Request struct {
 func (r *Request) Base() *Request { return r }
 
 // AnyRequest is a request of any type.
-type AnyRequest interface{ Base() *Request }
+type AnyRequest interface {
+	Event
+	answerable
+}
+
+type answerable interface{ Base() *Request }
+
+// Visit runs a function of the runner on the partition's goroutine, even after a failure.
+type Visit func(*Partition)
+
+func (v Visit) step(c *Partition) { v(c) }
+
+// Forward is a call to another partition.
+type Forward interface{ Start(Forwarder) }
+
+// Forwarder starts the calls to other partitions, without waiting for them. The package comment says which event ends each.
+type Forwarder interface {
+	ForwardPoll(ForwardPoll)
+	CancelForwarded(CancelForwarded)
+	PollChild(PollChild)
+	OfferTasks(OfferTasks)
+	AskAllowance(AskAllowance)
+	RecallAllowance(RecallAllowance)
+	ShareSlots(ShareSlots)
+	FireSchedules(FireSchedules)
+}
+
+func (f ForwardPoll) Start(to Forwarder)     { to.ForwardPoll(f) }
+func (f CancelForwarded) Start(to Forwarder) { to.CancelForwarded(f) }
+func (f PollChild) Start(to Forwarder)       { to.PollChild(f) }
+func (f OfferTasks) Start(to Forwarder)      { to.OfferTasks(f) }
+func (f AskAllowance) Start(to Forwarder)    { to.AskAllowance(f) }
+func (f RecallAllowance) Start(to Forwarder) { to.RecallAllowance(f) }
+func (f ShareSlots) Start(to Forwarder)      { to.ShareSlots(f) }
+func (f FireSchedules) Start(to Forwarder)   { to.FireSchedules(f) }
 
 // Reasons to refuse a request. The runner turns them into errors for users.
 var (
@@ -57,16 +92,43 @@ type (
 	Close struct{}
 )
 
+func (e Written) step(c *Partition)     { c.written(e.Batch) }
+func (e WriteFailed) step(c *Partition) { c.writeFailed(e.Batch, e.Err) }
+func (e ReadFailed) step(c *Partition)  { c.readFailed(e.Err) }
+func (e Fail) step(c *Partition)        { c.fail(e.Err) }
+
+func (Close) step(c *Partition) {
+	if c.failure == nil {
+		c.close()
+	}
+}
+
+func (e SetShare) step(c *Partition) {
+	if c.failure == nil {
+		c.setShare(e.Share)
+	}
+}
+
+func (e Configure) step(c *Partition) {
+	if c.failure == nil {
+		c.configure(e.Settings, c.ready.rates.share)
+	}
+}
+
+func (e CancelPoll) step(c *Partition) {
+	if c.failure == nil {
+		c.cancelPoll(e.Poll)
+	}
+}
+
 // Work is what a turn of the partition leaves to the runner. The slices and their elements belong to the runner until
 // Reset, except that a Batch belongs to the partition again once its end has been reported.
 type Work struct {
 	// Batches must be written in this order. Each ends with Written or WriteFailed.
 	Batches []*Batch
-	// Reads are arguments for Read. Each ends with its result as an event, or with ReadFailed.
-	Reads []any
-	// Forwards are calls to other partitions: ForwardPoll, CancelForwarded, PollChild, OfferTasks, AskAllowance,
-	// RecallAllowance and ShareSlots. forward.go, queue_rate.go and queue_concurrency.go say which event ends each.
-	Forwards []any
+	// Reads each end with their result as an event, or with ReadFailed.
+	Reads    []Read
+	Forwards []Forward
 	// Jobs are to be run until a CheckIn says that they have ended, or the partition leaves memory.
 	Jobs []Job
 	// Answers are requests that are to be answered now. A caller may reuse the memory of its request as soon as it has
@@ -98,7 +160,7 @@ func (w *Work) Reset() {
 }
 
 // answerNow answers a request at the end of the turn. The answer must be an error, or rest only on what is durable.
-func (c *Partition) answerNow(r AnyRequest, err error) {
+func (c *Partition) answerNow(r answerable, err error) {
 	b := r.Base()
 	b.Err = err
 	c.answers = append(c.answers, b)

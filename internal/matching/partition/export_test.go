@@ -118,7 +118,7 @@ func (c *Partition) AtRest() bool {
 }
 
 // TimersRead says whether the result of a read is one of the timer index that has a task.
-func TimersRead(result any, seq uint64) bool {
+func TimersRead(result Event, seq uint64) bool {
 	r, ok := result.(timerRows)
 	return ok && slices.ContainsFunc(r.rows, func(u *upcomingTask) bool { return u.seq == seq })
 }

@@ -1,10 +1,6 @@
 package partition
 
-import (
-	"slices"
-
-	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-)
+import "slices"
 
 // How a partition ends, and what becomes of the work that it has under way.
 //
@@ -85,11 +81,11 @@ func (c *Partition) ended() bool {
 //
 // events are the events of the turn, with nil for those that were finished. The first other one is the one that
 // panicked, if it was in Step. out is the work of the turn, of which nothing has begun.
-func (c *Partition) Abandon(err error, out *Work, events []any) {
+func (c *Partition) Abandon(err error, out *Work, events []Event) {
 	// After a panic, one request may be in several lists, or answered and still in one. It must be answered exactly
 	// once: after the first answer, its memory may already belong to another request.
 	waiting := map[*Request]struct{}{}
-	add := func(r AnyRequest) {
+	add := func(r answerable) {
 		if b := r.Base(); !slices.Contains(c.answers, b) {
 			waiting[b] = struct{}{}
 		}
@@ -160,7 +156,7 @@ func (c *Partition) Abandon(err error, out *Work, events []any) {
 }
 
 // dismiss takes an event after Abandon. It counts ended work and answers requests, without touching anything else.
-func (c *Partition) dismiss(ev any) {
+func (c *Partition) dismiss(ev Event) {
 	switch ev := ev.(type) {
 	case Written:
 		c.inFlight--
@@ -169,7 +165,7 @@ func (c *Partition) dismiss(ev any) {
 		for _, r := range ev.Batch.Requests {
 			c.answerNow(r, ev.Err)
 		}
-	case ReadFailed, freshTasks, timerRows, countedDue, fetchedBodies, foundLines, sweptIDs, foundValues, rows.Expired, OfferReturned, SchedulesFired, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
+	case ReadFailed, freshTasks, timerRows, countedDue, fetchedBodies, foundLines, sweptIDs, foundValues, expiredTasks, OfferReturned, SchedulesFired, ForwardCancelled, ShareSlots, AllowanceAnswered, AllowanceReturned:
 		c.underWay--
 	case PollReturned:
 		c.underWay--

@@ -102,7 +102,7 @@ type forwarding struct {
 	// away lists the polls that are at the parent or at a child.
 	away pollList
 
-	forwards []any // requests for the runner
+	forwards []Forward // requests for the runner
 }
 
 // Origin says how a poll got to a partition.
@@ -136,6 +136,8 @@ type Offer struct {
 	Taken    bool // result: a poll has been sent and has reached the child
 	over     bool // it has been answered
 }
+
+func (r *Offer) step(c *Partition) { c.offer(r) }
 
 // before reports whether the tasks of an offer go before those here. With equal priorities they have to be clearly older,
 // because a task here costs no call to another partition.
@@ -188,6 +190,29 @@ type (
 	// RootLoaded says that the root has just been loaded, so that an offer can succeed now.
 	RootLoaded struct{}
 )
+
+func (e PollReturned) step(c *Partition)   { c.back(e) }
+func (e OfferReturned) step(c *Partition)  { c.offerEnded(e) }
+func (ForwardCancelled) step(c *Partition) { c.ended() }
+
+func (RootLoaded) step(c *Partition) {
+	if c.failure == nil {
+		// While the root was not in memory, offers failed, and the next one has been postponed.
+		c.fwd.offerAt = 0
+		if c.limit != nil && c.limit.holder != nil {
+			c.limit.holder.Retry()
+		}
+		if c.slots != nil {
+			c.slots.Retry()
+		}
+	}
+}
+
+func (e WithdrawOffer) step(c *Partition) {
+	if c.failure == nil {
+		c.withdraw(e.Offer)
+	}
+}
 
 func (f *forwarding) init(c *Partition, id routing.Partition, options Forwarding) {
 	f.options = options.WithDefaults()

@@ -58,7 +58,9 @@ type foundLines struct {
 	lines [][]rows.InLine
 }
 
-func viewLines(v rows.View, uid uint64, r readLines) (foundLines, error) {
+func (e foundLines) step(c *Partition) { c.gotLines(e) }
+
+func (r readLines) Run(v rows.View, uid uint64) (Event, error) {
 	lines, err := rows.ReadLines(v, uid, r.reads, r.bytes)
 	return foundLines{r, lines}, err
 }
@@ -220,7 +222,7 @@ func (c *Partition) admit(k *keygate.Key, t *rows.InLine) bool {
 
 // waitsForLines holds back a question about the tasks of the partition while slots are being handed on. Otherwise a key
 // would seem to be stuck right after one of its tasks was completed.
-func (c *Partition) waitsForLines(ev any) bool {
+func (c *Partition) waitsForLines(ev AnyRequest) bool {
 	if !c.linesMoving() {
 		return false
 	}
@@ -230,7 +232,7 @@ func (c *Partition) waitsForLines(ev any) bool {
 		asks = b.Placement == 0
 	}
 	if asks {
-		c.lines.askers = append(c.lines.askers, asker{ev.(AnyRequest), c.lines.done + patience})
+		c.lines.askers = append(c.lines.askers, asker{ev, c.lines.done + patience})
 	}
 	return asks
 }
@@ -239,7 +241,7 @@ func (c *Partition) waitsForLines(ev any) bool {
 func (c *Partition) resumeAskers() {
 	for s := &c.lines; len(s.askers) > 0 && (!c.linesMoving() || s.askers[0].until <= s.done); {
 		if r := s.askers[0].request; !c.waitsForExpiry(r) {
-			c.handle(r)
+			r.step(c)
 		}
 		s.askers[0], s.askers = asker{}, s.askers[1:]
 	}

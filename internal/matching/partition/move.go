@@ -12,6 +12,8 @@ type Move struct {
 	Moved int // result: so many of the first tasks have left
 }
 
+func (r *Move) step(c *Partition) { c.move(r) }
+
 func (c *Partition) move(m *Move) {
 	for i := range m.Tasks {
 		t := &m.Tasks[i]

@@ -48,6 +48,11 @@ type DescribeOutbox struct {
 	Sending bool // result
 }
 
+func (r *DescribeOutbox) step(c *Partition) {
+	r.Sending = c.sending(r.Queue)
+	c.answerOnceDurable(r)
+}
+
 // UpdateLane changes a lane of the outbox in one write. Only the lane's job may send it.
 type UpdateLane struct {
 	Request
@@ -56,6 +61,8 @@ type UpdateLane struct {
 	Done   []uint64 // the numbers of messages to delete
 	Divert []Diverted
 }
+
+func (r *UpdateLane) step(c *Partition) { c.updateLane(r) }
 
 // Diverted is a message that goes on in another lane or another form. It keeps its number, and so its place.
 type Diverted struct {
@@ -92,6 +99,8 @@ type ForgetReceipts struct {
 	Request
 	Receipts []rows.Receipt
 }
+
+func (r *ForgetReceipts) step(c *Partition) { c.forgetReceipts(r) }
 
 func (c *Partition) forgetReceipts(f *ForgetReceipts) {
 	for i := range f.Receipts {

@@ -97,7 +97,7 @@ type Partition struct {
 	batches      uint64   // number of the newest batch
 	inFlight     int      // batches that are being written
 	free         []*Batch // for reuse
-	reads        []any    // requests for the runner
+	reads        []Read   // requests for the runner
 	underWay     int      // reads and calls to other partitions that the runner has begun and that have not ended
 	closing      bool     // no task is handed out any more
 	dropped      bool     // no task is accepted either, because the rows are about to be deleted

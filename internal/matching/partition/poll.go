@@ -36,6 +36,11 @@ type Poll struct {
 	pollRoute
 }
 
+func (r *Poll) step(c *Partition) {
+	c.fwd.polled(r, c.now)
+	c.poll(r)
+}
+
 // room returns how many more tasks the poll can take.
 func (p *Poll) room() int { return p.Max - len(p.Granted) - int(p.reserved) }
 
@@ -148,6 +153,8 @@ type CancelWorker struct {
 	Identity string
 	N        int // result: the number of polls that the worker had here
 }
+
+func (r *CancelWorker) step(c *Partition) { c.cancelWorker(r) }
 
 func (c *Partition) cancelWorker(w *CancelWorker) {
 	for p := c.pollers.first; p != nil; {

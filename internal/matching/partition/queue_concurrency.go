@@ -16,6 +16,8 @@ type CollectSlots struct {
 	Report slots.Report // result
 }
 
+func (r *CollectSlots) step(c *Partition) { c.collectSlots(r) }
+
 // GrantSlots gives the partition slots.
 type GrantSlots struct {
 	Request
@@ -23,11 +25,18 @@ type GrantSlots struct {
 	Accepted bool // result
 }
 
+func (r *GrantSlots) step(c *Partition) { c.grantSlots(r) }
+
 // ShareSlots, in Work.Forwards, calls for a round at the root. It comes back as an event when the call has ended, whatever
 // the outcome.
 type ShareSlots struct {
 	Polls  bool          // Polls are waiting for slots.
 	holder *slots.Holder // The limit may change during the call.
+}
+
+func (e ShareSlots) step(c *Partition) {
+	c.ended()
+	e.holder.Answered()
 }
 
 // errNoConcurrency answers a root that has not heard yet that the limit was removed.

@@ -18,12 +18,16 @@ type TakeAllowance struct {
 	Answer allowance.Answer // result
 }
 
+func (r *TakeAllowance) step(c *Partition) { c.takeAllowance(r) }
+
 // ReturnAllowance makes a partition return what it does not use. It is answered when that is durable.
 type ReturnAllowance struct {
 	Request
 	All    bool             // also what it has for tasks that wait for polls, unless it has offered them
 	Report allowance.Report // result
 }
+
+func (r *ReturnAllowance) step(c *Partition) { c.returnAllowance(r) }
 
 // Calls to other partitions, for Work.Forwards, and the events that end them.
 type (
@@ -48,6 +52,9 @@ type (
 		Err    error
 	}
 )
+
+func (e AllowanceAnswered) step(c *Partition) { c.allowanceAnswered(e) }
+func (e AllowanceReturned) step(c *Partition) { c.allowanceReturned(e) }
 
 // queueLimit is what a partition knows of the limit of its queue. Only queues that have or had one need it.
 type queueLimit struct {

@@ -2,41 +2,25 @@ package partition
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Read carries out a request from Work.Reads on a view of the store. The result is an event for the partition. v must
-// be a view in which the owner's range id is still the newest; otherwise the result may not fit to what the partition
-// has in memory. A view may run again, so Read changes neither the request nor anything else, and returns only new
-// memory.
-func Read(v rows.View, uid uint64, request any) (any, error) {
-	switch r := request.(type) {
-	case readFresh:
-		return viewFresh(v, uid, r)
-	case readGaps:
-		return viewGaps(v, uid, r)
-	case readTimers:
-		return viewTimers(v, uid, r)
-	case countDue:
-		return viewDue(v, uid, r)
-	case FetchBodies:
-		return viewBodies(v, uid, r)
-	case readValues:
-		return viewValues(v, uid, r)
-	case readLines:
-		return viewLines(v, uid, r)
-	case sweepIDs:
-		return viewSweep(v, uid, r)
-	case readExpired:
-		return rows.ExpiredTasks(v, uid, r.now, sweepRows)
-	}
-	panic(fmt.Sprintf("matching: unknown read %T", request))
+// Read is a read of the store that the partition asks for.
+type Read interface {
+	// Run returns the result as an event for the partition. v must be a view in which the owner's range id is still the
+	// newest; otherwise the result may not fit to what the partition has in memory. A view may run again, so Run changes
+	// nothing and returns only new memory.
+	Run(v rows.View, uid uint64) (Event, error)
 }
 
-func viewFresh(v rows.View, uid uint64, r readFresh) (freshTasks, error) {
+func (r readExpired) Run(v rows.View, uid uint64) (Event, error) {
+	found, err := rows.ExpiredTasks(v, uid, r.now, sweepRows)
+	return expiredTasks{found}, err
+}
+
+func (r readFresh) Run(v rows.View, uid uint64) (Event, error) {
 	out := freshTasks{from: r.from, to: rows.EndPosition, epoch: r.epoch}
 	var mem arena
 	bytes := 0
@@ -53,7 +37,7 @@ func viewFresh(v rows.View, uid uint64, r readFresh) (freshTasks, error) {
 	return out, err
 }
 
-func viewGaps(v rows.View, uid uint64, r readGaps) (freshTasks, error) {
+func (r readGaps) Run(v rows.View, uid uint64) (Event, error) {
 	out := freshTasks{from: r.from, to: rows.EndPosition, epoch: r.epoch, keys: r.keys, next: map[string]rows.Position{}}
 	var mem arena
 	bytes, looked, open := 0, 0, len(r.keys)
@@ -91,7 +75,7 @@ func viewGaps(v rows.View, uid uint64, r readGaps) (freshTasks, error) {
 	return out, err
 }
 
-func viewTimers(v rows.View, uid uint64, r readTimers) (timerRows, error) {
+func (r readTimers) Run(v rows.View, uid uint64) (Event, error) {
 	// With another byte, the first key is the one behind the last row that was read.
 	from := append(rows.AppendTimerKey(nil, uid, r.afterAt, r.afterSeq), 0)
 	// The times of the wall clock end where those of the partition's clock begin.
@@ -120,7 +104,7 @@ func viewTimers(v rows.View, uid uint64, r readTimers) (timerRows, error) {
 	return out, err
 }
 
-func viewBodies(v rows.View, uid uint64, r FetchBodies) (fetchedBodies, error) {
+func (r FetchBodies) Run(v rows.View, uid uint64) (Event, error) {
 	out := fetchedBodies{tasks: r.tasks, bodies: make([][]byte, len(r.tasks))}
 	var mem arena
 	var key []byte
@@ -147,7 +131,8 @@ func viewBodies(v rows.View, uid uint64, r FetchBodies) (fetchedBodies, error) {
 	return out, nil
 }
 
-func viewSweep(v rows.View, uid uint64, r sweepIDs) (out sweptIDs, err error) {
+func (r sweepIDs) Run(v rows.View, uid uint64) (_ Event, err error) {
+	var out sweptIDs
 	var lists []byte
 	from := binary.BigEndian.AppendUint64(nil, uid)
 	to := binary.BigEndian.AppendUint64(from[:8:8], uint64(max(r.before, 0)))

@@ -18,6 +18,8 @@ type BeginLookup struct {
 	Number uint64 // result: for the field Look of the event that follows
 }
 
+func (r *BeginLookup) step(c *Partition) { c.beginLookup(r) }
+
 func (c *Partition) beginLookup(l *BeginLookup) {
 	l.Number = c.newLookup()
 	c.answerOnceDurable(l)
@@ -77,11 +79,23 @@ func (c *Partition) endLookup() {
 // EndLookup ends a lookup after which there is nothing to change.
 type EndLookup struct{}
 
+func (EndLookup) step(c *Partition) {
+	if c.failure == nil {
+		c.endLookup()
+	}
+}
+
 // Barrier is answered when everything done before is durable and visible to reads of the store.
 type Barrier struct {
 	Request
 	// Placement, if set, makes the partition refuse all further adds under older placements.
 	Placement int64
+}
+
+func (r *Barrier) step(c *Partition) {
+	// Barriers can overtake each other, and a placement that was confirmed must stay confirmed.
+	c.placement = max(c.placement, r.Placement)
+	c.answerOnceDurable(r)
 }
 
 // Remove ends tasks in any state. They count as cancelled, unless Complete is set.
@@ -93,6 +107,8 @@ type Remove struct {
 	Purge    bool // their dependents in the same queue are removed too
 	Removed  int  // result
 }
+
+func (r *Remove) step(c *Partition) { c.remove(r) }
 
 func (c *Partition) remove(r *Remove) {
 	for i := range r.Tasks {
@@ -149,6 +165,8 @@ type Redrive struct {
 	Redriven int               // result
 }
 
+func (r *Redrive) step(c *Partition) { c.redrive(r) }
+
 func (c *Partition) redrive(r *Redrive) {
 	var back []*upcomingTask
 	for i := range r.Tasks {
@@ -192,6 +210,8 @@ type Drop struct {
 	Tasks  int64 // result: the number of tasks that prevented it, dead ones included; 0 if it was carried out
 	Young  bool  // result: the ids of ended tasks may still be needed, see rows.Meta.Young
 }
+
+func (r *Drop) step(c *Partition) { c.drop(r) }
 
 func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.

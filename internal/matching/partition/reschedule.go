@@ -12,6 +12,8 @@ type Reschedule struct {
 	At   int64      // wall clock, in unix nanoseconds; a past time means now
 }
 
+func (r *Reschedule) step(c *Partition) { c.changeStart(r) }
+
 func (c *Partition) changeStart(r *Reschedule) {
 	t := &r.Task.StoredTask
 	t.Changed = c.changedSince(r.Look, t.Seq)

@@ -46,6 +46,8 @@ type EditSchedule struct {
 	Pending  bool           // result: the last task is still in the outbox
 }
 
+func (r *EditSchedule) step(c *Partition) { c.editSchedule(r) }
+
 // FireSchedules asks the runner what to do about schedules that are due at Now. It ends with SchedulesFired.
 type FireSchedules struct {
 	Due []*rows.Schedule
@@ -54,6 +56,8 @@ type FireSchedules struct {
 
 // SchedulesFired has the decisions. Schedules without one stay due.
 type SchedulesFired struct{ Fires []ScheduleFire }
+
+func (e SchedulesFired) step(c *Partition) { c.schedulesFired(e) }
 
 // ScheduleFire replaces the state of a schedule, and sends messages to its queue.
 type ScheduleFire struct {

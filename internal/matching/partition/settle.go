@@ -29,6 +29,8 @@ type Settle struct {
 	one           [1]settleItem // memory for Items, since most calls have one
 }
 
+func (r *Settle) step(c *Partition) { c.settle(r) }
+
 // Make makes Items with n elements.
 func (e *Settle) Make(n int) {
 	if e.Items = e.one[:]; n != 1 {
@@ -267,6 +269,13 @@ func (c *Partition) expireLeases() {
 		// There is no pause, unlike after a failure: the lease itself was one.
 		c.reschedule(b, l, l.Attempt, c.time(), text)
 	}
+}
+
+func (c *Partition) leaseWake() int64 {
+	if deadline, ok := c.leases.first(); ok {
+		return deadline - c.time()
+	}
+	return rows.Never
 }
 
 func (c *Partition) maxAttempts(l *heldLease) int32 {

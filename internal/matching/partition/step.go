@@ -1,193 +1,24 @@
 package partition
 
-import (
-	"math"
-	"time"
-
-	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-)
-
-const (
-	// minSleep keeps a rate limit from waking the partition for each task; those of a millisecond go together.
-	minSleep = int64(time.Millisecond)
-	// maxSleep bounds how long it takes to notice that the wall clock has jumped past the time of a delayed task.
-	maxSleep = time.Second
-)
-
 // Step takes one event: a request, or the end of something that the partition has asked for. It only changes memory and
 // collects rows. Tasks meet polls in Ready, once for all events of a turn, so that they share a batch and its sync.
-func (c *Partition) Step(ev any) {
+func (c *Partition) Step(ev Event) {
 	if c.abandoned {
 		c.dismiss(ev)
 		return
 	}
-	// These end work, or the partition itself. They are taken even after a failure, because the partition is idle only
-	// when all of its work has ended, and some of it has callers who wait for the outcome.
-	switch ev := ev.(type) {
-	case Written:
-		c.written(ev.Batch)
-		return
-	case WriteFailed:
-		c.writeFailed(ev.Batch, ev.Err)
-		return
-	case freshTasks:
-		c.gotFresh(ev)
-		return
-	case timerRows:
-		c.gotTimers(ev)
-		return
-	case countedDue:
-		c.gotCount(ev)
-		return
-	case fetchedBodies:
-		c.gotBodies(ev)
-		return
-	case foundValues:
-		c.gotValues(ev)
-		return
-	case foundLines:
-		c.gotLines(ev)
-		return
-	case sweptIDs:
-		c.gotSweep(ev)
-		return
-	case rows.Expired:
-		c.gotExpired(ev)
-		return
-	case ReadFailed:
-		c.readFailed(ev.Err)
-		return
-	case PollReturned:
-		c.back(ev)
-		return
-	case OfferReturned:
-		c.offerEnded(ev)
-		return
-	case SchedulesFired:
-		c.schedulesFired(ev)
-		return
-	case ForwardCancelled:
-		c.ended()
-		return
-	case ShareSlots:
-		c.ended()
-		ev.holder.Answered()
-		return
-	case AllowanceAnswered:
-		c.allowanceAnswered(ev)
-		return
-	case AllowanceReturned:
-		c.allowanceReturned(ev)
-		return
-	case Fail:
-		c.fail(ev.Err)
-		return
-	}
-	// After a failure, memory may contain changes that the store will never have. A decision based on them could lose a
-	// task or hand it out twice, so no request is looked at any more.
-	if c.failure != nil {
-		if r, ok := ev.(AnyRequest); ok {
-			c.answerNow(r, c.failure)
-		}
-		return
-	}
-	if !c.waitsForValues(ev) && !c.waitsForLines(ev) && !c.waitsForExpiry(ev) {
-		c.handle(ev)
-	}
-}
-
-// handle takes an event that may change the partition.
-func (c *Partition) handle(ev any) {
-	switch ev := ev.(type) {
-	case *Add:
-		c.add(ev)
-	case *Poll:
-		c.fwd.polled(ev, c.now)
-		c.poll(ev)
-	case *Offer:
-		c.offer(ev)
-	case WithdrawOffer:
-		c.withdraw(ev.Offer)
-	case RootLoaded:
-		// While the root was not in memory, offers failed, and the next one has been postponed.
-		c.fwd.offerAt = 0
-		if c.limit != nil && c.limit.holder != nil {
-			c.limit.holder.Retry()
-		}
-		if c.slots != nil {
-			c.slots.Retry()
-		}
-	case *CollectSlots:
-		c.collectSlots(ev)
-	case *GrantSlots:
-		c.grantSlots(ev)
-	case *TakeAllowance:
-		c.takeAllowance(ev)
-	case *ReturnAllowance:
-		c.returnAllowance(ev)
-	case *EditSchedule:
-		c.editSchedule(ev)
-	case *CancelWorker:
-		c.cancelWorker(ev)
-	case CancelPoll:
-		c.cancelPoll(ev.Poll)
-	case *Settle:
-		c.settle(ev)
-	case *BeginLookup:
-		c.beginLookup(ev)
-	case *Barrier:
-		// Barriers can overtake each other, and a placement that was confirmed must stay confirmed.
-		c.placement = max(c.placement, ev.Placement)
-		c.answerOnceDurable(ev)
-	case *Remove:
-		c.remove(ev)
-	case *Trim:
-		c.trim(ev)
-	case OldestDeath:
-		c.noteDeath(ev.At)
-	case *Reschedule:
-		c.changeStart(ev)
-	case *Redrive:
-		c.redrive(ev)
-	case *Move:
-		c.move(ev)
-	case *UpdateTasks:
-		c.updateTasks(ev)
-	case *PutOperation:
-		c.putOperation(ev)
-	case *ApplyPlan:
-		c.applyPlan(ev)
-	case *PostNotes:
-		c.postNotes(ev)
-	case *DescribeWatches:
-		ev.Crowded = c.crowded()
-		c.answerNow(ev, nil)
-	case *CheckIn:
-		c.checkIn(ev)
-	case *UpdateLane:
-		c.updateLane(ev)
-	case *DescribeOutbox:
-		ev.Sending = c.sending(ev.Queue)
-		c.answerOnceDurable(ev)
-	case *ForgetReceipts:
-		c.forgetReceipts(ev)
-	case EndLookup:
-		c.endLookup()
-	case *Drop:
-		c.drop(ev)
-	case *Describe:
-		ev.asked = c.timerTimes()
-		c.describe(ev)
-	case *Survey:
-		c.survey(ev)
-	case Configure:
-		c.configure(ev.Settings, c.ready.rates.share)
-	case SetShare:
-		c.setShare(ev.Share)
-	case Close:
-		c.close()
-	default:
-		panic("matching: unknown event")
+	r, ok := ev.(AnyRequest)
+	switch {
+	case !ok:
+		// The ends of work are taken even after a failure: the partition is idle only when all of its work has ended,
+		// and some of it has callers who wait for the outcome.
+		ev.step(c)
+	case c.failure != nil:
+		// Memory may contain changes that the store will never have. A decision based on them could lose a task or
+		// hand it out twice.
+		c.answerNow(r, c.failure)
+	case !c.waitsForValues(r) && !c.waitsForLines(r) && !c.waitsForExpiry(r):
+		r.step(c)
 	}
 }
 
@@ -225,27 +56,6 @@ func (c *Partition) Ready(w *Work) {
 	w.Failure = c.failure
 }
 
-// tick does what is due because of the time alone.
-func (c *Partition) tick() {
-	c.noteNow()
-	c.resumeAskers()
-	c.fireSchedules()
-	c.startExpiry()
-	c.expireLeases()
-	c.promote()
-	c.storeMarks()
-	c.noteReturned()
-	if c.now >= c.nextSweep {
-		c.nextSweep = c.now + sweepEvery
-		c.startSweep()
-		c.sweepPasses()
-		c.sweepUsedUp()
-		c.history.prune(c.now, goneTTL)
-		c.history.pruneKinds()
-		c.forgetExpired()
-	}
-}
-
 // plan asks for the reads that keep the ready tasks and the timer index in memory filled.
 func (c *Partition) plan() {
 	c.planFresh()
@@ -267,60 +77,4 @@ func (c *Partition) plan() {
 func (c *Partition) loading() bool {
 	return c.freshComing() || c.linesMoving() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() || c.successorComing() ||
 		c.roomForUnfetched() || (c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.timerNow(&c.pauses))) && c.roomForDue()
-}
-
-// wake returns how long the partition can do without an event. It is asked at the end of a turn and must mirror
-// everything that tick, match and forward do because of the time alone. If a condition is missing here, its step
-// happens too late, with the next event. If one is included that is due but cannot be acted on yet, the runner spins.
-func (c *Partition) wake() time.Duration {
-	// After a failure nothing is done because of the time, and the times below stay in the past. The work that is under
-	// way ends with events.
-	if c.failure != nil {
-		return time.Duration(sweepEvery)
-	}
-	w := min(c.nextSweep-c.now, c.alarmWake(), c.scheduleWake(), c.countWake())
-	if at := c.deadDueAt(); at != rows.Never {
-		w = min(w, at-c.early())
-	}
-	if !c.expiry.busy {
-		w = min(w, max(c.expiry.at-c.early(), 0))
-	}
-	if c.unique.round == nil && !c.closing {
-		w = min(w, c.unique.lapses.Next-c.time())
-	}
-	if d, ok := c.leases.first(); ok {
-		w = min(w, d-c.time())
-		if !c.closing {
-			w = min(w, c.noted.Time+noteLeasedEvery-c.time())
-		}
-	}
-	// Scheduled tasks that are due and still here wait for something other than the time: for room in memory, or for
-	// the batch that schedules them to be durable. Both come with an event.
-	if at, ok := c.delays.first(); ok && at > c.wall {
-		w = min(w, at-c.wall, int64(maxSleep))
-	}
-	if at, ok := c.pauses.first(); ok && at-rows.OwnTime > c.time() {
-		w = min(w, at-rows.OwnTime-c.time())
-	}
-	if at := c.forwardWake(); at != math.MaxInt64 {
-		w = min(w, at-c.now)
-	}
-	// A task that waits for a rate limit matters only if a poll could take it then: one that waits here, or one that
-	// the parent would send for an offer.
-	if c.pollers.n > 0 || c.fwd.hasParent {
-		if at, ok := c.ready.limitedUntil(); ok {
-			w = min(w, max(at-c.now, minSleep))
-		}
-	} else if c.leases.len() > 0 && (c.ready.limit != nil || len(c.ready.buckets) > 0) {
-		// While all workers are busy, one turn notes that the limit has ceased to hold tasks back; see rateLimited.
-		// No poll has made the keys without a token step aside, so that is done here.
-		c.ready.next()
-		if at, ok := c.ready.limitedUntil(); ok && at > c.now {
-			w = min(w, max(at-c.now, minSleep))
-		}
-	}
-	if at := min(c.allowanceWake(), c.slotsWake()); at != math.MaxInt64 {
-		w = min(w, max(at-c.now, minSleep))
-	}
-	return time.Duration(w)
 }

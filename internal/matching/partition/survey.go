@@ -20,6 +20,8 @@ type Survey struct {
 	Drift    int64          // result: how far the wall clock is ahead of the partition's
 }
 
+func (r *Survey) step(c *Partition) { c.survey(r) }
+
 const (
 	// arrivesWithin is the longest delay with which a task counts as an arrival.
 	arrivesWithin = int64(time.Minute)

@@ -50,6 +50,8 @@ type sweptIDs struct {
 	more bool             // the limit was reached
 }
 
+func (e sweptIDs) step(c *Partition) { c.gotSweep(e) }
+
 func (c *Partition) startSweep() {
 	if c.sweeping {
 		return

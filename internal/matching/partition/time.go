@@ -91,5 +91,12 @@ func (c *Partition) noteNow() {
 	}
 }
 
+func (c *Partition) noteWake() int64 {
+	if c.leases.len() == 0 || c.closing {
+		return rows.Never
+	}
+	return c.noted.Time + noteLeasedEvery - c.time()
+}
+
 // jumped reports whether the wall clock has been set since the last note.
 func (c *Partition) jumped() bool { return Drift(c.wall-c.noted.Wall, c.time()-c.noted.Time) != 0 }

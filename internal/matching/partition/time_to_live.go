@@ -49,6 +49,17 @@ func (c *Partition) startExpiry() {
 	e.waiting, e.held = append(e.waiting, e.held...), nil
 }
 
+func (c *Partition) expiryWake() int64 {
+	if c.expiry.busy {
+		return rows.Never
+	}
+	return max(c.expiry.at-c.early(), 0)
+}
+
+type expiredTasks struct{ rows.Expired }
+
+func (e expiredTasks) step(c *Partition) { c.gotExpired(e.Expired) }
+
 // planExpiry asks for the read of a sweep.
 func (c *Partition) planExpiry() {
 	e := &c.expiry
@@ -90,12 +101,12 @@ func (c *Partition) gotExpired(r rows.Expired) {
 		e.held = nil
 	}
 	for _, ev := range free {
-		c.handle(ev)
+		ev.step(c)
 	}
 }
 
 // waitsForExpiry holds back a request for the tasks of the partition while some have expired and are still here.
-func (c *Partition) waitsForExpiry(ev any) bool {
+func (c *Partition) waitsForExpiry(ev AnyRequest) bool {
 	e := &c.expiry
 	if !e.busy && c.early() < e.at {
 		return false

@@ -148,6 +148,8 @@ type timerRows struct {
 	whole bool // there are no more rows in this part
 }
 
+func (e timerRows) step(c *Partition) { c.gotTimers(e) }
+
 // got takes the result of a read. skip reports rows that must not come back from the store, and batch is the newest
 // one.
 func (s *timerIndex) got(r timerRows, batch uint64, skip func(timerKey) bool) {

@@ -56,7 +56,10 @@ type countedDue struct {
 	more  bool // the limit was reached
 }
 
-func viewDue(v rows.View, uid uint64, r countDue) (out countedDue, err error) {
+func (e countedDue) step(c *Partition) { c.gotCount(e) }
+
+func (r countDue) Run(v rows.View, uid uint64) (_ Event, err error) {
+	var out countedDue
 	meta, _, err := v.Get(rows.SpaceMeta, []byte(r.key))
 	if err != nil {
 		return out, err

@@ -24,6 +24,8 @@ type fetchedBodies struct {
 	bodies [][]byte
 }
 
+func (e fetchedBodies) step(c *Partition) { c.gotBodies(e) }
+
 // fetchTasks bounds the tasks of one FetchBodies.
 const fetchTasks = 512
 
@@ -48,6 +50,19 @@ func (c *Partition) promote() {
 	if len(f.tasks) > 0 {
 		c.fetch(f)
 	}
+}
+
+// timerWake leaves out tasks that are due and still here. They wait for room in memory, or for the batch that schedules
+// them to be durable. Both come with an event.
+func (c *Partition) timerWake() int64 {
+	w := int64(rows.Never)
+	if at, ok := c.delays.first(); ok && at > c.wall {
+		w = min(at-c.wall, int64(maxSleep))
+	}
+	if at, ok := c.pauses.first(); ok && at-rows.OwnTime > c.time() {
+		w = min(w, at-rows.OwnTime-c.time())
+	}
+	return w
 }
 
 // popDue takes the scheduled task that has been due for longest out of the timer index. It returns nil if there is none.

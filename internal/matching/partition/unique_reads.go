@@ -84,6 +84,8 @@ type foundValues struct {
 	nextLapse int64
 }
 
+func (e foundValues) step(c *Partition) { c.gotValues(e) }
+
 func noValues() foundValues {
 	return foundValues{values: map[rows.UniqueName]*uniqueValue{}, waiting: map[uint64]*waitingTask{}, nextLapse: math.MaxInt64}
 }
@@ -91,7 +93,7 @@ func noValues() foundValues {
 func (it *AddItem) needsValue() bool { return it.Ties.GetUnique() != "" && it.Result == NeedsLookup }
 
 // waitsForValues parks a request that has to wait for a round.
-func (c *Partition) waitsForValues(ev any) bool {
+func (c *Partition) waitsForValues(ev AnyRequest) bool {
 	u, waits := &c.unique, false
 	switch ev := ev.(type) {
 	case *Add:
@@ -109,7 +111,7 @@ func (c *Partition) waitsForValues(ev any) bool {
 		waits = len(u.parked) > 0
 	}
 	if waits {
-		u.parked = append(u.parked, ev.(AnyRequest))
+		u.parked = append(u.parked, ev)
 	}
 	return waits
 }
@@ -160,6 +162,13 @@ func (c *Partition) planValues() {
 	}
 }
 
+func (c *Partition) lapseWake() int64 {
+	if c.unique.round != nil || c.closing {
+		return rows.Never
+	}
+	return c.unique.lapses.Next - c.time()
+}
+
 func (c *Partition) readForRound(r *uniqueRound) {
 	var names []rows.UniqueName // in a repeatable order
 	withTasks := map[rows.UniqueName]bool{}
@@ -187,7 +196,8 @@ func (c *Partition) readForRound(r *uniqueRound) {
 	}
 }
 
-func viewValues(v rows.View, uid uint64, r readValues) (out foundValues, err error) {
+func (r readValues) Run(v rows.View, uid uint64) (_ Event, err error) {
+	var out foundValues
 	out = noValues()
 	// The view may run again with the same request.
 	names := maps.Clone(r.names)
@@ -249,7 +259,7 @@ func (c *Partition) gotValues(found foundValues) {
 			break
 		}
 		if !c.waitsForExpiry(ev) {
-			c.handle(ev)
+			ev.step(c)
 		}
 		// It stays parked until here, so that it is answered even after a panic.
 		u.parked[0], u.parked = nil, u.parked[1:]

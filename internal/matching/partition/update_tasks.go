@@ -26,6 +26,8 @@ type PutOperation struct {
 	Stale     bool              // result: nothing was written, because the lookup is out of date
 }
 
+func (r *PutOperation) step(c *Partition) { c.putOperation(r) }
+
 func (c *Partition) putOperation(r *PutOperation) {
 	o, mark := &r.Operation, operationMark(r.Operation.Number)
 	// Two new ones could have the same ID, or exceed the limit together.
@@ -65,6 +67,8 @@ type UpdateTasks struct {
 	Forget []*rows.OperationPart
 	Stale  bool // result: nothing was done, because another step has come first
 }
+
+func (r *UpdateTasks) step(c *Partition) { c.updateTasks(r) }
 
 func (c *Partition) updateTasks(u *UpdateTasks) {
 	if u.Stale = c.changedSince(u.Look, partMark(u.Part.Number)); !u.Stale {

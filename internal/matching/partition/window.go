@@ -173,6 +173,8 @@ type freshTasks struct {
 	next map[string]rows.Position
 }
 
+func (e freshTasks) step(c *Partition) { c.gotFresh(e) }
+
 // planFresh asks for a read of fresh tasks if there is room for them.
 func (c *Partition) planFresh() {
 	w := &c.win

@@ -20,7 +20,7 @@ type awayPoll struct {
 }
 
 // forward makes a call to another partition. Its answer comes as an event.
-func (r *Runner) forward(request any) {
+func (r *Runner) forward(request partition.Forward) {
 	switch f := request.(type) {
 	case partition.ForwardPoll:
 		r.pollAt(r.parent(), request, f.P, nil)
@@ -43,10 +43,10 @@ func (r *Runner) forward(request any) {
 		r.send(request, func(error) { done() })
 	case partition.AskAllowance:
 		t := &partition.TakeAllowance{From: r.ID.Number, Ask: f.Ask}
-		r.ask(r.Queue.At(0), request, t, func(err error) any { return partition.AllowanceAnswered{Answer: t.Answer, Err: err} })
+		r.ask(r.Queue.At(0), request, t, func(err error) partition.Event { return partition.AllowanceAnswered{Answer: t.Answer, Err: err} })
 	case partition.RecallAllowance:
 		t := &partition.ReturnAllowance{All: f.All}
-		r.ask(r.Queue.At(f.From), request, t, func(err error) any {
+		r.ask(r.Queue.At(f.From), request, t, func(err error) partition.Event {
 			return partition.AllowanceReturned{From: f.From, Report: t.Report, Err: err}
 		})
 	default:
@@ -55,7 +55,7 @@ func (r *Runner) forward(request any) {
 }
 
 // ask sends a request to another partition. The event that result makes ends it.
-func (r *Runner) ask(to *Runner, what any, req partition.AnyRequest, result func(err error) any) {
+func (r *Runner) ask(to *Runner, what any, req partition.AnyRequest, result func(err error) partition.Event) {
 	life := r.life
 	back := func(err error) {
 		if r.life == life {

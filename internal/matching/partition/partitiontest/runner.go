@@ -99,7 +99,7 @@ func (r *Runner) Waiting() int { return len(r.waits) }
 
 // Step gives one event to the partition, at the time that the clocks show. What follows from it waits for
 // the next turn.
-func (r *Runner) Step(ev any) {
+func (r *Runner) Step(ev partition.Event) {
 	r.Advance(r.Now(), r.Wall())
 	if req, ok := ev.(partition.AnyRequest); ok && r.waits[req.Base()] == nil {
 		r.expect(req, nil)
@@ -108,7 +108,7 @@ func (r *Runner) Step(ev any) {
 }
 
 // Do is Step and a turn.
-func (r *Runner) Do(ev any) {
+func (r *Runner) Do(ev partition.Event) {
 	r.Step(ev)
 	r.Turn()
 }
@@ -195,7 +195,7 @@ func (r *Runner) sleepUntil(at int64) {
 }
 
 // after has an event happen once a time has passed, unless the request has been answered by then.
-func (r *Runner) after(d time.Duration, req partition.AnyRequest, ev any) {
+func (r *Runner) after(d time.Duration, req partition.AnyRequest, ev partition.Event) {
 	r.Queue.Clock.After(d, r.ifAlive(func() {
 		if !Answered(req) {
 			r.Do(ev)
@@ -250,13 +250,13 @@ func (r *Runner) wrote() {
 	}
 }
 
-func (r *Runner) read(request any) {
-	var result any
+func (r *Runner) read(request partition.Read) {
+	var result partition.Event
 	w := &Work{Kind: Read, What: request}
-	w.look = func() any {
+	w.look = func() partition.Event {
 		if result == nil {
 			var err error
-			result, err = partition.Read(r.Queue.Store, r.UID, request)
+			result, err = request.Run(r.Queue.Store, r.UID)
 			check(err)
 		}
 		return result

@@ -9,7 +9,7 @@ type Kind uint8
 
 const (
 	Write   Kind = iota // What is a *partition.Batch
-	Read                // What is a request for partition.Read
+	Read                // What is a partition.Read
 	Message             // What is a request for a neighbour, or the event that answers it
 )
 
@@ -21,7 +21,7 @@ type Work struct {
 	What any
 
 	end  func(err error)
-	look func() any // for a read: carries it out, unless that has been done
+	look func() partition.Event // for a read: carries it out, unless that has been done
 	over bool
 	err  error
 }
@@ -46,4 +46,4 @@ func (w *Work) finish(err error) {
 func (w *Work) Arrive() error { return w.From.Queue.Store.Write(w.What.(*partition.Batch).Args) }
 
 // Look carries a read out on the rows of this moment, and returns what End will hand over. Without it, End does both.
-func (w *Work) Look() any { return w.look() }
+func (w *Work) Look() partition.Event { return w.look() }
