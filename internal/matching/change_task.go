@@ -6,18 +6,19 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// PartitionCancelTask implements v1.MatchingServiceServer.
 func (e *Engine) PartitionCancelTask(ctx context.Context, preq *v1.PartitionCancelTaskRequest) (*v1.PartitionCancelTaskResponse, error) {
 	was, err := e.changeTask(ctx, preq.GetHeader(), preq.GetRequest(), func(f rows.Found, look uint64) (partition.AnyRequest, *rows.StoredTask, error) {
 		r := &partition.Remove{Look: look, Tasks: []rows.StoredTask{f.StoredTask}}
@@ -29,10 +30,9 @@ func (e *Engine) PartitionCancelTask(ctx context.Context, preq *v1.PartitionCanc
 	return &v1.PartitionCancelTaskResponse{Response: &v1.CancelTaskResponse{State: was}}, nil
 }
 
-// PartitionRescheduleTask implements v1.MatchingServiceServer.
 func (e *Engine) PartitionRescheduleTask(ctx context.Context, preq *v1.PartitionRescheduleTaskRequest) (*v1.PartitionRescheduleTaskResponse, error) {
 	req := preq.GetRequest()
-	at := startOf(req.GetRunAt(), req.GetDelay(), e.now())
+	at := convert.Start(req.GetRunAt(), req.GetDelay(), e.Now())
 	was, err := e.changeTask(ctx, preq.GetHeader(), req, func(f rows.Found, look uint64) (partition.AnyRequest, *rows.StoredTask, error) {
 		if err := checkStart(&f, at); err != nil {
 			return nil, nil, err
@@ -44,18 +44,6 @@ func (e *Engine) PartitionRescheduleTask(ctx context.Context, preq *v1.Partition
 		return nil, err
 	}
 	return &v1.PartitionRescheduleTaskResponse{Response: &v1.RescheduleTaskResponse{State: was}}, nil
-}
-
-// startOf returns the later of a time and the end of a delay, in unix nanoseconds, or 0 if neither is in the future.
-func startOf(at *timestamppb.Timestamp, delay *durationpb.Duration, now int64) (start int64) {
-	// Far times do not fit into nanoseconds; the frontend refuses those to come.
-	if at != nil && at.AsTime().After(time.Unix(0, now)) {
-		start = at.AsTime().UnixNano()
-	}
-	if d := delay.AsDuration(); d > 0 {
-		start = max(start, now+int64(d))
-	}
-	return start
 }
 
 // checkStart explains why a task cannot be rescheduled to a time.
@@ -86,7 +74,7 @@ type taskChange func(f rows.Found, look uint64) (partition.AnyRequest, *rows.Sto
 
 // changeTask repeats a change until it meets the task as it was found, and returns the state that the task had then.
 func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req namedTask, change taskChange) (was v1.TaskState, err error) {
-	at, err := partitionOf(h, req.GetNamespace(), req.GetQueue())
+	at, err := job.PartitionOf(h, req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return was, err
 	}
@@ -94,15 +82,15 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req name
 	if err != nil {
 		return was, err
 	}
-	if unknown, err := e.unknownTask(ctx, at, id); err != nil || unknown {
+	if unknown, err := e.UnknownTask(ctx, at, id); err != nil || unknown {
 		return was, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
 	}
-	err = e.retryUnloaded(ctx, at, false, func(o *runner) error {
+	err = e.WithRunner(ctx, at, owner.ToUse, func(r *runner.Runner) error {
 		for {
 			var task *rows.StoredTask
 			var refusal error
-			f, err := lookAndDo(ctx, e, o, func(v *storage.View) (rows.Found, error) {
-				f, ok, err := rows.FindTask(v, o.uid, id)
+			f, err := job.Lookup(ctx, r, func(v *storage.View) (rows.Found, error) {
+				f, ok, err := rows.FindTask(v, r.UID(), id)
 				switch {
 				case err != nil:
 					return f, err
@@ -112,15 +100,15 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req name
 					return f, queues.GoneError(req.GetId(), f.Ended)
 				}
 				return f, nil
-			}, func(f rows.Found, look uint64) (r partition.AnyRequest) {
-				r, task, refusal = change(f, look)
-				return r
+			}, func(f rows.Found, look uint64) (next partition.AnyRequest) {
+				next, task, refusal = change(f, look)
+				return next
 			})
 			if err = cmp.Or(err, refusal); err != nil {
 				return err
 			}
 			if !task.Changed {
-				was = taskProto(&f, o, e.now()).GetState()
+				was = job.TaskProto(&f, r, e.Now()).GetState()
 				return nil
 			}
 		}

@@ -2,6 +2,8 @@ package matching
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -9,25 +11,29 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// DescribePartition implements v1.MatchingServiceServer.
 func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitionRequest) (*v1.DescribePartitionResponse, error) {
-	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition(), Sticky: req.GetStickyWorker()}
-	if err := checkNumber(id.Number); err != nil {
+	id, err := job.Addressed(req)
+	if err != nil {
 		return nil, err
 	}
 	var d *partition.Describe
-	var o *runner
-	describe := func(to *runner, use bool) error {
-		partitions := max(1, int(to.partitionCounts().GetRead()))
-		o, d = to, &partition.Describe{MaxPollers: max(1, api.DescribedPollers/partitions), ListSilent: req.GetWithSilentLeases()}
+	var r *runner.Runner
+	describe := func(to *runner.Runner, use bool) error {
+		partitions := max(1, int(to.Counts().GetRead()))
+		r, d = to, &partition.Describe{MaxPollers: max(1, api.DescribedPollers/partitions), ListSilent: req.GetWithSilentLeases()}
 		if req.GetWithWorkers() {
 			// A load takes about as much memory as its poller.
 			d.Loads, d.MaxPollers = true, max(1, d.MaxPollers/2)
@@ -35,41 +41,32 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 		if req.GetWithActivity() {
 			d.MaxPollers, d.Workers = 1, &partition.Workers{}
 		}
-		expect(d)
-		if err := o.submit(d, use); err != nil {
+		if err := r.Call(ctx, d, use); err != nil {
 			return err
 		}
-		select {
-		case <-answerOf(d):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if d.Err != nil {
-			return d.Err
-		}
-		return e.confirm(ctx, o)
+		return r.Confirm(ctx)
 	}
-	if req.GetOnlyIfLoaded() || e.away(id) != nil {
-		to := e.present(id)
+	if req.GetOnlyIfLoaded() || e.Suspended(id) != nil {
+		to := e.Present(id)
 		if to == nil {
 			return e.describeStored(ctx, id)
 		}
-		if err := describe(to, false); err == errUnloaded || reason.Of(err) == reason.Overloaded {
+		if err := describe(to, false); err == job.ErrUnloaded || reason.Of(err) == reason.Overloaded {
 			return e.describeStored(ctx, id)
 		} else if err != nil {
 			return nil, err
 		}
-	} else if err := e.retryUnloaded(ctx, id, false, func(to *runner) error { return describe(to, true) }); err != nil {
+	} else if err := e.WithRunner(ctx, id, owner.ToUse, func(to *runner.Runner) error { return describe(to, true) }); err != nil {
 		return nil, err
 	}
-	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: o.partitionCounts(), SilentLeases: d.SilentLeases}
-	d.TrimKinds(api.DescribedKindBytes / max(1, int(o.partitionCounts().GetRead())))
+	resp := &v1.DescribePartitionResponse{Loaded: true, Counts: r.Counts(), SilentLeases: d.SilentLeases}
+	d.TrimKinds(api.DescribedKindBytes / max(1, int(r.Counts().GetRead())))
 	resp.Partition, resp.Stats, resp.Pollers = describeProto(d, id)
-	resp.Partition.Failure, _ = e.panics.of(id, e.monotonic())
+	resp.Partition.Failure, _ = e.Panics.Of(id, e.Monotonic())
 	resp.DeadLetters, resp.Worked = d.Use.Letters, d.Use.Worked
 	if d.Workers != nil {
 		resp.ReviveRate = d.Rates[partition.StatRedriven] + d.Rates[partition.StatBroughtForward]
-		if resp.Movers = o.inbox.movers(e.monotonic()); d.Rates[partition.StatMoved] > 0 {
+		if resp.Movers = outbox.Movers(r, e.Monotonic()); d.Rates[partition.StatMoved] > 0 {
 			resp.Movers = append(resp.Movers, id.Queue)
 		}
 		resp.Activity, resp.LeaseExpiryRate = workersProto(*d.Workers), d.Rates[partition.StatLeaseExpired]
@@ -78,13 +75,11 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	}
 	if d.Sending {
 		// A store that fails is when the rest of the description is needed most.
-		resp.Outgoing, _ = viewStored(ctx, e, id, func(v *storage.View, uid uint64) (int64, error) {
+		resp.Outgoing, _ = queues.ViewStored(ctx, e.Queues, id, func(v *storage.View, uid uint64) (int64, error) {
 			return rows.CountMoving(v, uid, api.CountedOutgoing)
 		})
 	}
-	if s := o.scaler.Load(); s != nil {
-		resp.Scaling = s.status.Load()
-	}
+	resp.Scaling = scaler.Status(r)
 	return resp, nil
 }
 
@@ -100,8 +95,8 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 		outgoing int64
 		use      rows.Use
 	}
-	now := e.now()
-	found, err := queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
+	now := e.Now()
+	found, err := queues.ViewRows(ctx, e.Router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
 		m, err := queues.ViewMeta(v, id)
 		if err != nil || m == nil {
 			return s, err
@@ -116,7 +111,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 	if err != nil {
 		return nil, e.StoreError(err)
 	}
-	if found.Overdue && id.Sticky == "" && e.away(id) == nil && !e.router.NoRoom(e.BucketOf(id)) {
+	if found.Overdue && id.Sticky == "" && e.Suspended(id) == nil && !e.Router.NoRoom(e.BucketOf(id)) {
 		ctx, cancel := context.WithTimeout(ctx, expiryWait)
 		defer cancel()
 		if resp, err := e.DescribePartition(ctx, &v1.DescribePartitionRequest{Namespace: id.Namespace, Queue: id.Queue, Partition: id.Number}); err == nil {
@@ -126,12 +121,59 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Retrying: found.Retrying, Leased: found.Leased, Dead: found.Dead, Held: found.Held}
 	stats := &v1.QueueStats{}
 	if found.Oldest != 0 {
-		stats.BacklogAge = durationpb.New(max(0, timeSince(now, found.Oldest)))
+		stats.BacklogAge = durationpb.New(max(0, time.Duration(now-found.Oldest)))
 	}
-	failure, _ := e.panics.of(id, e.monotonic())
+	failure, _ := e.Panics.Of(id, e.Monotonic())
 	return &v1.DescribePartitionResponse{
 		DeadLetters: found.use.Letters, Worked: found.use.Worked,
 		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure}, Stats: stats,
 		Outgoing: found.outgoing,
 	}, nil
+}
+
+// describeProto is what a partition's description tells users.
+func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDescription, *v1.QueueStats, []*v1.Poller) {
+	p := &v1.PartitionDescription{
+		Partition: id.Number, Counts: stateCountsProto(d.Counts), RangeId: int64(d.RangeID), LoadedTasks: int64(d.Loaded), WaitingPolls: int32(d.Waiting),
+	}
+	s := &v1.QueueStats{
+		AddRate: d.Rates[partition.StatAdded], DispatchRate: d.Rates[partition.StatDispatched], CompleteRate: d.Rates[partition.StatCompleted],
+		FailRate: d.Rates[partition.StatFailed], SyncMatchShare: d.SyncRate, RecentlyExpired: d.Expired,
+	}
+	if d.Oldest != 0 {
+		s.BacklogAge = durationpb.New(max(0, time.Duration(d.Now-d.Oldest)))
+	}
+	for priority := range d.Priorities {
+		l := &d.Priorities[priority]
+		if *l == (partition.PriorityInfo{}) {
+			continue
+		}
+		ps := &v1.PriorityStats{Priority: int32(priority), Ready: l.Ready, AddRate: l.Rates[partition.StatAdded], DispatchRate: l.Rates[partition.StatDispatched]}
+		if l.Oldest != 0 {
+			ps.BacklogAge = durationpb.New(max(0, time.Duration(d.Now-l.Oldest)))
+		}
+		if ps.DispatchRate > 0 {
+			ps.SyncMatchShare = min(l.Rates[partition.StatSyncMatched]/ps.DispatchRate, 1)
+		}
+		p.Priorities = append(p.Priorities, ps)
+	}
+	s.RateLimited, s.ConcurrencyLimited = d.Limited, d.OutOfSlots
+	slices.SortFunc(d.Pollers, func(a, b partition.PollerInfo) int { return strings.Compare(a.Identity, b.Identity) })
+	pollers := make([]*v1.Poller, len(d.Pollers))
+	for i, p := range d.Pollers {
+		pollers[i] = &v1.Poller{Identity: p.Identity, LastPollAt: queues.Timestamp(p.Last), Waiting: int32(p.Waiting), Kinds: p.Kinds}
+		if l := p.Load; l != nil {
+			load := &v1.WorkerLoad{Held: int32(l.Held), Free: int32(l.Free), FinishRate: l.FinishRate, FailRate: l.FailRate, LostLeases: int32(l.Lost), PollsEnded: l.Ended, Silent: int32(l.Silent), HeldMillis: make([]int64, len(l.HeldFor))}
+			for j, age := range l.HeldFor {
+				load.HeldMillis[j] = age.Milliseconds()
+			}
+			pollers[i].Load = load
+		}
+	}
+	p.Stats, p.Pollers, p.Loaded = s, pollers, true
+	return p, s, pollers
+}
+
+func stateCountsProto(c partition.StateCounts) *v1.QueueCounts {
+	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Retrying: c.Retrying, Leased: c.Leased, Dead: c.Dead, Held: c.Held}
 }

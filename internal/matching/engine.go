@@ -7,22 +7,28 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/depth"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/trend"
 	"github.com/switchyard-dev/switchyard/internal/feature"
-	"github.com/switchyard-dev/switchyard/internal/matching/alarm"
+	"github.com/switchyard-dev/switchyard/internal/matching/calls"
+	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
+	"github.com/switchyard-dev/switchyard/internal/matching/homes"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/limits"
+	"github.com/switchyard-dev/switchyard/internal/matching/operation"
+	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
+	"github.com/switchyard-dev/switchyard/internal/matching/trim"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
-	"github.com/switchyard-dev/switchyard/retry"
 )
 
 // Options configure an Engine.
@@ -52,7 +58,7 @@ type Options struct {
 	// AdmitTasks charges a namespace for the tasks of schedules, and returns how many of the first ones its quotas
 	// allow; nil allows all.
 	AdmitTasks func(ctx context.Context, namespace string, sizes []int64) int
-	// Partitions is how many a new queue has that does not say. Default 4.
+	// Partitions is the default partition count of a queue. Default 4.
 	Partitions int
 	// Peers finds the owners of partitions; nil when all are in this process.
 	Peers queues.Peers
@@ -70,7 +76,7 @@ type Options struct {
 	// Forwarding bounds what partitions send to each other.
 	Forwarding partition.Forwarding
 	// Scaling sets the pace of managed partition counts.
-	Scaling Scaling
+	Scaling scaler.Scaling
 	// RefreshTime is how often partitions read their queue's row again: whoever changed
 	// it may not have reached everybody.
 	// Default 1 minute.
@@ -85,186 +91,133 @@ type Options struct {
 	Limits partition.Limits
 }
 
-// Engine is the matching engine. It owns partitions: it loads them when they are used and unloads them when
-// they are not. It implements MatchingService, the calls aimed at one partition, and
-// with its Queues also the calls of TaskService, CallService and QueueService, with
-// requests that have been checked already. All methods may be called from any
-// goroutine.
-type Engine struct {
-	*queues.Queues
-	v1.UnimplementedMatchingServiceServer
-
-	router *router.Router
-	peers  queues.Peers
-	log    *slog.Logger
-	now    func() int64 // wall clock, unix nanoseconds
-
-	options   Options
-	metrics   *metrics
-	monotonic func() int64 // the wall clock at the start, without jumps since
-	// write gives a batch to the store; benchmarks put another store in its place.
-	write       func(b shard.BucketID, args []byte, done func(result []byte, err error))
-	readRows    func(ctx context.Context, o *runner, request any) (answer any, err error)
-	panics      panicBook
-	polls       pollTable
-	calls       callTable
-	forwards    context.Context // over when the engine stops
-	endForwards context.CancelFunc
-	workers     sync.WaitGroup // of loads and changes of ownership
-	changed     chan struct{}  // ownership may have changed
-	alarms      *alarm.Clock
-	trends      *trend.Recorder
-	pages       chan struct{} // has an element for each page of a background job; see withPage
-
-	mu       sync.Mutex
-	runners  map[routing.Partition]*runner
-	deleting map[routing.Partition]struct{} // being deleted: not to be loaded
-	fixing   map[routing.Partition]bool     // being repaired: not to be loaded either
-	stopping bool
-	seed     *rand.Rand // for uids; under mu
-
-	janitorStop chan struct{}
-	janitorDone chan struct{}
-
-	masterRetrier *retry.Retrier // for requests that the loss of a master has cut short
+func (o Options) withDefaults() Options {
+	positive := func(d, otherwise time.Duration) time.Duration { return cmp.Or(max(d, 0), otherwise) }
+	o.Logger = cmp.Or(o.Logger, slog.Default())
+	o.IdleTime, o.RefreshTime = positive(o.IdleTime, 5*time.Minute), positive(o.RefreshTime, time.Minute)
+	o.OwnershipDelay = positive(o.OwnershipDelay, 500*time.Millisecond)
+	o.MaxPartitions = cmp.Or(max(o.MaxPartitions, 0), 100_000)
+	o.Partitions = cmp.Or(o.Partitions, routing.DefaultPartitions)
+	o.MetricQueues, o.MetricBacklogs = max(cmp.Or(o.MetricQueues, 1000), 0), max(cmp.Or(o.MetricBacklogs, 20_000), 0)
+	o.Limits, o.Forwarding = o.Limits.WithDefaults(), o.Forwarding.WithDefaults()
+	return o
 }
 
-// New makes an engine. Stop it before its store.
+// These names let Engine embed the features, which serve their own calls of MatchingService.
+type (
+	callService      = calls.Service
+	dependentService = dependents.Service
+	homeService      = homes.Service
+	limitService     = limits.Service
+	operationService = operation.Service
+	outboxService    = outbox.Service
+	trimService      = trim.Service
+
+	// The extra level keeps these methods from competing with the real ones.
+	unimplemented struct {
+		v1.UnimplementedMatchingServiceServer
+	}
+)
+
+// Engine serves MatchingService, the calls aimed at one partition. Through its Queues it also serves TaskService,
+// CallService and QueueService, for requests that have been checked. All methods may be called from any goroutine.
+type Engine struct {
+	*job.Node
+	*owner.Table
+	*callService
+	*dependentService
+	*homeService
+	*limitService
+	*operationService
+	*outboxService
+	*trimService
+	unimplemented
+
+	options   Options
+	polls     pollTable
+	scaler    *scaler.Service
+	trends    *trend.Recorder
+	fireDelay prometheus.Histogram
+	noRoom    prometheus.Counter
+}
+
+// New returns a running engine. Stop it before its store.
 func New(o Options) (*Engine, error) {
 	if o.Router == nil {
 		return nil, errors.New("matching: Options.Router is missing")
 	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
+	o = o.withDefaults()
+	e := &Engine{Node: job.NewNode(o.Router, o.Logger), options: o}
+	if e.Peers = o.Peers; e.Peers == nil {
+		e.Peers = localPeers{e}
 	}
-	if o.IdleTime <= 0 {
-		o.IdleTime = 5 * time.Minute
-	}
-	if o.RefreshTime <= 0 {
-		o.RefreshTime = time.Minute
-	}
-	if o.MaxPartitions <= 0 {
-		o.MaxPartitions = 100_000
-	}
-	if o.Partitions == 0 {
-		o.Partitions = routing.DefaultPartitions
-	}
-	if o.MetricQueues == 0 {
-		o.MetricQueues = 1000
-	}
-	o.MetricQueues, o.MetricBacklogs = max(o.MetricQueues, 0), max(cmp.Or(o.MetricBacklogs, 20_000), 0)
-	if o.OwnershipDelay <= 0 {
-		o.OwnershipDelay = 500 * time.Millisecond
-	}
-	o.Limits = o.Limits.WithDefaults()
-	o.Forwarding = o.Forwarding.WithDefaults()
-	e := &Engine{
-		options: o, changed: make(chan struct{}, 1), pages: make(chan struct{}, pagesAtOnce),
-		runners: map[routing.Partition]*runner{}, deleting: map[routing.Partition]struct{}{}, fixing: map[routing.Partition]bool{},
-		seed:        rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
-		janitorStop: make(chan struct{}), janitorDone: make(chan struct{}),
-	}
-	e.calls.pollBytes = o.Limits.PollBytes
-	e.router, e.log = o.Router, o.Logger
-	e.now = func() int64 { return time.Now().UnixNano() }
-	// A clock that no change of the wall clock can move, but whose numbers look like times of day.
-	began := time.Now()
-	e.monotonic = func() int64 { return began.UnixNano() + int64(time.Since(began)) }
-	e.write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
-		o.Router.CallRWAsync(b, fnWrite, args, done)
-	}
-	e.readRows = e.read
 	var err error
-	if e.metrics, err = newMetrics(o.Registerer, o.MetricQueues, e.monotonic); err != nil {
-		return nil, fmt.Errorf("matching: metrics: %w", err)
-	}
-	if o.Peers == nil {
-		o.Peers = localPeers{e}
-	}
-	e.peers = o.Peers
-	e.masterRetrier = o.Router.Retries().Doubling("master_lost", firstRetry, lastRetry)
 	e.Queues, err = queues.New(queues.Options{
-		Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
-		Now: func() int64 { return e.now() }, Quota: o.Quota,
+		Router: o.Router, Peers: e.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
+		Now: func() int64 { return e.Now() }, Quota: o.Quota,
 	})
 	if err != nil {
 		return nil, err
 	}
-	e.polls.init(rand.Uint64())
-	e.forwards, e.endForwards = context.WithCancel(context.Background())
-	e.trends = e.newRecorder()
-	m := depth.New(depth.Options{
-		Router: e.router, Logger: e.log, Queues: o.MetricBacklogs, Chosen: func() bool { return e.owns(counted) },
-		Load: e.LoadPartitions, Reclaim: e.ReclaimPartitions, Counted: e.tasksCounted,
-	})
-	if o.Registerer != nil {
-		if err := errors.Join(o.Registerer.Register(m), o.Registerer.Register(e.trends)); err != nil {
+	e.wire()
+	depths := e.observe()
+	for _, c := range e.Collectors {
+		if o.Registerer == nil {
+			break
+		}
+		if err := o.Registerer.Register(c); err != nil {
 			return nil, fmt.Errorf("matching: metrics: %w", err)
 		}
 	}
-	e.alarms = alarm.New(alarm.Options{Router: e.router, Logger: e.log, Owns: e.owns, Load: e.wakeUp})
-	e.background(e.alarms.Run)
-	e.background(m.Run)
-	e.background(e.trends.Run)
-	go e.janitor()
+	e.Start()
+	e.Background(depths.Run)
+	e.Background(e.trends.Run)
 	return e, nil
 }
 
-// counted is a partition that no queue has. Its owner counts the tasks of all queues for the metrics, so that exactly one
-// node of a cluster does, and another one when that is gone.
-var counted = trend.Home
+// wire creates the table of partitions and the features. Where one feature needs another that it cannot import, it
+// gets a function.
+func (e *Engine) wire() {
+	n, o := e.Node, e.options
+	e.polls.init(rand.Uint64())
+	e.callService = calls.New(n, o.Limits, e.polls.Refused)
 
-// early is like that of a partition: what is judged by it is not forgotten because the wall
-// clock is ahead for a while.
-func (e *Engine) early() int64 { return min(e.now(), e.monotonic()) }
+	env := runner.NewEnv(n)
+	env.Limits, env.Forwarding, env.Level = o.Limits, o.Forwarding, o.Level
+	env.NewHost = func(r *runner.Runner) runner.Host { return &host{Runner: r, e: e} }
+	e.Table = owner.New(env, owner.Options{
+		Owns: o.Owns, OwnershipDelay: o.OwnershipDelay, IdleTime: o.IdleTime, RefreshTime: o.RefreshTime,
+		MaxPartitions: o.MaxPartitions, NoForceLoad: o.NoForceLoad, Maintain: e.maintain, Disowned: e.DropNotOwned,
+	})
+	n.Owner = e.Table
 
-// Stop ends waiting polls, refuses new calls, writes what is under way and takes
-// all partitions out of memory. Leases stay: they are in the store. It returns
-// ctx's error if that takes too long; partitions then end on their own.
-func (e *Engine) Stop(ctx context.Context) error {
-	e.mu.Lock()
-	first := !e.stopping
-	e.stopping = true
-	owners := make([]*runner, 0, len(e.runners))
-	for _, o := range e.runners {
-		owners = append(owners, o)
-	}
-	e.mu.Unlock()
-	if first {
-		close(e.janitorStop)
-	}
-	<-e.janitorDone
-	e.calls.stop()
-	for _, o := range owners {
-		o.unload()
-	}
-	defer e.endForwards()
-	for _, o := range owners {
-		select {
-		case <-o.exited:
-		case <-ctx.Done():
-			return fmt.Errorf("matching: partition %v still has writes in progress: %w", o.id, ctx.Err())
-		}
-	}
-	e.endForwards()
-	done := make(chan struct{})
-	go func() {
-		e.workers.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("matching: background work is still in progress: %w", ctx.Err())
-	}
+	e.outboxService = outbox.New(n, outbox.Receivers{
+		Tasks: e.receiveTasks,
+		Notes: func(ctx context.Context, p job.Partition, all []outbox.Incoming) error {
+			return e.ReceiveNotes(ctx, p, all)
+		},
+	})
+	e.dependentService = dependents.New(n, e.outboxService)
+	e.operationService = operation.New(n, e.dependentService, func(ctx context.Context, root routing.Partition) error {
+		_, err := e.QueueToLoad(ctx, root, owner.ToCreate)
+		return err
+	})
+	e.trimService = trim.New(n)
+	e.homeService = homes.New(e.Table, e.addTo)
+	e.limitService = limits.New(e.Table)
+	e.scaler = scaler.New(n, scaler.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.dropStored})
 }
 
-// partitionError is storeError for what went wrong with the work of a partition itself.
-func (e *Engine) partitionError(id routing.Partition, err error) error {
-	var p *queues.PanicError
-	if errors.As(err, &p) {
-		return e.panicked(id, p)
-	}
-	return e.StoreError(err)
+// Stop ends waiting polls, refuses new calls, finishes the writes in progress and unloads all partitions. Leases stay in
+// the store. If ctx ends first, Stop returns its error, and the partitions finish on their own.
+func (e *Engine) Stop(ctx context.Context) error {
+	e.callService.Stop()
+	return e.Table.Stop(ctx)
+}
+
+// localPeers is a cluster of one: every partition is here.
+type localPeers struct{ engine *Engine }
+
+func (p localPeers) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
+	return p.engine, true, nil
 }

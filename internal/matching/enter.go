@@ -2,72 +2,42 @@ package matching
 
 import (
 	"context"
+	"sync/atomic"
 
-	"google.golang.org/grpc/codes"
-
-	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
-
-// What the calls aimed at one partition have in common.
-
-// partitionOf returns the partition that a header names.
-func partitionOf(h *v1.PartitionHeader, namespace, queue string) (routing.Partition, error) {
-	id := routing.Partition{Namespace: namespace, Queue: queue, Number: h.GetPartition(), Sticky: h.GetStickyWorker()}
-	if err := checkNumber(id.Number); err != nil {
-		return id, err
-	}
-	if id.Sticky != "" && id.Number != 0 {
-		return id, reason.New(codes.InvalidArgument, reason.InvalidPartition, nil, "a sticky queue has no partition %d; its only partition is 0", id.Number)
-	}
-	return id, nil
-}
-
-// checkOrigin refuses a forwarded request that is not from a neighbour in the tree.
-func checkOrigin(h *v1.PartitionHeader, id routing.Partition) error {
-	switch h.GetForward() {
-	case v1.Forward_FORWARD_UNSPECIFIED:
-		return nil
-	case v1.Forward_FORWARD_TO_PARENT:
-		if id.Sticky == "" {
-			return checkChild(id.Number, h.GetSource())
-		}
-	case v1.Forward_FORWARD_TO_CHILD:
-		if id.Sticky == "" {
-			return checkChild(h.GetSource(), id.Number)
-		}
-	}
-	return reason.New(codes.InvalidArgument, reason.InvalidForward, nil, "a request with direction %v cannot be forwarded to partition %v", h.GetForward(), id)
-}
 
 // enter is what every call does that a client aims at a partition: it finds the
 // owner and compares the counts. The answer's counts are nil when the caller knows
 // them.
-func (e *Engine) enter(ctx context.Context, h *v1.PartitionHeader, id routing.Partition, op operation, fn func(*runner) error) (*v1.PartitionCounts, error) {
+func (e *Engine) enter(ctx context.Context, h *v1.PartitionHeader, id routing.Partition, op callKind, fn func(*runner.Runner) error) (*v1.PartitionCounts, error) {
 	var counts *v1.PartitionCounts
-	enter := func(o *runner) error {
-		counts = o.partitionCounts()
+	enter := func(r *runner.Runner) error {
+		counts = r.Counts()
 		if op != opEnd && h.GetForward() == v1.Forward_FORWARD_UNSPECIFIED && id.Sticky == "" {
 			if err := checkCounts(counts, h.GetCounts(), id, op); err != nil {
-				if !e.lookUpCounts(ctx, o, h.GetCounts()) {
+				if !e.lookUpCounts(ctx, r, h.GetCounts()) {
 					return err
 				}
-				counts = o.partitionCounts()
+				counts = r.Counts()
 				if err := checkCounts(counts, h.GetCounts(), id, op); err != nil {
 					return err
 				}
 			}
 		}
-		return fn(o)
+		return fn(r)
 	}
 	var err error
 	if id.Sticky != "" && op == opWrite {
 		err = e.addSticky(ctx, id, enter)
 	} else {
 		// For a poll, Queues create the queue, but not for one of a sticky worker, which comes here directly.
-		err = e.retryUnloaded(ctx, id, op == opWrite || op != opEnd && id.Sticky != "", enter)
+		err = e.WithRunner(ctx, id, owner.CreateIf(op == opWrite || op != opEnd && id.Sticky != ""), enter)
 	}
 	if err != nil {
 		return nil, err
@@ -76,4 +46,63 @@ func (e *Engine) enter(ctx context.Context, h *v1.PartitionHeader, id routing.Pa
 		counts = nil
 	}
 	return counts, nil
+}
+
+// callKind says how a call is checked against the partition counts.
+type callKind uint8
+
+// checkCounts compares what a client believes with what is right, at the start of a
+// call; calls that wait already are not disturbed.
+func checkCounts(right, client *v1.PartitionCounts, id routing.Partition, op callKind) error {
+	if !queues.Plausible(right) {
+		return nil
+	}
+	switch {
+	case id.Number >= right.GetRead():
+		return queues.StaleCounts(right, id, "has no partition %d", id.Number)
+	case op == opWrite && id.Number >= right.GetWrite():
+		return queues.StaleCounts(right, id, "accepts no new tasks in partition %d, which is being emptied", id.Number)
+	case !queues.Plausible(client):
+		return nil
+	case op == opWrite && drifted(client.GetWrite(), right.GetWrite()), op == opRead && drifted(client.GetRead(), right.GetRead()):
+		return queues.StaleCounts(right, id, "was called with outdated partition counts (read %d, write %d)", client.GetRead(), client.GetWrite())
+	}
+	return nil
+}
+
+func drifted(client, right int32) bool {
+	low, high := float64(min(client, right)), float64(max(client, right))
+	return high-low > driftDelta && high > low*driftRatio
+}
+
+const (
+	opWrite callKind = iota // adds
+	opStray                 // adds that are passed on to the holder of their key, even if it is being emptied
+	opRead                  // polls
+	opEnd                   // goes to where its task is, whatever the counts
+)
+
+// Allowed drift of a client's count: within driftDelta, or within driftRatio.
+const (
+	driftDelta = 1
+	driftRatio = 1.5
+)
+
+// countsReadAt is when a partition last looked for newer counts, on the monotonic clock.
+type countsReadAt struct{ atomic.Int64 }
+
+// lookUpCounts looks for newer counts in the queue's row when a client may know some:
+// it may have heard of a change before the partition. It says whether there are any.
+func (e *Engine) lookUpCounts(ctx context.Context, r *runner.Runner, client *v1.PartitionCounts) bool {
+	mine := r.Counts()
+	if v := client.GetVersion(); !queues.Plausible(client) || v < mine.GetVersion() || v == mine.GetVersion() && v > 0 {
+		return false // those without a version come from the row alone: either may be the newer
+	}
+	at := job.State[countsReadAt](r)
+	now, last := e.Monotonic(), at.Load()
+	if now-last < int64(queues.CountsPause) || !at.CompareAndSwap(last, now) {
+		return false // clients can say anything
+	}
+	_, err := r.Reload(ctx)
+	return err == nil && !queues.SameCounts(mine, r.Counts())
 }

@@ -8,20 +8,21 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
-// PartitionPollTasks implements v1.MatchingServiceServer.
 func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollTasksRequest) (*v1.PartitionPollTasksResponse, error) {
 	req, h := preq.GetRequest(), preq.GetHeader()
-	id, err := partitionOf(h, req.GetNamespace(), req.GetQueue())
+	id, err := job.PartitionOf(h, req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
 	}
-	if err := checkOrigin(h, id); err != nil {
+	if err := job.CheckOrigin(h, id); err != nil {
 		return nil, err
 	}
 	call := newPoll(partition.Poll{Max: int(req.GetMaxTasks()), Identity: req.GetIdentity(), LeaseTime: req.GetLeaseTime().AsDuration()})
@@ -31,18 +32,18 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	p.Waited = time.Duration(max(preq.GetWaited(), 0))
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend
 	p.NoWait = wait <= 0
-	p.Until = e.monotonic() + int64(wait)
-	var o *runner
+	p.Until = e.Monotonic() + int64(wait)
+	var r *runner.Runner
 	op := opRead
 	if id.Sticky != "" && req.GetQueueMustExist() {
 		op = opEnd // for a sticky queue, the only difference is that this creates nothing
 	}
-	counts, err := e.enter(ctx, h, id, op, func(to *runner) error {
-		o = to
-		if err := e.polls.begin(preq.GetPollId(), o, p); err != nil {
+	counts, err := e.enter(ctx, h, id, op, func(to *runner.Runner) error {
+		r = to
+		if err := e.polls.begin(preq.GetPollId(), r, p); err != nil {
 			return err
 		}
-		err := o.submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD)
+		err := r.Submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD)
 		if err != nil {
 			e.polls.end(preq.GetPollId(), p)
 		}
@@ -52,12 +53,12 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		return nil, err
 	}
 	defer e.polls.end(preq.GetPollId(), p)
-	if counts != nil && h.GetForward() == v1.Forward_FORWARD_UNSPECIFIED && o.backlog.Load() == 0 && queues.HasBacklog(counts) && queues.OlderCounts(h.GetCounts(), counts) {
+	if counts != nil && h.GetForward() == v1.Forward_FORWARD_UNSPECIFIED && r.Status.Backlog.Load() == 0 && queues.HasBacklog(counts) && queues.OlderCounts(h.GetCounts(), counts) {
 		// The client does not know of a backlog elsewhere: it is told soon.
 		wait = min(wait, routing.EmptyWait)
 	}
-	o.polledAt.Store(e.monotonic())
-	defer func() { o.polledAt.Store(e.monotonic()) }()
+	r.Status.PolledAt.Store(e.Monotonic())
+	defer func() { r.Status.PolledAt.Store(e.Monotonic()) }()
 	var over <-chan time.Time // never for a poll that does not wait: the partition ends it
 	if !p.NoWait {
 		timer := timers.Get().(*time.Timer)
@@ -69,24 +70,24 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		over = timer.C
 	}
 	select {
-	case <-answerOf(p):
+	case <-runner.Answered(p):
 	case <-over:
-		o.cancel(p)
+		r.Withdraw(p, partition.CancelPoll{Poll: p})
 	case <-ctx.Done():
-		o.cancel(p)
+		r.Withdraw(p, partition.CancelPoll{Poll: p})
 	}
-	e.metrics.polled(o, p, call.elsewhere, ctx.Err())
+	countPoll(r, p, call.elsewhere, ctx.Err())
 	if p.Err != nil {
 		return nil, p.Err
 	}
 	resp := call.elsewhere
 	if resp == nil {
-		if resp, err = pollResponse(o, p); err != nil {
+		if resp, err = e.pollResponse(r, p); err != nil {
 			return nil, err
 		}
 	}
 	stale, head := p.Stale, p.Head
-	reuse(p)
+	runner.Recycle(p)
 	if err := ctx.Err(); err != nil {
 		tasks := resp.GetTasks()
 		giveBack := func(ctx context.Context) { e.giveBack(ctx, id, tasks) }
@@ -97,7 +98,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		} else {
 			// The partition that sent the poll waits for this answer, and may be the one whose
 			// end a release has to wait for.
-			e.background(giveBack)
+			e.Background(giveBack)
 		}
 		return nil, err
 	}
@@ -118,14 +119,6 @@ func originOf(h v1.Forward) partition.Origin {
 // timers are timers that are stopped, each for one poll after the other.
 var timers = sync.Pool{New: func() any { return time.NewTimer(time.Hour) }}
 
-// cancel ends a poll and waits for its answer, which comes at once, or as soon as
-// the leases that it has been given are durable, or when it is back from where it was
-// sent.
-func (o *runner) cancel(p *partition.Poll) {
-	_ = o.submit(partition.CancelPoll{Poll: p}, false) // an owner that is stopping answers all polls
-	<-answerOf(p)
-}
-
 // giveBackTime bounds the release of what a poll was given whose caller is gone.
 const giveBackTime = 5 * time.Second
 
@@ -142,20 +135,20 @@ func (e *Engine) giveBack(ctx context.Context, id routing.Partition, tasks []*v1
 		req.LeaseTokens = append(req.LeaseTokens, t.GetLeaseToken())
 	}
 	if _, err := e.ReleaseTasks(ctx, req); err != nil {
-		e.log.Warn("a poller has disconnected; its tasks stay leased until their leases expire", "partition", id.String(), "tasks", len(tasks), "err", err)
+		e.Log.Warn("a poller has disconnected; its tasks stay leased until their leases expire", "partition", id.String(), "tasks", len(tasks), "err", err)
 	}
 }
 
 // UndoPoll hands back, in the background, the tasks and calls of a response that will not be sent.
-func (e *Engine) UndoPoll(namespace, queue string, tasks []*v1.LeasedTask, calls []*v1.WaitingCall) {
+func (e *Engine) UndoPoll(namespace, queue string, tasks []*v1.LeasedTask, waiting []*v1.WaitingCall) {
 	id := routing.Root(namespace, queue)
 	// The payloads must not stay in memory while the store is slow.
 	leases := make([]*v1.LeasedTask, len(tasks))
 	for i, t := range tasks {
 		leases[i] = &v1.LeasedTask{LeaseToken: t.GetLeaseToken()}
 	}
-	e.background(func(ctx context.Context) { e.giveBack(ctx, id, leases) })
-	e.decline(id, calls)
+	e.Background(func(ctx context.Context) { e.giveBack(ctx, id, leases) })
+	e.Decline(id, waiting)
 }
 
 // Dispatch describes a task whose lease has just become durable.
@@ -174,11 +167,11 @@ type timedTask struct {
 	addedAt, deadline timestamppb.Timestamp
 }
 
-func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
+func (e *Engine) pollResponse(r *runner.Runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 	n := len(p.Granted)
-	now := o.engine.now()
-	jumps := now - o.engine.monotonic() // of the wall clock
-	var answer struct {                 // in one piece of memory
+	now := e.Now()
+	jumps := now - e.Monotonic() // of the wall clock
+	var answer struct {          // in one piece of memory
 		v1.PollTasksResponse
 		now timestamppb.Timestamp
 	}
@@ -190,12 +183,12 @@ func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 	}
 	resp.Tasks = make([]*v1.LeasedTask, n)
 	tasks := make([]timedTask, n)
-	tokens := make([]byte, 0, (routing.TokenSize+len(o.id.Sticky))*n)
+	tokens := make([]byte, 0, (routing.TokenSize+len(r.ID().Sticky))*n)
 	var b rows.Body
 	for i := range p.Granted {
 		g := &p.Granted[i]
 		if err := b.Decode(g.Body); err != nil {
-			return nil, o.engine.StoreError(err)
+			return nil, e.StoreError(err)
 		}
 		t := &tasks[i].LeasedTask
 		resp.Tasks[i] = t
@@ -212,14 +205,12 @@ func pollResponse(o *runner, p *partition.Poll) (*v1.PollTasksResponse, error) {
 		queues.SetTimestamp(t.AddedAt, b.AddedAt)
 		queues.SetTimestamp(t.LeaseDeadline, g.Deadline+jumps)
 		at := len(tokens)
-		tokens = routing.Token{Partition: o.id.Number, UID: o.uid, Seq: g.Seq, Nonce: g.Nonce, ID: b.ID, Sticky: o.id.Sticky}.Append(tokens)
+		tokens = routing.Token{Partition: r.ID().Number, UID: r.UID(), Seq: g.Seq, Nonce: g.Nonce, ID: b.ID, Sticky: r.ID().Sticky}.Append(tokens)
 		t.LeaseToken = tokens[at:len(tokens):len(tokens)]
-		if tell := o.engine.options.OnDispatch; tell != nil {
+		if tell := e.options.OnDispatch; tell != nil {
 			// The task may have been added by a node whose clock is ahead.
-			tell(Dispatch{Partition: o.id, Task: t, Worker: p.Identity, ReadyAt: time.Unix(0, min(g.ReadyAt, now)), At: time.Unix(0, now)})
+			tell(Dispatch{Partition: r.ID(), Task: t, Worker: p.Identity, ReadyAt: time.Unix(0, min(g.ReadyAt, now)), At: time.Unix(0, now)})
 		}
 	}
 	return resp, nil
 }
-
-func timeSince(now, then int64) time.Duration { return time.Duration(now - then) }

@@ -14,38 +14,39 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/activity"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
 	"github.com/switchyard-dev/switchyard/internal/quota"
 )
 
 // This file connects the rules in package schedules with the root that stores them; see partition/schedules.go.
 
-// ChangeSchedule implements v1.MatchingServiceServer.
 func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleRequest) (*v1.ChangeScheduleResponse, error) {
 	root, put := routing.Root(req.GetNamespace(), req.GetQueue()), req.GetPut() != nil
-	if put && e.router.NoRoom(e.BucketOf(root)) {
+	if put && e.Router.NoRoom(e.BucketOf(root)) {
 		return nil, queues.ErrNoRoom(root.Queue)
 	}
 	edit, err := editOf(req)
 	if err != nil {
 		return nil, err
 	}
-	r := &partition.EditSchedule{Name: req.GetName(), Edit: edit, Quota: quota.Unlimited}
+	change := &partition.EditSchedule{Name: req.GetName(), Edit: edit, Quota: quota.Unlimited}
 	var refuse func() error
 	if e.options.Quota != nil {
-		r.Quota, refuse = e.options.Quota(root.Namespace, quota.Schedules)
+		change.Quota, refuse = e.options.Quota(root.Namespace, quota.Schedules)
 	}
-	expect(r)
-	err = e.retryUnloaded(ctx, root, put, func(o *runner) error {
-		if err := o.do(ctx, r); err != nil || r.New != r.Old {
+	err = e.WithRunner(ctx, root, owner.CreateIf(put), func(r *runner.Runner) error {
+		if err := r.Do(ctx, change); err != nil || change.New != change.Old {
 			return err
 		}
 		// Without a write, nothing has shown that this node still owns the root.
-		return e.confirm(ctx, o)
+		return r.Confirm(ctx)
 	})
 	switch {
 	case err == partition.ErrScheduleQuota:
@@ -55,12 +56,12 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 			"the schedules of queue %q would exceed %d bytes; use smaller payloads or more queues, or raise matching.schedule_bytes", root.Queue, e.options.Limits.ScheduleBytes)
 	case err != nil:
 		return nil, err
-	case r.New != nil:
-		s := schedules.Describe(r.New, root, api.DefaultNextFires)
-		s.LastTaskPending = r.Pending
-		return &v1.ChangeScheduleResponse{Schedule: s, TaskId: r.New.RunTask.String()}, nil
-	case r.Old == nil:
-		return nil, queues.ScheduleNotFound(root.Queue, r.Name)
+	case change.New != nil:
+		s := schedules.Describe(change.New, root, api.DefaultNextFires)
+		s.LastTaskPending = change.Pending
+		return &v1.ChangeScheduleResponse{Schedule: s, TaskId: change.New.RunTask.String()}, nil
+	case change.Old == nil:
+		return nil, queues.ScheduleNotFound(root.Queue, change.Name)
 	}
 	return &v1.ChangeScheduleResponse{}, nil
 }
@@ -91,21 +92,20 @@ func editOf(req *v1.ChangeScheduleRequest) (func(old *rows.Schedule, now int64) 
 const overlapTime = 5 * time.Second
 
 // fireSchedules decides one round.
-func (o *runner) fireSchedules(r partition.FireSchedules) {
-	e := o.engine
+func (e *Engine) fireSchedules(r *runner.Runner, due partition.FireSchedules) partition.Event {
 	// The search may lead to this very partition, so it has to end when that is to be unloaded.
-	ctx, cancel := context.WithTimeout(o.offers, overlapTime)
+	ctx, cancel := context.WithTimeout(r.Serving(), overlapTime)
 	defer cancel()
-	fires := make([]partition.ScheduleFire, len(r.Due))
+	fires := make([]partition.ScheduleFire, len(due.Due))
 	var g errgroup.Group
-	g.SetLimit(fanOut)
-	for i, old := range r.Due {
+	g.SetLimit(job.FanOut)
+	for i, old := range due.Due {
 		s := schedules.Open(old)
 		if s.Err != nil {
-			e.log.Error("pausing a schedule that cannot be read; put it again and resume it", "queue", o.id.String(), "schedule", s.Name, "err", s.Err)
+			e.Log.Error("pausing a schedule that cannot be read; put it again and resume it", "queue", r.ID().String(), "schedule", s.Name, "err", s.Err)
 		}
 		fire := func(overlaps bool) {
-			replaced, add := s.Fire(r.Now, routing.TaskID(uuid.Must(uuid.NewV7())), overlaps)
+			replaced, add := s.Fire(due.Now, routing.TaskID(uuid.Must(uuid.NewV7())), overlaps)
 			fires[i] = partition.ScheduleFire{Old: old, New: s.Row(), Cancel: replaced, Add: add}
 		}
 		if !s.MindsOverlap() {
@@ -114,7 +114,7 @@ func (o *runner) fireSchedules(r partition.FireSchedules) {
 		}
 		g.Go(func() (err error) {
 			defer e.Catch(&err)
-			overlaps, err := e.Overlaps(ctx, o.id, old)
+			overlaps, err := e.Overlaps(ctx, r.ID(), old)
 			if err == nil {
 				fire(overlaps)
 			}
@@ -122,27 +122,27 @@ func (o *runner) fireSchedules(r partition.FireSchedules) {
 		})
 	}
 	if err := g.Wait(); err != nil {
-		e.log.Debug("cannot tell whether the previous task of a schedule has ended", "queue", o.id.String(), "err", err)
+		e.Log.Debug("cannot tell whether the previous task of a schedule has ended", "queue", r.ID().String(), "err", err)
 	}
-	fires = o.withinQuotas(slices.DeleteFunc(fires, func(f partition.ScheduleFire) bool { return f.Old == nil }))
-	e.metrics.fired(o.id, r, fires)
-	o.internal(partition.SchedulesFired{Fires: fires})
+	fires = e.withinQuotas(r, slices.DeleteFunc(fires, func(f partition.ScheduleFire) bool { return f.Old == nil }))
+	e.countFires(r.ID(), due, fires)
+	return partition.SchedulesFired{Fires: fires}
 }
 
 // withinQuotas removes the fires whose tasks the namespace cannot take now. They pass no frontend, so without this a
 // schedule would be a way around all quotas.
-func (o *runner) withinQuotas(fires []partition.ScheduleFire) []partition.ScheduleFire {
+func (e *Engine) withinQuotas(r *runner.Runner, fires []partition.ScheduleFire) []partition.ScheduleFire {
 	var sizes []int64
 	for _, f := range fires {
 		if f.Add != nil {
 			sizes = append(sizes, int64(len(f.Add.Body)))
 		}
 	}
-	admit := o.engine.options.AdmitTasks
+	admit := e.options.AdmitTasks
 	if admit == nil || len(sizes) == 0 {
 		return fires
 	}
-	room := admit(o.offers, o.id.Namespace, sizes)
+	room := admit(r.Serving(), r.ID().Namespace, sizes)
 	return slices.DeleteFunc(fires, func(f partition.ScheduleFire) bool {
 		if f.Add == nil {
 			return false
@@ -152,11 +152,11 @@ func (o *runner) withinQuotas(fires []partition.ScheduleFire) []partition.Schedu
 	})
 }
 
-// fired counts the decisions of a round. The few that a change or a crash then voids are counted again with the next.
-func (m *metrics) fired(id routing.Partition, r partition.FireSchedules, fires []partition.ScheduleFire) {
+// countFires counts the decisions of a round. The few that a change or a crash then voids are counted again with the next.
+func (e *Engine) countFires(id routing.Partition, r partition.FireSchedules, fires []partition.ScheduleFire) {
 	count := func(event activity.ScheduleEvent, happened bool) {
 		if happened {
-			m.queues.Scheduled(queueOf(id), event, 1)
+			e.Activity.Scheduled(job.QueueOf(id), event, 1)
 		}
 	}
 	for _, f := range fires {
@@ -164,11 +164,7 @@ func (m *metrics) fired(id routing.Partition, r partition.FireSchedules, fires [
 		count(activity.Skipped, f.New.Skipped != f.Old.Skipped)
 		count(activity.Replaced, f.Cancel != nil)
 		count(activity.Missed, f.New.LastMissed != f.Old.LastMissed)
-		m.fireDelay.Observe(timeSince(r.Now, f.Old.Due).Seconds())
+		e.fireDelay.Observe(time.Duration(r.Now - f.Old.Due).Seconds())
 	}
-	m.postponed(id, len(r.Due)-len(fires))
-}
-
-func (m *metrics) postponed(id routing.Partition, fires int) {
-	m.queues.Scheduled(queueOf(id), activity.Postponed, fires)
+	e.Activity.Scheduled(job.QueueOf(id), activity.Postponed, len(r.Due)-len(fires))
 }

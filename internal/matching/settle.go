@@ -8,20 +8,22 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // end runs a Settle and explains each item that failed.
 func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queue string, c *partition.Settle, tokens func(i int) []byte) ([]*v1.ItemError, error) {
-	id, err := partitionOf(h, namespace, queue)
+	id, err := job.PartitionOf(h, namespace, queue)
 	if err != nil {
 		return nil, err
 	}
-	expect(c)
 	parsed := slices.Grow(make([]routing.Token, 0, 1), len(c.Items)) // a single one stays on the stack
 	for i := range c.Items {
 		t, ok := routing.ParseToken(tokens(i))
@@ -39,15 +41,15 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 		}
 		errs[i] = reason.Item(err)
 	}
-	err = e.retryUnloaded(ctx, id, false, func(o *runner) error {
+	err = e.WithRunner(ctx, id, owner.ToUse, func(r *runner.Runner) error {
 		for i := range c.Items {
-			c.Items[i].Invalid = parsed[i].UID != o.uid
+			c.Items[i].Invalid = parsed[i].UID != r.UID()
 		}
-		if err := o.do(ctx, c); err != nil {
+		if err := r.Do(ctx, c); err != nil {
 			return err
 		}
 		if c.AcceptExpired {
-			if err := e.completeLate(ctx, o, c); err != nil {
+			if err := e.completeLate(ctx, r, c); err != nil {
 				return err
 			}
 		}
@@ -56,7 +58,7 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 			if it.Invalid {
 				fail(i, queues.ErrInvalidToken)
 			} else if it.Lost {
-				why, err := e.whyLost(ctx, o, parsed[i])
+				why, err := e.whyLost(ctx, r, parsed[i])
 				if err != nil {
 					return err
 				}
@@ -69,7 +71,7 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 }
 
 // completeLate completes the tasks of the Lost items whose leases have expired, unless they were leased again.
-func (e *Engine) completeLate(ctx context.Context, o *runner, c *partition.Settle) error {
+func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partition.Settle) error {
 	var open []int
 	for i := range c.Items {
 		if c.Items[i].Lost && !c.Items[i].Invalid {
@@ -77,21 +79,21 @@ func (e *Engine) completeLate(ctx context.Context, o *runner, c *partition.Settl
 		}
 	}
 	for len(open) > 0 {
-		r := &partition.Remove{Complete: true}
-		found, err := lookAndDo(ctx, e, o, func(v *storage.View) (found []int, _ error) {
-			r.Tasks = nil
+		remove := &partition.Remove{Complete: true}
+		found, err := job.Lookup(ctx, r, func(v *storage.View) (found []int, _ error) {
+			remove.Tasks = nil
 			for _, i := range open {
 				it := &c.Items[i]
-				if t, ok, err := rows.FindLate(v, routing.Token{UID: o.uid, Seq: it.Seq, Nonce: it.Nonce, ID: it.ID}); err != nil {
+				if t, ok, err := rows.FindLate(v, routing.Token{UID: r.UID(), Seq: it.Seq, Nonce: it.Nonce, ID: it.ID}); err != nil {
 					return nil, err
 				} else if ok {
-					found, r.Tasks = append(found, i), append(r.Tasks, t)
+					found, remove.Tasks = append(found, i), append(remove.Tasks, t)
 				}
 			}
 			return found, nil
 		}, func(_ []int, look uint64) partition.AnyRequest {
-			r.Look = look
-			return r
+			remove.Look = look
+			return remove
 		})
 		if err != nil {
 			return err
@@ -99,7 +101,7 @@ func (e *Engine) completeLate(ctx context.Context, o *runner, c *partition.Settl
 		// A task that has changed may only have got the slot of its key.
 		open = nil
 		for k, i := range found {
-			if c.Items[i].Lost = r.Tasks[k].Changed; c.Items[i].Lost {
+			if c.Items[i].Lost = remove.Tasks[k].Changed; c.Items[i].Lost {
 				open = append(open, i)
 			}
 		}
@@ -108,9 +110,9 @@ func (e *Engine) completeLate(ctx context.Context, o *runner, c *partition.Settl
 }
 
 // whyLost explains a token whose lease is not the task's any more.
-func (e *Engine) whyLost(ctx context.Context, o *runner, t routing.Token) (why, err error) {
-	why, err = viewOwned(ctx, e, o, func(v *storage.View) (why, err error) {
-		f, ok, err := rows.FindTask(v, o.uid, t.ID)
+func (e *Engine) whyLost(ctx context.Context, r *runner.Runner, t routing.Token) (why, err error) {
+	why, err = job.View(ctx, r, func(v *storage.View) (why, err error) {
+		f, ok, err := rows.FindTask(v, r.UID(), t.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -146,7 +148,6 @@ func itemResults(n int, errs []*v1.ItemError) []*v1.ItemResult {
 	return out
 }
 
-// PartitionCompleteTasks implements v1.MatchingServiceServer.
 func (e *Engine) PartitionCompleteTasks(ctx context.Context, preq *v1.PartitionCompleteTasksRequest) (*v1.PartitionCompleteTasksResponse, error) {
 	req := preq.GetRequest()
 	tokens := req.GetLeaseTokens()
@@ -167,7 +168,6 @@ func (e *Engine) PartitionCompleteTasks(ctx context.Context, preq *v1.PartitionC
 	return &answer.partition, nil
 }
 
-// PartitionReleaseTasks implements v1.MatchingServiceServer.
 func (e *Engine) PartitionReleaseTasks(ctx context.Context, preq *v1.PartitionReleaseTasksRequest) (*v1.PartitionReleaseTasksResponse, error) {
 	req := preq.GetRequest()
 	tokens := req.GetLeaseTokens()
@@ -183,7 +183,6 @@ func (e *Engine) PartitionReleaseTasks(ctx context.Context, preq *v1.PartitionRe
 	return &v1.PartitionReleaseTasksResponse{Response: &v1.ReleaseTasksResponse{Results: itemResults(len(tokens), errs)}}, nil
 }
 
-// PartitionFailTasks implements v1.MatchingServiceServer.
 func (e *Engine) PartitionFailTasks(ctx context.Context, preq *v1.PartitionFailTasksRequest) (*v1.PartitionFailTasksResponse, error) {
 	req := preq.GetRequest()
 	fs := req.GetFailures()
@@ -214,7 +213,6 @@ func (e *Engine) PartitionFailTasks(ctx context.Context, preq *v1.PartitionFailT
 	return &v1.PartitionFailTasksResponse{Response: resp}, nil
 }
 
-// PartitionExtendLeases implements v1.MatchingServiceServer.
 func (e *Engine) PartitionExtendLeases(ctx context.Context, preq *v1.PartitionExtendLeasesRequest) (*v1.PartitionExtendLeasesResponse, error) {
 	req := preq.GetRequest()
 	xs := req.GetExtensions()
@@ -228,7 +226,7 @@ func (e *Engine) PartitionExtendLeases(ctx context.Context, preq *v1.PartitionEx
 		return nil, err
 	}
 	resp := &v1.ExtendLeasesResponse{}
-	jumps := e.now() - e.monotonic()
+	jumps := e.Now() - e.Monotonic()
 	for i := range c.Items {
 		r := &v1.ExtendLeasesResponse_Result{LeaseDeadline: queues.Timestamp(c.Items[i].At + jumps)}
 		if errs != nil && errs[i] != nil {

@@ -7,7 +7,10 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
 // A sticky queue is one worker's own beside a queue: for tasks that only this worker
@@ -19,13 +22,8 @@ import (
 // were not for a day, with the tasks that are still in them.
 
 const (
-	// stickyAbsence is how long a worker may not have polled its sticky queue before
-	// adds to it are refused.
-	stickyAbsence = 10 * time.Second
 	// stickyTime is how long a sticky queue is kept after its last use.
 	stickyTime = 24 * time.Hour
-	// stickyNote is how often the use of a sticky queue is noted.
-	stickyNote = time.Hour
 )
 
 func errStickyUnavailable(id routing.Partition) error {
@@ -34,12 +32,12 @@ func errStickyUnavailable(id routing.Partition) error {
 }
 
 // addSticky runs fn with a sticky queue's owner if its worker is there.
-func (e *Engine) addSticky(ctx context.Context, id routing.Partition, fn func(*runner) error) error {
-	o, err := e.runnerForAdd(ctx, id)
+func (e *Engine) addSticky(ctx context.Context, id routing.Partition, fn func(*runner.Runner) error) error {
+	r, err := e.runnerForAdd(ctx, id)
 	if err != nil {
 		return err
 	}
-	if err = fn(o); err == errUnloaded {
+	if err = fn(r); err == job.ErrUnloaded {
 		return errStickyUnavailable(id)
 	}
 	return err
@@ -47,15 +45,31 @@ func (e *Engine) addSticky(ctx context.Context, id routing.Partition, fn func(*r
 
 // forgetSticky deletes the sticky queues beside a queue that nobody has used for long.
 func (e *Engine) forgetSticky(ctx context.Context, home routing.Partition) {
-	ids, err := e.StickyQueues(ctx, home, e.early()-int64(stickyTime))
+	ids, err := e.StickyQueues(ctx, home, e.Early()-int64(stickyTime))
 	for _, id := range ids {
 		if err != nil {
 			break
 		}
 		_, err = e.DropSticky(ctx, id, true)
-		e.log.Info("unused sticky queue deleted", "partition", id.String(), "err", err)
+		e.Log.Info("unused sticky queue deleted", "partition", id.String(), "err", err)
 	}
 	if err != nil && ctx.Err() == nil {
-		e.log.Warn("cannot check for unused sticky queues; will retry", "queue", home.String(), "err", err)
+		e.Log.Warn("cannot check for unused sticky queues; will retry", "queue", home.String(), "err", err)
 	}
+}
+
+// runnerForAdd returns the runner of the partition to add to. A sticky queue is not
+// loaded by an add: when it is not in memory, its worker is not there.
+func (e *Engine) runnerForAdd(ctx context.Context, id routing.Partition) (*runner.Runner, error) {
+	if id.Sticky == "" {
+		return e.Runner(ctx, id, owner.ToCreate)
+	}
+	if !e.Owns(id) {
+		return nil, job.ErrNotOwned
+	}
+	r := e.Present(id)
+	if r == nil || r.Status.Waiting.Load() == 0 && e.Monotonic()-r.Status.PolledAt.Load() > int64(owner.StickyAbsence) {
+		return nil, errStickyUnavailable(id)
+	}
+	return r, nil
 }

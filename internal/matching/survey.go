@@ -6,6 +6,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -20,14 +21,13 @@ const (
 	countedWorkers  = 100
 )
 
-// SurveyPartition implements v1.MatchingServiceServer.
 func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionRequest) (*v1.SurveyPartitionResponse, error) {
-	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
-	if err := checkNumber(id.Number); err != nil {
+	id, err := job.Addressed(req)
+	if err != nil {
 		return nil, err
 	}
-	if !e.owns(id) {
-		return nil, errNotOwned
+	if !e.Owns(id) {
+		return nil, job.ErrNotOwned
 	}
 	src := forecast.Source{Rows: int(min(max(req.GetRows(), 0), queues.SurveyRows))}
 	if src.Rows > 0 {
@@ -35,8 +35,8 @@ func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionReq
 		if err != nil {
 			return nil, err
 		}
-		limits := queues.ForecastLimits(row)
-		src.Limits = &limits
+		forecastLimits := queues.ForecastLimits(row)
+		src.Limits = &forecastLimits
 	}
 	var survey *forecast.Survey
 	read := func() (err error) {
@@ -44,16 +44,15 @@ func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionReq
 		if err := e.surveyOwner(ctx, id, req.GetKind(), &src); err != nil {
 			return err
 		}
-		survey, err = queues.ViewRows(ctx, e.router, e.BucketOf(id), router.CallMR, func(v *storage.View) (*forecast.Survey, error) {
+		survey, err = queues.ViewRows(ctx, e.Router, e.BucketOf(id), router.CallMR, func(v *storage.View) (*forecast.Survey, error) {
 			return surveyRows(v, id, req.GetTaskId(), src)
 		})
 		return e.StoreError(err)
 	}
-	var err error
 	if src.Rows == 0 {
 		err = read()
 	} else {
-		err = e.withPage(ctx, read)
+		err = e.WithPage(ctx, read)
 	}
 	if err != nil {
 		return nil, err
@@ -69,19 +68,19 @@ func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionReq
 // surveyOwner fills in what only the owner of a partition knows. A partition that is not in memory has no workers, and
 // loading it would not bring back what it has measured.
 func (e *Engine) surveyOwner(ctx context.Context, id routing.Partition, kind string, src *forecast.Source) error {
-	src.Now = e.now()
-	o := e.present(id)
-	if o == nil {
+	src.Now = e.Now()
+	r := e.Present(id)
+	if r == nil {
 		return nil
 	}
 	s := &partition.Survey{Kind: kind, Leases: src.Rows, Workers: surveyedWorkers}
 	if src.Rows == 0 {
 		s.Workers = countedWorkers
 	}
-	switch err := o.doUnnoticed(ctx, s); err {
+	switch err := r.Call(ctx, s, false); err {
 	case nil:
 		src.Activity, src.Drift = s.Activity, s.Drift
-	case errUnloaded:
+	case job.ErrUnloaded:
 	default:
 		return err
 	}

@@ -20,11 +20,11 @@ import (
 
 func (e *Engine) newRecorder() *trend.Recorder {
 	o := trend.Options{
-		Keeper: func() bool { return e.owns(counted) }, Ask: e.askPartitions, Logger: e.log,
+		Keeper: func() bool { return e.Owns(counted) }, Ask: e.askPartitions, Logger: e.Log,
 		Queues: max(cmp.Or(e.options.HistoryQueues, 10_000), 0), MetricQueues: e.options.MetricBacklogs, Other: depth.OtherQueues,
 	}
 	if e.options.Owns != nil {
-		o.Owner = e.peers.Owner
+		o.Owner = e.Peers.Owner
 	}
 	return trend.New(o)
 }
@@ -42,11 +42,8 @@ type unreported struct {
 	added, completed, failed, released int64
 }
 
-// reportActivity asks a partition to report.
-type reportActivity struct{}
-
-// beginTurn accounts for the time since the last turn, in which the number of leases cannot have changed.
-func (a *unreported) beginTurn(now, leases int64) {
+// BeginTurn accounts for the time since the last turn, in which the number of leases cannot have changed.
+func (a *unreported) BeginTurn(now, leases int64) {
 	if a.at != 0 {
 		a.leaseTime += float64(leases) * float64(now-a.at)
 	}
@@ -58,20 +55,20 @@ func (a *unreported) beginTurn(now, leases int64) {
 
 // askPartitions makes the partitions report that may have something to say.
 func (e *Engine) askPartitions() {
-	for _, o := range e.inMemory() {
-		if o.unreported.turned.Load() || o.waiting.Load() > 0 || o.leased.Load() {
-			o.internal(reportActivity{})
+	for _, r := range e.All() {
+		if h := r.Host.(*host); h.turned.Load() || r.Status.Waiting.Load() > 0 || r.Status.Leased.Load() {
+			r.Post(partition.Visit(func(c *partition.Partition) { h.report(c, false) }))
 		}
 	}
 }
 
 // report tells the recorder what has happened since the last report. A partition that is leaving says nothing about
 // its workers, because its next owner will.
-func (o *runner) report(c *partition.Partition, leaving bool) {
-	a := &o.unreported
+func (h *host) report(c *partition.Partition, leaving bool) {
+	a := &h.unreported
 	a.turned.Store(false)
 	// A sticky queue belongs to one worker, and more workers would not help it.
-	if o.id.Sticky != "" {
+	if h.ID().Sticky != "" {
 		return
 	}
 	r := &v1.QueueActivity{}
@@ -84,7 +81,7 @@ func (o *runner) report(c *partition.Partition, leaving bool) {
 	added, completed, failed := events[partition.StatAdded], events[partition.StatCompleted], events[partition.StatFailed]+events[partition.StatLeaseExpired]
 	// To the workers, a task that is ready again is as much work as a new one.
 	added += events[partition.StatRedriven] + events[partition.StatBroughtForward]
-	r.Namespace, r.Queue = o.id.Namespace, o.id.Queue
+	r.Namespace, r.Queue = h.ID().Namespace, h.ID().Queue
 	r.Added, r.Completed, r.Failed, r.LeaseSeconds = added-a.added, completed-a.completed, failed-a.failed, a.leaseTime/1e9
 	a.added, a.completed, a.failed, a.leaseTime = added, completed, failed, 0
 	// Nobody was busy with the tasks of silent workers.
@@ -96,7 +93,7 @@ func (o *runner) report(c *partition.Partition, leaving bool) {
 	released := events[partition.StatSnoozed] + events[partition.StatReleased]
 	r.Released, a.released = released-a.released, released
 	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil || r.Throttled > 0 {
-		o.engine.trends.Add(r)
+		h.e.trends.Add(r)
 	}
 }
 
@@ -134,17 +131,14 @@ func (e *Engine) tasksCounted(began time.Time, all iter.Seq[depth.Count]) {
 	})
 }
 
-// ReportActivity implements v1.MatchingServiceServer.
 func (e *Engine) ReportActivity(ctx context.Context, req *v1.ReportActivityRequest) (*v1.ReportActivityResponse, error) {
 	return e.trends.ReportActivity(ctx, req)
 }
 
-// ReadTrends implements v1.MatchingServiceServer.
 func (e *Engine) ReadTrends(ctx context.Context, req *v1.ReadTrendsRequest) (*v1.ReadTrendsResponse, error) {
 	return e.trends.ReadTrends(ctx, req)
 }
 
-// RankQueues implements v1.MatchingServiceServer.
 func (e *Engine) RankQueues(ctx context.Context, req *v1.RankQueuesRequest) (*v1.RankQueuesResponse, error) {
 	return e.trends.RankQueues(ctx, req)
 }

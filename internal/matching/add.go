@@ -1,0 +1,296 @@
+package matching
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
+	"github.com/switchyard-dev/switchyard/internal/matching/homes"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
+	"github.com/switchyard-dev/switchyard/internal/matching/trim"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTasksRequest) (*v1.PartitionAddTasksResponse, error) {
+	req := preq.GetRequest()
+	id, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	if err := job.CheckOrigin(preq.GetHeader(), id); err != nil {
+		return nil, err
+	}
+	a := adds.Get().(*partition.Add)
+	full := e.Router.NoRoom(e.BucketOf(id))
+	var r *runner.Runner
+	// On full disks, nothing is loaded for an add that is refused: that writes too, and could wait for space
+	// until the caller gives up. A sticky queue is never loaded by an add, and if its worker is gone, the
+	// caller can do better than to try again.
+	if !full || id.Sticky != "" {
+		if r, err = e.runnerForAdd(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+	if full {
+		e.noRoom.Inc()
+		return nil, queues.ErrNoRoom(id.Queue)
+	}
+	if err := e.LearnPlacement(ctx, r, preq.GetPlacement()); err != nil {
+		return nil, err
+	}
+	ttl := r.Settings().TimeToLive
+	now := e.Now()
+	if refused := neverStarted(req.GetTasks(), now, ttl); refused != nil {
+		return e.addRest(ctx, preq, refused)
+	}
+	if err := e.encodeItems(a, req.GetTasks(), now, ttl); err != nil {
+		return nil, err
+	}
+	if err := dependents.ReadNeeds(a, req); err != nil {
+		return nil, err
+	}
+	op := opWrite
+	if preq.GetPlacement() != 0 && slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return homes.Key(&it) != "" }) {
+		op = opStray
+	}
+	var passed []*v1.AddTasksResponse_Result // of items whose home is another partition
+	var counts *v1.PartitionCounts
+	var unsure error // of an earlier try, which may have got through
+	call := pace.Call{Retrier: e.MasterRetrier}
+	defer func() { call.End(err) }()
+	for {
+		counts, err = e.enter(ctx, preq.GetHeader(), id, op, func(r *runner.Runner) error {
+			var err error
+			passed, err = e.AddOrPassOn(ctx, r, preq, a, passed)
+			return err
+		})
+		if err == nil {
+			break
+		}
+		if reason.Of(err) == reason.StickyWorkerUnavailable {
+			return nil, cmp.Or(unsure, err) // see Queues.addTo
+		}
+		if reason.Of(err) == reason.StalePartitionCounts {
+			return e.finishAdd(ctx, req, a, passed, err)
+		}
+		// What was under way when the store lost its master is repeated: its id tells
+		// whether it arrived.
+		if ctx.Err() != nil || !job.MasterLost(err) {
+			return nil, err
+		}
+		if errors.Is(err, shard.OutcomeUnknown) {
+			unsure = err
+		}
+		if !call.Again(ctx, err) {
+			return nil, ctx.Err()
+		}
+	}
+	results := make([]v1.AddTasksResponse_Result, len(a.Items))
+	var answer struct { // in one piece of memory
+		partition v1.PartitionAddTasksResponse
+		v1.AddTasksResponse
+	}
+	resp := &answer.AddTasksResponse
+	resp.Results = make([]*v1.AddTasksResponse_Result, len(a.Items))
+	for i := range a.Items {
+		res := &results[i]
+		res.Id, res.Sequence = req.GetTasks()[i].GetId(), a.Items[i].Ties.GetSequence()
+		if into := a.Items[i].Into; into != nil {
+			res.Id, res.Merged, res.Sequence = into.ID.String(), true, into.Sequence
+		}
+		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
+		res.AlreadyAdded = a.Items[i].Result == partition.AlreadyAdded && !a.Items[i].Tried
+		if a.Items[i].Result == partition.DependencyRefused {
+			res.Error = reason.Item(queues.DependencyError(a.Items[i].Dependencies.Registration.Refusal))
+		}
+		if a.Items[i].Result == partition.Full {
+			res.Error = trim.QueueFull(r)
+			e.Activity.Refused(job.QueueOf(id))
+		}
+		if a.Items[i].Result == partition.Elsewhere {
+			res = passed[i]
+			res.AlreadyAdded = res.GetAlreadyAdded() && !a.Items[i].Tried
+		}
+		resp.Results[i] = res
+	}
+	answer.partition.Response, answer.partition.Counts = resp, counts
+	reuseAdd(a)
+	return &answer.partition, nil
+}
+
+// encodeItems makes the items of an add. ttl applies to tasks that have none of their own.
+func (e *Engine) encodeItems(a *partition.Add, tasks []*v1.TaskSpec, now int64, ttl time.Duration) (err error) {
+	if a.Items == nil {
+		a.Items = a.One[:]
+	}
+	a.Items = slices.Grow(a.Items[:0], len(tasks))[:len(tasks)]
+	size := 0
+	for _, t := range tasks {
+		size += convert.BodySize(t)
+	}
+	buf := make([]byte, 0, size)
+	for i, t := range tasks {
+		it := &a.Items[i]
+		if it.ID, err = queues.ParseUUID(t.GetId()); err != nil {
+			return err
+		}
+		it.AddedAt = now
+		var b rows.Body
+		convert.Body(&b, it.ID, now, ttl, t)
+		if b.ExpiresAt != 0 {
+			b.ExpiresAt += max(e.Monotonic()-now, 0) // the wall clock is behind, perhaps for a while
+		}
+		it.RunAt, it.Ties, it.Rule = b.RunAt, b.Ties, convert.Rule(t)
+		at := len(buf)
+		buf = b.Append(buf)
+		it.Body = buf[at:len(buf):len(buf)]
+	}
+	return nil
+}
+
+// addRest adds the tasks that have no result yet.
+func (e *Engine) addRest(ctx context.Context, preq *v1.PartitionAddTasksRequest, results []*v1.AddTasksResponse_Result) (*v1.PartitionAddTasksResponse, error) {
+	req := preq.GetRequest()
+	rest := &v1.AddTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue()}
+	var places []int
+	for i, t := range req.GetTasks() {
+		if results[i] != nil {
+			continue
+		}
+		rest.Tasks, places = append(rest.Tasks, t), append(places, i)
+	}
+	resp := &v1.PartitionAddTasksResponse{}
+	if len(places) > 0 {
+		var err error
+		if resp, err = e.PartitionAddTasks(ctx, &v1.PartitionAddTasksRequest{Header: preq.GetHeader(), Request: rest, Placement: preq.GetPlacement()}); err != nil {
+			return nil, err
+		}
+	}
+	for k, i := range places {
+		results[i] = resp.GetResponse().GetResults()[k]
+	}
+	resp.Response = &v1.AddTasksResponse{Results: results}
+	return resp, nil
+}
+
+// neverStarted returns results for the tasks that would expire before their time comes, nil for none. ttl is what holds
+// when a task has none of its own.
+func neverStarted(tasks []*v1.TaskSpec, now int64, ttl time.Duration) (refused []*v1.AddTasksResponse_Result) {
+	for i, t := range tasks {
+		if t.GetRunAt() == nil && t.GetDelay() == nil && t.GetUnique().GetDebounce() == nil {
+			continue
+		}
+		start, field := t.GetRunAt().AsTime(), "run_at"
+		if at := time.Unix(0, now).Add(t.GetDelay().AsDuration()); t.GetDelay() != nil && at.After(start) {
+			start, field = at, "delay"
+		}
+		if rule := convert.Rule(t); rule != nil {
+			if at := time.Unix(0, rule.Start(now, now)); at.After(start) {
+				start, field = at, "unique.debounce"
+			}
+		}
+		live := ttl
+		if t.GetTimeToLive() != nil {
+			live = t.GetTimeToLive().AsDuration()
+		}
+		if live <= 0 || start.Before(time.Unix(0, now).Add(live)) {
+			continue
+		}
+		if refused == nil {
+			refused = make([]*v1.AddTasksResponse_Result, len(tasks))
+		}
+		err := reason.New(codes.InvalidArgument, reason.InvalidTime, map[string]string{"field": field},
+			"the task can start at %s, but it expires %v after it is added and could never start; choose an earlier time, or a longer time_to_live",
+			start.UTC().Format(time.RFC3339), live)
+		refused[i] = &v1.AddTasksResponse_Result{Id: t.GetId(), Error: reason.Item(err)}
+	}
+	return refused
+}
+
+// addTo gives a call to an owner until all its items are decided.
+func (e *Engine) addTo(ctx context.Context, r *runner.Runner, a *partition.Add) error {
+	room, err := e.Reserve(ctx, r, a, nil)
+	if err != nil {
+		return err
+	}
+	for {
+		if err := r.Do(ctx, a); err != nil {
+			return err
+		}
+		if a.WantsRegistration() {
+			if err := e.AddDependents(ctx, r, a, func() error { return e.LookUpIDs(ctx, r, a) }); err != nil {
+				return err
+			}
+		}
+		undecided, wrote, here := false, false, 0
+		for i := range a.Items {
+			wrote = wrote || a.Items[i].Tried
+			undecided = undecided || a.Items[i].Result == partition.NeedsLookup
+			if res := a.Items[i].Result; res != partition.Elsewhere && res != partition.Full {
+				here++
+			}
+		}
+		if !undecided && a.Refused && room.MayGrow() {
+			if room, err = e.Reserve(ctx, r, a, room); err != nil {
+				return err
+			}
+			a.RetryFull()
+			continue
+		}
+		if !undecided {
+			scaler.CountAdds(r, here)
+			if a.Overflowed {
+				e.DropOverflow(ctx, r)
+			}
+			if err := e.RecallAnswers(ctx, r.ID(), a.Items); err != nil {
+				return err
+			}
+			if here > 0 && !wrote {
+				// "Already added" is an acknowledgement, and no write has shown that the store still has these tasks.
+				return r.Confirm(ctx)
+			}
+			return nil
+		}
+		if err := e.LookUpIDs(ctx, r, a); err != nil {
+			return err
+		}
+	}
+}
+
+// finishAdd handles a batch that was refused because of stale partition counts. If a part of it has been stored, it
+// routes the batch again itself. The caller would do the same, but would take that part for duplicates.
+func (e *Engine) finishAdd(ctx context.Context, req *v1.AddTasksRequest, a *partition.Add, passed []*v1.AddTasksResponse_Result,
+	refusal error,
+) (*v1.PartitionAddTasksResponse, error) {
+	var stored []int
+	for i := range a.Items {
+		if a.Items[i].Tried || passed != nil && passed[i] != nil && passed[i].GetError() == nil && !passed[i].GetAlreadyAdded() {
+			stored = append(stored, i)
+		}
+	}
+	if stored == nil {
+		return nil, refusal
+	}
+	resp, err := e.AddTasks(ctx, req)
+	if err != nil {
+		return nil, reason.Uncertain(err)
+	}
+	for _, i := range stored {
+		resp.Results[i].AlreadyAdded = false
+	}
+	return &v1.PartitionAddTasksResponse{Response: resp}, nil
+}

@@ -1,0 +1,81 @@
+package matching
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/trim"
+)
+
+// receiveTasks adds the tasks that belong in this partition. It passes none on, because the source has to know where
+// to ask for their receipts.
+func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement int64, all []outbox.Incoming) (refusals []*outbox.Refusal, err error) {
+	p := to.(*runner.Runner)
+	if e.Router.NoRoom(e.BucketOf(p.ID())) {
+		return nil, queues.ErrNoRoom(p.ID().Queue)
+	}
+	if err := e.LearnPlacement(ctx, p, placement); err != nil {
+		return nil, err
+	}
+	now, ttl := e.Now(), p.Settings().TimeToLive
+	var specs []*v1.TaskSpec
+	var arrivals []*partition.Arrival
+	for _, m := range all {
+		spec, err := outbox.SpecOf(&m.Message)
+		if err != nil {
+			return nil, err
+		}
+		if late := neverStarted([]*v1.TaskSpec{spec}, now, ttl); late != nil {
+			refusals = append(refusals, &outbox.Refusal{Number: m.Number, Error: late[0].GetError()})
+			continue
+		}
+		specs, arrivals = append(specs, spec), append(arrivals, arrivalOf(m, spec, now))
+	}
+	a := &partition.Add{}
+	if err := e.encodeItems(a, specs, now, ttl); err != nil {
+		return nil, err
+	}
+	for i := range a.Items {
+		a.Items[i].Arrival = arrivals[i]
+	}
+	away, err := e.homeService.Add(ctx, p, a)
+	if err != nil {
+		return nil, err
+	}
+	// A refusal that names a partition tells the source where to send the task instead.
+	for home, indices := range away {
+		for _, i := range indices {
+			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, Partition: &home})
+		}
+	}
+	// A task that is TooEarly needs no refusal: it has no receipt, so the source sends it again.
+	for i := range a.Items {
+		if a.Items[i].Result == partition.Full {
+			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, Error: trim.QueueFull(p)})
+		}
+		if a.Items[i].Result == partition.AlreadyAdded {
+			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, IdTaken: true})
+		}
+	}
+	return refusals, nil
+}
+
+// arrivalOf says how the task of a message is added.
+func arrivalOf(m outbox.Incoming, spec *v1.TaskSpec, now int64) *partition.Arrival {
+	a := &partition.Arrival{Receipt: m.Receipt, Moved: m.Kind != rows.MessageAdd}
+	a.DeadLetter = spec.GetHeaders()[api.HeaderDeadLetter] == "true"
+	if m.Kind == rows.MessageReturn {
+		h := spec.GetHeaders()
+		attempts, _ := strconv.ParseInt(h[api.HeaderAttempts], 10, 32) // written by movedSpec
+		a.Dead = &rows.DeadRow{Attempt: int32(attempts), Loc: rows.Location{Deferred: true}, DeadAt: now, LastError: h[api.HeaderLastError]}
+	}
+	return a
+}

@@ -1,0 +1,75 @@
+package matching
+
+import (
+	"context"
+	"errors"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+)
+
+// ConfigurePartition serves the rpc of that name. a partition in memory takes
+// over what its queue's row says now, and so do the sticky queues beside a root.
+func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartitionRequest) (*v1.ConfigurePartitionResponse, error) {
+	id, err := job.Addressed(req)
+	if err != nil {
+		return nil, err
+	}
+	e.Panics.Forget(id) // somebody looks after the queue
+	var owners []*runner.Runner
+	if r := e.Present(id); r != nil {
+		owners = append(owners, r)
+	}
+	if id.IsRoot() {
+		for _, r := range e.All() {
+			if r.ID().Sticky != "" && r.ID().Namespace == id.Namespace && r.ID().Queue == id.Queue {
+				owners = append(owners, r)
+			}
+		}
+	}
+	if len(owners) == 0 {
+		return &v1.ConfigurePartitionResponse{}, nil
+	}
+	q, err := e.GetRow(ctx, id.Namespace, id.Queue)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range owners {
+		r.Follow(ctx, q)
+	}
+	return &v1.ConfigurePartitionResponse{}, nil
+}
+
+func (e *Engine) PublishCounts(_ context.Context, req *v1.PublishCountsRequest) (*v1.PublishCountsResponse, error) {
+	id, err := job.Addressed(req)
+	if err != nil {
+		return nil, err
+	}
+	r := e.Present(id)
+	if r == nil {
+		return &v1.PublishCountsResponse{}, nil
+	}
+	if c := req.GetCounts(); queues.Plausible(c) && c.GetRead() <= routing.MaxPartitions && c.GetVersion() > 0 {
+		r.LearnCounts(c)
+	}
+	drained := id.Number >= r.Counts().GetWrite() && !r.Status.Working.Load()
+	return &v1.PublishCountsResponse{WasLoaded: true, Drained: drained, Backlog: r.Status.Backlog.Load(), Added: r.Status.Added.Load()}, nil
+}
+
+// maintain does the periodic upkeep of a queue, at its root.
+func (e *Engine) maintain(root *runner.Runner) {
+	id := root.ID()
+	e.Background(func(ctx context.Context) { e.forgetSticky(ctx, id) })
+	e.Background(func(ctx context.Context) {
+		if err := errors.Join(e.EndPastPlacements(ctx, id), e.SettleKeys(ctx, id)); err != nil {
+			e.Log.Debug("not all partitions have confirmed the placement of their queue", "queue", id.String(), "err", err)
+		}
+		e.dropLeft(ctx, id, e.Early())
+	})
+	if counts := root.Counts(); counts.GetRead() > counts.GetWrite() && counts.GetVersion() == 0 {
+		e.Background(func(ctx context.Context) { e.Shrink(ctx, id) })
+	}
+}

@@ -1,0 +1,3 @@
+// Package convert translates between the protocol and the rows and settings of a partition. task.go has every
+// conversion of a task's fields, and queue.go of a queue's settings.
+package convert

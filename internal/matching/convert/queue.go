@@ -1,0 +1,79 @@
+package convert
+
+import (
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Settings returns the settings that a queue's row gives its partitions.
+func Settings(q *v1.StoredQueue) partition.Settings {
+	c := q.GetConfig()
+	s := partition.DefaultSettings()
+	s.Paused = q.GetPaused()
+	s.DeadLetterQueue = c.GetDeadLetterQueue()
+	s.Bounds = boundsOf(c)
+	if d := c.GetLeaseTime().AsDuration(); d > 0 {
+		s.LeaseTime = d
+	}
+	if n := c.GetMaxAttempts(); n != 0 {
+		s.MaxAttempts = n
+	}
+	s.TimeToLive = c.GetTimeToLive().AsDuration()
+	s.KeyLimits, s.Ordered, s.SkipDead = keyLimitsOf(c), c.GetOrdered(), c.GetSkipDead()
+	s.Fairness = fairnessOf(c)
+	if c != nil {
+		s.Concurrency = c.Concurrency
+	}
+	if r := c.GetRetry(); r != nil {
+		p := retryOf(r)
+		s.Retry = p.Over(s.Retry)
+	}
+	return s
+}
+
+func fairnessOf(c *v1.QueueConfig) partition.Fairness {
+	f := partition.Fairness{}
+	if c == nil {
+		return f
+	}
+	f.Limit, f.KeyLimit = c.RateLimit, c.KeyRateLimit
+	if len(c.GetFairnessKeys()) > 0 {
+		f.Keys = make(map[string]partition.KeySetting, len(c.GetFairnessKeys()))
+		for _, k := range c.GetFairnessKeys() {
+			set := partition.KeySetting{Limit: k.RateLimit}
+			if w := k.GetWeight(); w > 0 {
+				set.Weight = max(w, rows.MinWeight)
+			}
+			f.Keys[k.GetKey()] = set
+		}
+	}
+	return f
+}
+
+func boundsOf(c *v1.QueueConfig) (b partition.Bounds) {
+	if c.GetDropOldest() {
+		b.DropAbove = c.GetMaxLength()
+	} else {
+		b.RefuseAt = c.GetMaxLength()
+	}
+	// Tasks that wait for their dead-letter queue must not be lost.
+	if c.GetDeadLetterQueue() == "" {
+		b.DeadCount, b.DeadAge = c.GetDeadMaxCount(), c.GetDeadMaxAge().AsDuration()
+	}
+	return b
+}
+
+func keyLimitsOf(c *v1.QueueConfig) keygate.Limits {
+	if c == nil {
+		return keygate.Limits{}
+	}
+	l := keygate.Limits{Default: c.KeyConcurrency, Overrides: map[string]int32{}}
+	for _, o := range c.GetKeyOverrides() {
+		if o.Concurrency != nil {
+			l.Overrides[o.GetKey()] = o.GetConcurrency()
+		}
+	}
+	return l
+}

@@ -1,0 +1,200 @@
+package convert
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/unique"
+)
+
+// BodySize estimates the size of a task's stored form.
+func BodySize(t *v1.TaskSpec) int {
+	n := 52 + len(t.GetKind()) + len(t.GetPayload()) + len(t.GetFairnessKey())
+	// Few tasks have options of their own, and the body stays in memory for as long as its task waits.
+	if t.GetMaxAttempts() != 0 || t.GetLeaseTime() != nil || t.GetRetry() != nil {
+		n += 56
+	}
+	if tied := len(t.GetKey()) + len(t.GetUnique().GetValue()); tied > 0 || Waits(t) {
+		n += 16 + tied
+	}
+	for k, v := range t.GetHeaders() {
+		n += 10 + len(k) + len(v)
+	}
+	return n
+}
+
+// Body makes the stored form of a task. ttl is what holds when the task has
+// none of its own.
+func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.TaskSpec) {
+	t.ID, t.AddedAt, t.Kind, t.Payload, t.Format = id, now, s.GetKind(), s.GetPayload(), uint8(s.GetPayloadFormat())
+	t.RunAt = Start(s.GetRunAt(), s.GetDelay(), now)
+	if d := s.GetTimeToLive(); d != nil {
+		ttl = d.AsDuration()
+	}
+	if ttl > 0 {
+		t.ExpiresAt = now + int64(ttl)
+	}
+	if p := s.GetPriority(); p != 0 {
+		t.Priority = uint8(min(max(p, 1), rows.MaxPriority))
+	}
+	t.FairKey = s.GetFairnessKey()
+	if len(t.FairKey) > rows.MaxFairKey { // the frontend refuses it
+		t.FairKey = t.FairKey[:rows.MaxFairKey]
+	}
+	if w := s.GetFairnessWeight(); w > 0 && w != 1 {
+		t.Weight = max(w, rows.MinWeight)
+	}
+	t.Ties = tiesOf(s)
+	t.MaxAttempts = s.GetMaxAttempts()
+	if d := s.GetLeaseTime(); d != nil {
+		t.LeaseTime = int64(d.AsDuration())
+	}
+	if r := s.GetRetry(); r != nil {
+		p := retryOf(r)
+		t.Retry = &p
+	}
+	for k, v := range s.GetHeaders() {
+		t.Headers = append(t.Headers, rows.Header{Key: k, Value: v})
+	}
+}
+
+// tiesOf returns what connects a task with others, or nil for a plain task.
+func tiesOf(s *v1.TaskSpec) *rows.Ties {
+	key, value := s.GetKey(), s.GetUnique().GetValue()
+	if key == "" && s.GetUnique() == nil && !Waits(s) {
+		return nil
+	}
+	// The frontend refuses longer ones.
+	t := &rows.Ties{Key: key[:min(len(key), rows.MaxKey)], Unique: value[:min(len(value), rows.MaxKey)]}
+	if Waits(s) {
+		t.Flags = rows.TieWaits
+	}
+	return t
+}
+
+// retryOf converts a policy; what it leaves open stays zero, and jitter -1.
+func retryOf(r *v1.RetryPolicy) rows.RetryPolicy {
+	p := rows.RetryPolicy{Multiplier: r.GetMultiplier(), Jitter: -1}
+	if d := r.GetInitialBackoff(); d != nil {
+		p.Initial = d.AsDuration()
+	}
+	if r.GetNoBackoff() {
+		p.Initial = rows.NoBackoff
+	}
+	if d := r.GetMaxBackoff(); d != nil {
+		p.Max = d.AsDuration()
+	}
+	if r.Jitter != nil {
+		p.Jitter = r.GetJitter()
+	}
+	return p
+}
+
+// DescribeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses retryOf.
+func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
+	unlessZero := func(d time.Duration) *durationpb.Duration {
+		if d <= 0 {
+			return nil
+		}
+		return durationpb.New(d)
+	}
+	t.LeaseTime = unlessZero(time.Duration(b.LeaseTime))
+	if p := b.Retry; p != nil {
+		t.Retry = &v1.RetryPolicy{InitialBackoff: unlessZero(p.Initial), MaxBackoff: unlessZero(p.Max), Multiplier: p.Multiplier, NoBackoff: p.Initial == rows.NoBackoff}
+		if p.Jitter >= 0 {
+			t.Retry.Jitter = &p.Jitter
+		}
+	}
+}
+
+// MovedSpec returns a task as another queue gets it. Its times, unique value and dependencies only had a meaning in
+// the queue that it leaves.
+func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
+	b := &f.Body
+	s := &v1.TaskSpec{
+		Kind: b.Kind, Payload: b.Payload, PayloadFormat: queues.FormatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
+		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts,
+	}
+	maps.Copy(s.Headers, queues.HeaderMap(b.Headers))
+	// A task does not belong to a queue that has only kept it, as a dead letter or without trying it.
+	letter := s.Headers[api.HeaderDeadLetter] == "true"
+	if kept := !deadLetter && (letter || !f.Failed()); !kept || s.Headers[api.HeaderOriginQueue] == "" || s.Headers[api.HeaderOriginID] == "" {
+		s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
+	}
+	if delete(s.Headers, api.HeaderDeadLetter); deadLetter {
+		s.Headers[api.HeaderDeadLetter] = "true"
+	}
+	// A waiting dead letter keeps the record of its death.
+	if f.State == rows.StoredDead || f.Failed() && !letter {
+		s.Headers[api.HeaderAttempts] = strconv.Itoa(int(f.Attempt))
+		// A long error may have been cut within a character.
+		s.Headers[api.HeaderLastError] = strings.ToValidUTF8(f.LastError, "")
+	}
+	if b.LeaseTime != 0 {
+		s.LeaseTime = durationpb.New(time.Duration(b.LeaseTime))
+	}
+	if r := b.Retry; r != nil && r.Initial == rows.NoBackoff {
+		s.Retry = &v1.RetryPolicy{NoBackoff: true}
+	} else if r != nil {
+		s.Retry = &v1.RetryPolicy{InitialBackoff: durationpb.New(r.Initial), MaxBackoff: durationpb.New(r.Max), Multiplier: r.Multiplier, Jitter: &r.Jitter}
+	}
+	return s
+}
+
+// Rule returns what an add does to a task with the same unique value, or nil if it has no such value.
+func Rule(s *v1.TaskSpec) *unique.Rule {
+	u := s.GetUnique()
+	if u == nil {
+		return nil
+	}
+	switch u.GetMode() {
+	case v1.Unique_MODE_REPLACE:
+		return &unique.Rule{Mode: unique.Replace}
+	case v1.Unique_MODE_DEBOUNCE:
+		return &unique.Rule{Mode: unique.Debounce, Quiet: u.GetDebounce().AsDuration(), MaxDelay: u.GetMaxDelay().AsDuration()}
+	case v1.Unique_MODE_RUN_AGAIN:
+		return &unique.Rule{Mode: unique.RunAgain}
+	}
+	return &unique.Rule{UntilStarted: u.GetUntilStarted(), Window: u.GetWindow().AsDuration()}
+}
+
+// Waits reports whether a task is a dependent.
+func Waits(t *v1.TaskSpec) bool { return len(t.GetAfter()) > 0 || t.GetBatchSize() != 0 }
+
+// Start returns the later of a time and the end of a delay, in unix nanoseconds, or 0 if neither is in the future.
+func Start(at *timestamppb.Timestamp, delay *durationpb.Duration, now int64) (start int64) {
+	// Far times do not fit into nanoseconds; the frontend refuses those to come.
+	if at != nil && at.AsTime().After(time.Unix(0, now)) {
+		start = at.AsTime().UnixNano()
+	}
+	if d := delay.AsDuration(); d > 0 {
+		start = max(start, now+int64(d))
+	}
+	return start
+}
+
+// ParseIDs returns the IDs in order, without duplicates.
+func ParseIDs(ids []string) ([]routing.TaskID, error) {
+	out := make([]routing.TaskID, len(ids))
+	for i, s := range ids {
+		u, err := queues.ParseUUID(s)
+		if err != nil {
+			return nil, err
+		}
+		out[i] = u
+	}
+	slices.SortFunc(out, func(a, b routing.TaskID) int { return bytes.Compare(a[:], b[:]) })
+	return slices.Compact(out), nil
+}

@@ -1,0 +1,48 @@
+package matching
+
+import (
+	"cmp"
+	"context"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTaskRequest) (*v1.PartitionGetTaskResponse, error) {
+	req := preq.GetRequest()
+	at, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	id, err := queues.ParseUUID(req.GetId())
+	if err != nil {
+		return nil, err
+	}
+	if unknown, err := e.UnknownTask(ctx, at, id); err != nil || unknown {
+		return nil, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
+	}
+	task, err := job.Durable(ctx, e.Node, at, func(v *storage.View, p job.Partition) (*v1.Task, error) {
+		f, ok, err := rows.FindTask(v, p.UID(), id)
+		if err != nil {
+			return nil, err
+		}
+		if !ok {
+			return nil, queues.TaskNotFound(req.GetQueue(), req.GetId())
+		}
+		task := job.TaskProto(&f, p, e.Now())
+		convert.DescribeOwnSettings(&f.Body, task)
+		if task.Attempts, err = queues.AttemptsProto(v, p.UID(), &f, p.Clock(e.Now())); err != nil {
+			return nil, err
+		}
+		return task, dependents.DescribeWait(v, p.UID(), &f, task)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &v1.PartitionGetTaskResponse{Response: &v1.GetTaskResponse{Task: task}}, nil
+}

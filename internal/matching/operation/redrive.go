@@ -1,0 +1,180 @@
+package operation
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// ListPartitionDeadTasks serves the rpc of that name. Tasks come in the order
+// in which they were added.
+func (svc *Service) ListPartitionDeadTasks(ctx context.Context, preq *v1.ListPartitionDeadTasksRequest) (*v1.ListPartitionDeadTasksResponse, error) {
+	req := preq.GetRequest()
+	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: preq.GetPartition()}
+	if err := job.CheckNumber(id.Number); err != nil {
+		return nil, err
+	}
+	var from uint64
+	if t := req.GetPageToken(); t != "" {
+		b, err := base64.RawURLEncoding.DecodeString(t)
+		if err != nil || len(b) != 8 {
+			return nil, reason.New(codes.InvalidArgument, reason.InvalidPageToken, nil, "the page token is not from ListDeadTasks; copy it unchanged from the previous response")
+		}
+		from = binary.BigEndian.Uint64(b)
+	}
+	resp, err := job.Durable(ctx, svc.Node, id, func(v *storage.View, p job.Partition) (*v1.ListDeadTasksResponse, error) {
+		page := &v1.ListDeadTasksResponse{}
+		tasks, next, err := rows.DeadTasks(v, p.UID(), from, int(req.GetPageSize()), api.PageBytes)
+		for i := range tasks {
+			page.Tasks = append(page.Tasks, job.TaskProto(&tasks[i], p, svc.Now()))
+		}
+		if next != 0 {
+			page.NextPageToken = base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint64(nil, next))
+		}
+		return page, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &v1.ListPartitionDeadTasksResponse{Response: resp}, nil
+}
+
+// RedrivePartition serves the rpc of that name. Without ids it takes those
+// that are dead when it begins, in chunks.
+func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartitionRequest) (*v1.RedrivePartitionResponse, error) {
+	req := preq.GetRequest()
+	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: preq.GetPartition()}
+	if err := job.CheckNumber(id.Number); err != nil {
+		return nil, err
+	}
+	ids, err := convert.ParseIDs(req.GetIds())
+	if err != nil {
+		return nil, err
+	}
+	to := req.GetToQueue()
+	byID := func(v *storage.View, p job.Partition) (chunk, error) {
+		if to != "" {
+			return movableByID(v, p, ids)
+		}
+		return deadByID(v, p, ids, false)
+	}
+	switch {
+	case to != "" && len(ids) == 0 && req.GetAll():
+		return svc.redriveTo(ctx, id, req, preq.GetLook())
+	case preq.GetLook():
+		return svc.lookForDead(ctx, id, req, byID)
+	case to != "":
+		found, err := job.Durable(ctx, svc.Node, id, byID)
+		if err != nil {
+			return nil, err
+		}
+		moved, err := svc.moveTasks(ctx, id, found.tasks, to)
+		return &v1.RedrivePartitionResponse{Redriven: moved, NotFound: found.absent}, failedAfter(moved, err)
+	}
+	resp := &v1.RedrivePartitionResponse{}
+	redrive := func(find findTasks) (chunk, error) {
+		var r *partition.Redrive
+		found, err := svc.withTasks(ctx, id, find, func(tasks []rows.StoredTask, look uint64) partition.AnyRequest {
+			r = &partition.Redrive{Look: look, Tasks: tasks}
+			return r
+		})
+		if err == nil && r != nil {
+			resp.Redriven += int64(r.Redriven)
+		}
+		return found, failedAfter(resp.GetRedriven(), err)
+	}
+	switch {
+	case len(ids) > 0:
+		found, err := redrive(byID)
+		resp.NotFound = found.absent
+		return resp, err
+	case req.GetLimit() > 0:
+		longest, err := svc.longestDead(ctx, id, req.GetLimit())
+		for some := range slices.Chunk(longest, job.MaxChunk) {
+			if err != nil {
+				break
+			}
+			_, err = redrive(func(v *storage.View, p job.Partition) (c chunk, err error) {
+				c.tasks, err = rows.DeadBySeq(v, p.UID(), some)
+				return c, err
+			})
+		}
+		return resp, err
+	case !req.GetAll():
+		return resp, nil
+	}
+	// This ends however fast tasks die: one that dies again is before from, and one that was
+	// added meanwhile is not before before.
+	var from, before uint64
+	for {
+		found, err := redrive(func(v *storage.View, p job.Partition) (chunk, error) {
+			return deadChunk(v, p, from, before, nextChunk(resp.Redriven))
+		})
+		if err != nil || len(found.tasks) == 0 {
+			return resp, err
+		}
+		from, before = found.next, found.before
+	}
+}
+
+// lookForDead says what a redrive would find.
+func (svc *Service) lookForDead(ctx context.Context, id routing.Partition, req *v1.RedriveDeadTasksRequest, byID findTasks) (*v1.RedrivePartitionResponse, error) {
+	resp := &v1.RedrivePartitionResponse{}
+	if len(req.GetIds()) > 0 {
+		found, err := job.Durable(ctx, svc.Node, id, byID)
+		resp.NotFound, resp.DeadAt = found.absent, found.deadAt
+		for _, t := range found.tasks {
+			resp.Found = append(resp.Found, t.ID.String())
+		}
+		return resp, err
+	}
+	longest, err := svc.longestDead(ctx, id, req.GetLimit())
+	for _, d := range longest {
+		resp.DeadAt = append(resp.DeadAt, d.At)
+	}
+	return resp, err
+}
+
+func (svc *Service) longestDead(ctx context.Context, id routing.Partition, limit int64) ([]rows.DeadSince, error) {
+	return job.Durable(ctx, svc.Node, id, func(v *storage.View, p job.Partition) ([]rows.DeadSince, error) {
+		return rows.LongestDead(v, p.UID(), int(min(limit, job.MaxLongestDead)))
+	})
+}
+
+// deadByID finds dead tasks by their ids. One that is there and not dead is an error, before
+// anything is done to the others: whoever names tasks means those. With letters, waiting dead letters count as dead.
+func deadByID(v rows.View, p job.Partition, ids []routing.TaskID, letters bool) (c chunk, err error) {
+	for _, id := range ids {
+		f, ok, err := rows.FindTask(v, p.UID(), id)
+		switch {
+		case err != nil:
+			return c, err
+		case !ok || f.Ended == rows.EndingMoved: // It may have come back to another partition.
+			c.absent = append(c.absent, id.String())
+		case f.State != rows.StoredDead && isDeadLetter(p, &f.Body):
+			if !letters || f.State == rows.StoredLeased {
+				return c, reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"task": id.String()},
+					"task %s is a dead letter; it can be redriven only into another queue, and not while a worker has it", id)
+			}
+			c.tasks, c.deadAt = append(c.tasks, f.StoredTask), append(c.deadAt, f.AddedAt)
+		case f.Gone || f.State != rows.StoredDead:
+			return c, reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"task": id.String()}, "task %s is not dead; only dead tasks can be redriven", id)
+		default:
+			c.tasks, c.deadAt = append(c.tasks, f.StoredTask), append(c.deadAt, f.DeadAt)
+		}
+	}
+	return c, nil
+}

@@ -1,0 +1,91 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// Redriving into another queue. It takes dead letters as well as dead tasks, since that is how they get back.
+
+// isDeadLetter reports whether a task has come here because it died in another queue.
+func isDeadLetter(p job.Partition, b *rows.Body) bool {
+	// Earlier versions left the header on a task that was turned back on its way to a dead-letter queue.
+	return b.IsLetter() && !slices.Contains(b.Headers, rows.Header{Key: api.HeaderOriginQueue, Value: p.ID().Queue})
+}
+
+// movableByID is deadByID for a redrive into another queue.
+func movableByID(v rows.View, p job.Partition, ids []routing.TaskID) (chunk, error) {
+	c, err := deadByID(v, p, ids, true)
+	links := depend.Links{View: v, UID: p.UID()}
+	for i := 0; i < len(c.tasks) && err == nil; i++ {
+		var linked bool
+		if linked, err = links.Has(&c.tasks[i]); linked && err == nil {
+			id := c.tasks[i].ID.String()
+			err = reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"task": id},
+				"task %s waits for others or others wait for it, and a move would cut that link; redrive it in its own queue", id)
+		}
+	}
+	return c, err
+}
+
+// redriveTo is RedrivePartition for a request that names another queue and no ids.
+func (svc *Service) redriveTo(ctx context.Context, id routing.Partition, req *v1.RedriveDeadTasksRequest, look bool) (*v1.RedrivePartitionResponse, error) {
+	resp := &v1.RedrivePartitionResponse{}
+	read := rows.MovableRead{Limit: job.MaxLongestDead}
+	if limit := req.GetLimit(); limit > 0 {
+		read.Limit, read.ByTime = int(min(limit, job.MaxLongestDead)), true
+	}
+	type listing struct {
+		tasks  []rows.Movable
+		before uint64
+	}
+	for {
+		found, err := job.Durable(ctx, svc.Node, id, func(v *storage.View, p job.Partition) (listing, error) {
+			m, err := queues.ViewMeta(v, p.ID())
+			if err != nil || m == nil {
+				return listing{}, err
+			}
+			// Tasks that die again and come back meanwhile stay, or this might never end.
+			r := read
+			r.Before, r.IsLetter = cmp.Or(r.Before, m.NextSeq), func(b *rows.Body) bool { return isDeadLetter(p, b) }
+			tasks, err := r.Read(v, m)
+			return listing{tasks, r.Before}, err
+		})
+		if err != nil {
+			return nil, failedAfter(resp.GetRedriven(), err)
+		}
+		if look {
+			for _, t := range found.tasks {
+				resp.DeadAt = append(resp.DeadAt, t.At)
+			}
+			return resp, nil
+		}
+		for page := range slices.Chunk(found.tasks, job.PageRows) {
+			tasks := make([]rows.StoredTask, len(page))
+			for i, t := range page {
+				tasks[i] = t.Task()
+			}
+			moved, err := svc.moveTasks(ctx, id, tasks, req.GetToQueue())
+			if resp.Redriven += moved; err != nil {
+				return nil, failedAfter(resp.GetRedriven(), err)
+			}
+		}
+		if read.ByTime || len(found.tasks) < read.Limit {
+			return resp, nil
+		}
+		read.From, read.Before = found.tasks[read.Limit-1].Seq+1, found.before
+	}
+}

@@ -1,0 +1,100 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// Service serves all partitions of a node.
+type Service struct {
+	*job.Node
+	to       Receivers
+	messages *prometheus.CounterVec
+}
+
+// New returns the service of a node.
+func New(n *job.Node, to Receivers) *Service {
+	return &Service{Node: n, to: to, messages: job.Metric(n, prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_outbox_messages_total",
+		Help: "Messages between partitions by result: delivered, returned (a moved task whose queue is gone), dropped (any other that cannot be delivered)."}, []string{"result"}))}
+}
+
+// Receivers apply messages. Each message takes effect in the same write as its receipt; one without a receipt is sent again.
+type Receivers struct {
+	Tasks func(ctx context.Context, p job.Partition, placement int64, all []Incoming) ([]*Refusal, error)
+	Notes func(ctx context.Context, p job.Partition, all []Incoming) error
+}
+
+// Incoming is a message with the receipt that the partition has to store together with its effect.
+type Incoming struct {
+	rows.Message
+	Receipt *rows.Receipt
+}
+
+// Refusal tells the source why a task was not added.
+type Refusal = v1.DeliverMessagesResponse_Refusal
+
+// SpecOf returns the task that a message in a lane of tasks is about.
+func SpecOf(m *rows.Message) (*v1.TaskSpec, error) {
+	spec := &v1.TaskSpec{}
+	if err := proto.Unmarshal(m.Body, spec); err != nil {
+		return nil, rows.Corrupt("task in the outbox")
+	}
+	spec.Id = m.ID.String()
+	return spec, nil
+}
+
+// Await waits up to limit until the outbox has no tasks for a queue, or nothing at all if queue is empty. It
+// returns errLater if there still are some.
+func Await(ctx context.Context, p job.Partition, queue string, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for pause := pace.Doubling(time.Millisecond, job.LastRetry); ; {
+		d := &partition.DescribeOutbox{Queue: queue}
+		if err := p.Request(d); err != nil || !d.Sending {
+			return err
+		}
+		if !pause.Sleep(ctx) {
+			return job.ErrLater
+		}
+	}
+}
+
+// AwaitArrival is Await for a move. If tasks are left, its error says what has become of the last try to send them.
+func AwaitArrival(ctx context.Context, p job.Partition, queue string, limit time.Duration) error {
+	if err := Await(ctx, p, queue, limit); err != job.ErrLater {
+		return err
+	}
+	why := "it is slow or does not answer"
+	for key, value := range job.State[laneErrors](p).Range {
+		if lane := key.(rows.OutboxLane); lane.Tasks && lane.Queue == queue {
+			if refused, ok := errors.AsType[*refusedTask](value.(error)); ok {
+				why = refused.why
+				break
+			}
+			why = "they cannot be delivered: " + reason.From(value.(error)).Message()
+		}
+	}
+	return reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": queue}, "queue %q has not accepted the moved tasks: %s", queue, why)
+}
+
+// StoredLanes returns the lanes of a partition that have messages or a ticket.
+func (svc *Service) StoredLanes(ctx context.Context, id routing.Partition) ([]rows.StoredLane, error) {
+	ctx, cancel := context.WithTimeout(ctx, DeliveryTime)
+	defer cancel()
+	return queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.StoredLane, error) { return rows.Lanes(v, uid) })
+}

@@ -1,0 +1,366 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/activity"
+	"github.com/switchyard-dev/switchyard/internal/matching/delivery"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// DeliveryTime bounds a call to a destination, and with it how long one that hangs can occupy a page. See also patient.
+const DeliveryTime = 5 * time.Second
+
+// relay empties one lane of an outbox.
+type relay struct {
+	job.Partition
+	svc    *Service
+	lane   rows.OutboxLane
+	sender *delivery.Sender // nil until the stored ticket has been read
+	extra  time.Duration    // see patient
+}
+
+// laneErrors has the error of each rows.OutboxLane of a partition whose last round has failed.
+type laneErrors struct{ sync.Map }
+
+// Relay returns the job that empties a lane.
+func (svc *Service) Relay(p job.Partition, lane rows.OutboxLane) job.Round {
+	return (&relay{Partition: p, svc: svc, lane: lane}).round
+}
+
+// patient returns the context for work on messages, and allows more time the longer the last such work took. A retry
+// starts over, and only an answer can say that a task belongs elsewhere. So with a fixed limit, a slow destination would
+// block its lane for good.
+func (c *relay) patient(ctx context.Context) (_ context.Context, done func()) {
+	start, limit := time.Now(), DeliveryTime+c.extra
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	return ctx, func() {
+		cancel()
+		c.extra = min(2*time.Since(start), receiveTime)
+	}
+}
+
+func (c *relay) round(ctx context.Context, from *uint64) (idle bool, err error) {
+	defer func() {
+		if err == nil || err == job.ErrLater {
+			job.State[laneErrors](c).Delete(c.lane)
+		} else {
+			job.State[laneErrors](c).Store(c.lane, err)
+		}
+	}()
+	if err := c.resume(ctx); err != nil {
+		return false, err
+	}
+	some, err := job.View(ctx, c.Partition, func(v *storage.View) (bool, error) {
+		return rows.HasMessages(v, c.UID(), c.lane, *from, math.MaxUint64)
+	})
+	if err != nil || !some {
+		return true, err
+	}
+	handle := c.sort
+	if c.lane.Partition != rows.Unsorted {
+		// This comes before the page is read, so that a destination that is down takes no memory from the others.
+		resp, err := c.call(ctx, &v1.DeliverMessagesRequest{})
+		if err != nil {
+			return false, err
+		}
+		if handle = c.turnBack; resp.GetTicket() != 0 {
+			c.sender.Granted(delivery.Ticket(resp.GetTicket()))
+			handle = c.send
+		}
+	}
+	return false, c.svc.WithPage(ctx, func() error {
+		page, err := job.View(ctx, c.Partition, func(v *storage.View) ([]rows.Message, error) {
+			return rows.Messages(v, c.UID(), c.lane, *from, job.PageRows, job.PageBytes)
+		})
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		*from = page[0].Number
+		return handle(ctx, page)
+	})
+}
+
+// resume finishes a delivery whose outcome is unknown. Until then, no message may leave the lane in any other way.
+func (c *relay) resume(ctx context.Context) error {
+	if c.sender == nil {
+		lanes, err := job.View(ctx, c.Partition, func(v *storage.View) ([]rows.StoredLane, error) { return rows.Lanes(v, c.UID()) })
+		if err != nil {
+			return err
+		}
+		c.sender = &delivery.Sender{}
+		for _, l := range lanes {
+			if l.OutboxLane == c.lane {
+				*c.sender = delivery.Resume(delivery.Ticket(l.Ticket))
+			}
+		}
+	}
+	// A round that succeeds leaves no step unfinished.
+	if c.sender.Failed(); c.sender.Step != delivery.Inquire {
+		return nil
+	}
+	return c.deliver(ctx, &v1.DeliverMessagesRequest{}, nil)
+}
+
+func (c *relay) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.DeliverMessagesResponse, error) {
+	var done func()
+	if len(req.GetMessages()) > 0 {
+		ctx, done = c.patient(ctx)
+	} else {
+		ctx, done = context.WithTimeout(ctx, DeliveryTime)
+	}
+	defer done()
+	req.Namespace, req.Queue, req.Partition = c.ID().Namespace, c.lane.Queue, c.lane.Partition
+	req.SourceQueue, req.SourcePartition = c.ID().Queue, c.ID().Number
+	peer, _, err := c.svc.Peers.Owner(routing.Root(c.ID().Namespace, c.lane.Queue).Sibling(c.lane.Partition))
+	if err != nil {
+		return nil, err
+	}
+	return peer.DeliverMessages(ctx, req)
+}
+
+// send delivers the first messages of the lane with a new ticket.
+func (c *relay) send(ctx context.Context, page []rows.Message) error {
+	if i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Kind == rows.MessageCancel }); i == 0 {
+		return c.cancel(ctx, page)
+	} else if i > 0 {
+		page = page[:i]
+	}
+	req := &v1.DeliverMessagesRequest{}
+	if c.lane.Tasks {
+		// Without the version, two partitions that disagree about the placement would send a task back and forth.
+		q, err := c.svc.GetRow(ctx, c.ID().Namespace, c.lane.Queue)
+		if err != nil {
+			return err
+		}
+		req.Placement = queues.PlacementVersion(q)
+	}
+	for i := range page {
+		req.Messages = append(req.Messages, &v1.DeliverMessagesRequest_Message{Number: page[i].Number, Row: page[i].Append(nil)})
+	}
+	if err := c.update(&partition.UpdateLane{Ticket: uint64(c.sender.Ticket)}); err != nil {
+		return err
+	}
+	c.sender.Done()
+	return c.deliver(ctx, req, page)
+}
+
+// deliver presents the stored ticket, and acts on the answer.
+func (c *relay) deliver(ctx context.Context, req *v1.DeliverMessagesRequest, page []rows.Message) error {
+	req.Ticket = uint64(c.sender.Ticket)
+	resp, err := c.call(ctx, req)
+	if err != nil {
+		return err
+	}
+	c.sender.Done()
+	u := &partition.UpdateLane{Done: resp.GetApplied()}
+	var refused error
+	for _, r := range resp.GetRefusals() {
+		i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Number == r.GetNumber() })
+		if i >= 0 && !slices.Contains(resp.GetApplied(), r.GetNumber()) {
+			refused = cmp.Or(refused, c.refused(u, page[i], r))
+		}
+	}
+	if err := c.update(u); err != nil {
+		return err
+	}
+	c.sender.Done()
+	c.svc.messages.WithLabelValues("delivered").Add(float64(len(resp.GetApplied())))
+	if len(page) > 0 && len(u.Done)+len(u.Divert) == 0 {
+		return cmp.Or(refused, job.ErrLater)
+	}
+	return nil
+}
+
+// refused decides what becomes of a task that was not added. It returns an error if the task has to wait.
+func (c *relay) refused(u *partition.UpdateLane, m rows.Message, r *v1.DeliverMessagesResponse_Refusal) error {
+	switch {
+	case r.Partition != nil:
+		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(r.GetPartition()), Message: m})
+	case r.GetIdTaken() && m.Kind == rows.MessageAdd:
+		u.Done = append(u.Done, m.Number)
+	case r.GetIdTaken():
+		// Ids are unique only within a queue. The other task may never end, and this one must not be lost.
+		m.ID = routing.TaskID(uuid.Must(uuid.NewV7()))
+		// It keeps its place in this lane, where the later tasks of its key have stayed too. If its home depends on its
+		// id, the destination names the new one.
+		u.Divert = append(u.Divert, partition.Diverted{To: c.lane, Message: m})
+	case m.Kind == rows.MessageAdd && r.GetError().GetReason() == reason.InvalidTime:
+		c.discard(u, m, r.GetError().GetMessage())
+	default:
+		if m.Kind == rows.MessageAdd { // Only schedules send these.
+			c.svc.Activity.Scheduled(job.QueueOf(c.ID()), activity.Postponed, 1)
+		}
+		return &refusedTask{c.lane.Queue, m.ID, r.GetError().GetMessage()}
+	}
+	return nil
+}
+
+// refusedTask is the error of a destination that has answered, and does not take a task.
+type refusedTask struct {
+	queue string
+	id    routing.TaskID
+	why   string
+}
+
+func (r *refusedTask) Error() string {
+	return fmt.Sprintf("queue %q refuses task %s: %s", r.queue, r.id, r.why)
+}
+
+func (c *relay) laneTo(number int32) rows.OutboxLane {
+	l := c.lane
+	l.Partition = number
+	return l
+}
+
+func (c *relay) update(u *partition.UpdateLane) error {
+	u.Lane = c.lane
+	return c.Request(u)
+}
+
+func (c *relay) discard(u *partition.UpdateLane, m rows.Message, why string) {
+	u.Done = append(u.Done, m.Number)
+	c.svc.messages.WithLabelValues("dropped").Inc()
+	if m.Kind == rows.MessageAdd {
+		c.svc.Log.Warn("a task cannot be added and is dropped", "partition", c.ID().String(), "queue", c.lane.Queue, "task", m.ID.String(), "cause", why)
+	}
+}
+
+// sort puts tasks into the lanes of their homes.
+func (c *relay) sort(ctx context.Context, page []rows.Message) error {
+	q, err := c.svc.GetRow(ctx, c.ID().Namespace, c.lane.Queue)
+	switch {
+	case reason.Of(err) == reason.QueueNotFound && c.lane.Queue != c.ID().Queue:
+		return c.turnBack(ctx, page)
+	case err != nil:
+		return err
+	case q.GetDeleting():
+		return job.ErrDeleting // The deletion may still be called off.
+	}
+	placement := queues.PlacementOf(q)
+	u := &partition.UpdateLane{}
+	for _, m := range page {
+		spec, err := SpecOf(&m)
+		if err != nil {
+			return err
+		}
+		home := placement.Home(m.ID)
+		if key := keyhome.Of(spec.GetKey(), spec.GetUnique().GetValue()); key != "" {
+			home = keyhome.Home(key, queues.CountsOf(q).GetWrite())
+		}
+		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(home), Message: m})
+	}
+	return c.update(u)
+}
+
+// turnBack handles messages whose destination does not exist.
+func (c *relay) turnBack(_ context.Context, page []rows.Message) error {
+	u := &partition.UpdateLane{}
+	for _, m := range page {
+		var to rows.OutboxLane
+		switch {
+		case c.lane.Tasks && c.lane.Partition != rows.Unsorted:
+			to = rows.TaskLane(c.lane.Queue) // Perhaps only the partition is gone.
+		case m.Kind == rows.MessageMove:
+			body, err := turnedBack(&m, c.lane.Queue)
+			if err != nil {
+				return err
+			}
+			m.Kind, m.Body, to = rows.MessageReturn, body, rows.TaskLane(c.ID().Queue)
+			c.svc.messages.WithLabelValues("returned").Inc()
+		default:
+			c.discard(u, m, "the queue does not exist")
+			continue
+		}
+		u.Divert = append(u.Divert, partition.Diverted{To: to, Message: m})
+	}
+	return c.update(u)
+}
+
+// cancel carries out the cancellations at the start of a page. Repeating one does no harm, so they need no ticket.
+func (c *relay) cancel(ctx context.Context, page []rows.Message) (err error) {
+	ctx, stop := c.patient(ctx)
+	defer stop()
+	u := &partition.UpdateLane{}
+	for _, m := range page {
+		if m.Kind != rows.MessageCancel {
+			break
+		}
+		if err = c.cancelTask(ctx, &m); err != nil {
+			break
+		}
+		u.Done = append(u.Done, m.Number)
+	}
+	if len(u.Done) == 0 {
+		return err
+	}
+	return c.update(u)
+}
+
+func (c *relay) cancelTask(ctx context.Context, m *rows.Message) error {
+	spec, err := SpecOf(m)
+	if err != nil {
+		return err
+	}
+	// The add of this task may still be in another lane. Asking afterwards would miss one that arrives in between.
+	overtakes, err := job.View(ctx, c.Partition, func(v *storage.View) (found bool, err error) {
+		lanes, err := rows.Lanes(v, c.UID())
+		for _, l := range lanes {
+			if err == nil && !found && l.Tasks && l.Queue == c.lane.Queue {
+				found, err = rows.HasMessages(v, c.UID(), l.OutboxLane, 0, m.Number)
+			}
+		}
+		return found, err
+	})
+	if err != nil {
+		return err
+	}
+	_, err = c.svc.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.ID().Namespace, Queue: c.lane.Queue, Id: spec.GetId(), Key: spec.GetKey()})
+	switch reason.Of(err) {
+	case reason.TaskNotFound:
+		if overtakes {
+			return job.ErrLater
+		}
+		return nil
+	case reason.TaskAlreadyCompleted, reason.TaskCancelled, reason.TaskExpired, reason.TaskMoved:
+		return nil
+	}
+	return err
+}
+
+// turnedBack returns the body of a message whose task comes back dead, because the queue that it was sent to is gone.
+func turnedBack(m *rows.Message, queue string) ([]byte, error) {
+	s, err := SpecOf(m)
+	if err != nil || s.GetHeaders() == nil { // movedSpec always sets some.
+		return m.Body, err
+	}
+	// Nobody has asked for the move of a dead letter, so the error of its death remains the reason why it is dead.
+	if h := s.GetHeaders(); h[api.HeaderDeadLetter] == "" {
+		why := fmt.Sprintf("queue %q was deleted while the task was being moved there", queue)
+		if last := h[api.HeaderLastError]; last != "" {
+			why += "\nits error before that: " + last
+		}
+		h[api.HeaderLastError] = why
+	}
+	delete(s.Headers, api.HeaderDeadLetter)
+	s.Id = "" // The message has it.
+	return proto.Marshal(s)
+}

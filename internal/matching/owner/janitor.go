@@ -1,0 +1,146 @@
+package owner
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// stickyNote is how often the use of a sticky queue is recorded.
+const stickyNote = time.Hour
+
+// janitor unloads partitions that are idle or belong to other nodes, and does the periodic upkeep of the others.
+func (t *Table) janitor() {
+	defer close(t.janitorDone)
+	ticker := time.NewTicker(min(max(t.options.IdleTime/10, time.Millisecond), 30*time.Second))
+	defer ticker.Stop()
+	settled := time.NewTimer(time.Hour)
+	defer settled.Stop()
+	for {
+		select {
+		case <-t.janitorStop:
+			return
+		case <-ticker.C:
+			_ = t.Guarded(func() error { // A panic is logged.
+				t.unloadIdle()
+				t.unloadNotOwned() // in case a change was not reported
+				t.maintain()
+				t.refreshRows()
+				t.Activity.Rank()
+				return nil
+			})
+		case <-t.changed:
+			settled.Reset(t.options.OwnershipDelay)
+		case <-settled.C:
+			t.unloadNotOwned()
+		}
+	}
+}
+
+// OwnershipChanged reports that Options.Owns may answer differently now.
+func (t *Table) OwnershipChanged() {
+	t.alarms.Rescan()
+	// A partition may belong to this node again before it is unloaded, so the doubt is recorded at once.
+	for _, e := range t.snapshot() {
+		if !t.Owns(e.ID()) {
+			e.Doubt()
+		}
+	}
+	select {
+	case t.changed <- struct{}{}:
+	default:
+	}
+}
+
+// unloadNotOwned unloads the partitions that belong to other nodes. Their waiting polls end empty, and the workers find the
+// new owner. Those that are back are unloaded if another node has taken them meanwhile: their polls would miss its tasks.
+func (t *Table) unloadNotOwned() {
+	var back []*entry
+	for _, e := range t.snapshot() {
+		if !t.Owns(e.ID()) {
+			t.Log.Debug("partition belongs to another node", "partition", e.ID().String())
+			e.unload()
+		} else if e.Uncertain() {
+			back = append(back, e)
+		}
+	}
+	if len(back) > 0 {
+		t.Background(func(ctx context.Context) { t.confirmAll(ctx, back) })
+	}
+	t.options.Disowned()
+}
+
+// confirmAll ignores errors: the next call or the janitor's next round asks again.
+func (t *Table) confirmAll(ctx context.Context, all []*entry) {
+	_ = job.Each(t.Node, slices.All(all), func(_ int, e *entry) error {
+		if <-e.loaded; e.err != nil {
+			return nil
+		}
+		return e.Confirm(ctx)
+	})
+}
+
+func (t *Table) unloadIdle() {
+	before := t.Monotonic() - int64(t.options.IdleTime)
+	for _, e := range t.snapshot() {
+		if e.LastUsed() < before && !e.Needed() {
+			e.unload()
+		}
+	}
+}
+
+// maintain records the use of sticky queues, and has each root look after its queue. Partitions that have tasks but no
+// callers stay in memory that way.
+func (t *Table) maintain() {
+	now := t.Monotonic()
+	for _, e := range t.snapshot() {
+		switch id := e.ID(); {
+		case !e.running():
+		case id.Sticky != "" && now-e.maintained > int64(stickyNote):
+			e.maintained = now
+			t.Background(func(ctx context.Context) { _ = t.NoteSticky(ctx, id, t.Now()) }) // again in an hour
+		case id.IsRoot() && now-e.maintained >= int64(t.options.IdleTime)/2:
+			e.maintained = now
+			t.options.Maintain(e.Runner)
+			t.loadSiblings(e.Runner)
+		}
+	}
+}
+
+// refreshRows has partitions read their queue's row again, once for all partitions of a queue.
+func (t *Table) refreshRows() {
+	now := t.Monotonic()
+	due := map[routing.Partition][]*entry{}
+	for _, e := range t.snapshot() {
+		if !e.running() || now-e.refreshed < int64(t.options.RefreshTime) {
+			continue
+		}
+		if e.refreshed != 0 { // Otherwise loading has just read it.
+			root := routing.Root(e.ID().Namespace, e.ID().Queue)
+			due[root] = append(due[root], e)
+		}
+		e.refreshed = now
+	}
+	if len(due) == 0 {
+		return
+	}
+	t.Background(func(ctx context.Context) {
+		for _, entries := range due {
+			q, err := entries[0].Reload(ctx)
+			if ctx.Err() != nil {
+				return
+			}
+			if err != nil {
+				continue
+			}
+			for _, e := range entries[1:] {
+				e.Follow(ctx, q)
+			}
+			// A partition that only has waiting polls would never notice the tasks that a restore has brought back.
+			t.confirmAll(ctx, entries)
+		}
+	})
+}

@@ -1,0 +1,170 @@
+package matching
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+)
+
+// pollTable knows waiting polls by their ids, so that they can be ended by them.
+type pollTable struct {
+	mu      sync.Mutex
+	prefix  string
+	last    uint64
+	byID    map[string]waitingPoll
+	early   map[string]time.Time // cancelled before they came
+	workers map[string]time.Time // refused until then
+}
+
+type waitingPoll struct {
+	runner *runner.Runner
+	poll   *partition.Poll
+}
+
+const (
+	// earlyTime is how long a cancellation waits for its poll.
+	earlyTime = 10 * time.Second
+	// refuseTime is how long a worker whose polls were cancelled is refused.
+	refuseTime = 30 * time.Second
+	// tableLimit bounds early cancellations, and refused workers.
+	tableLimit = 10_000
+)
+
+func (t *pollTable) init(seed uint64) {
+	t.prefix = strconv.FormatUint(seed, 36) + "-"
+	t.byID, t.early, t.workers = map[string]waitingPoll{}, map[string]time.Time{}, map[string]time.Time{}
+}
+
+// newID makes an id that no other poll in the cluster has.
+func (t *pollTable) newID() string {
+	t.mu.Lock()
+	t.last++
+	n := t.last
+	t.mu.Unlock()
+	return t.prefix + strconv.FormatUint(n, 36)
+}
+
+func (t *pollTable) begin(id string, r *runner.Runner, p *partition.Poll) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err := t.refused(r.ID(), p.Identity); err != nil {
+		return err
+	}
+	if id == "" {
+		return nil
+	}
+	if _, ok := t.early[id]; ok {
+		delete(t.early, id)
+		p.NoWait = true
+	}
+	t.byID[id] = waitingPoll{r, p}
+	return nil
+}
+
+// refused says that a worker's polls were cancelled a moment ago. The caller holds the lock.
+func (t *pollTable) refused(id routing.Partition, identity string) error {
+	if len(t.workers) > 0 {
+		if until, ok := t.workers[workerKey(id, identity)]; ok && time.Now().Before(until) {
+			return reason.New(codes.FailedPrecondition, reason.WorkerCancelled, map[string]string{"queue": id.Queue},
+				"the polls of worker %q were cancelled less than 30 s ago", identity)
+		}
+	}
+	return nil
+}
+
+// Refused is like refused, but takes the lock.
+func (t *pollTable) Refused(id routing.Partition, identity string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.refused(id, identity)
+}
+
+func (t *pollTable) end(id string, p *partition.Poll) {
+	if id == "" {
+		return
+	}
+	t.mu.Lock()
+	if t.byID[id].poll == p {
+		delete(t.byID, id)
+	}
+	t.mu.Unlock()
+}
+
+func (t *pollTable) cancel(id string) (waitingPoll, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	w, ok := t.byID[id]
+	if !ok {
+		sweep(t.early, tableLimit)
+		t.early[id] = time.Now().Add(earlyTime)
+	}
+	return w, ok
+}
+
+// sweep drops what is over when a table is full, and everything if that does not
+// help: the table only spares some waiting.
+func sweep(m map[string]time.Time, limit int) {
+	if len(m) < limit {
+		return
+	}
+	now := time.Now()
+	for k, until := range m {
+		if now.After(until) {
+			delete(m, k)
+		}
+	}
+	if len(m) >= limit {
+		clear(m)
+	}
+}
+
+func (e *Engine) CancelPoll(_ context.Context, req *v1.CancelPollRequest) (*v1.CancelPollResponse, error) {
+	if req.GetPollId() == "" {
+		return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "the ID of the poll to cancel is missing")
+	}
+	w, ok := e.polls.cancel(req.GetPollId())
+	if ok {
+		_ = w.runner.Submit(partition.CancelPoll{Poll: w.poll}, false) // an owner that is stopping answers all polls
+	}
+	return &v1.CancelPollResponse{Found: ok}, nil
+}
+
+func workerKey(id routing.Partition, identity string) string {
+	return id.Namespace + "\x00" + id.Queue + "\x00" + identity
+}
+
+func (e *Engine) CancelWorkerPolls(ctx context.Context, req *v1.CancelWorkerPollsRequest) (*v1.CancelWorkerPollsResponse, error) {
+	id, err := job.Addressed(req)
+	if err != nil {
+		return nil, err
+	}
+	calls := e.EndPolls(id, req.GetIdentity())
+	e.polls.mu.Lock()
+	sweep(e.polls.workers, tableLimit)
+	e.polls.workers[workerKey(id, req.GetIdentity())] = time.Now().Add(refuseTime)
+	e.polls.mu.Unlock()
+	r := e.Present(id)
+	if r == nil {
+		return &v1.CancelWorkerPollsResponse{Cancelled: calls}, nil
+	}
+	c := &partition.CancelWorker{Identity: req.GetIdentity()}
+	if err := r.Submit(c, false); err != nil {
+		return &v1.CancelWorkerPollsResponse{Cancelled: calls}, nil // a stopping owner ends all polls
+	}
+	select {
+	case <-runner.Answered(c):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	return &v1.CancelWorkerPollsResponse{Cancelled: int32(c.N) + calls}, c.Err
+}

@@ -1,0 +1,169 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// A panic in the work of one partition is a fault of this program, and would be one of the
+// whole node if nobody caught it. The partition is dropped instead: what it had in memory
+// cannot be trusted any more. Nothing half-done gets into the store by that, since a write is
+// handed over whole or not at all, and the next owner fences the last one's. Its callers are
+// told, and the next call loads it anew. One that panics again and again stays away for a
+// while, so that it does not keep the node busy and its callers waiting.
+
+const (
+	// maxPanicText is where the text of a panic is cut.
+	maxPanicText = 4096
+	// maxPanics within panicWindow keep a partition away for panicRest, or until somebody
+	// repairs, changes, pauses or resumes its queue, or the node is started again.
+	maxPanics   = 3
+	panicWindow = int64(10 * time.Minute)
+	panicRest   = int64(time.Hour)
+)
+
+// Panics remembers which partitions panicked.
+type Panics struct {
+	mu sync.Mutex
+	by map[routing.Partition]*panicRecord
+}
+
+type panicRecord struct {
+	times []int64 // monotonic clock; the last maxPanics
+	last  string
+	until int64 // the partition stays away; 0: it does not
+}
+
+// add notes a panic and says whether the partition is to stay away.
+func (b *Panics) add(id routing.Partition, now int64, value any) (away bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.by == nil {
+		b.by = map[routing.Partition]*panicRecord{}
+	}
+	for old, r := range b.by {
+		if r.over(now) {
+			delete(b.by, old)
+		}
+	}
+	r := b.by[id]
+	if r == nil {
+		r = &panicRecord{}
+		b.by[id] = r
+	}
+	r.times = append(r.times, now)
+	r.times = r.times[max(len(r.times)-maxPanics, 0):]
+	if r.last = fmt.Sprint(value); len(r.last) > maxPanicText {
+		r.last = r.last[:maxPanicText]
+	}
+	if len(r.times) == maxPanics && now-r.times[0] < panicWindow {
+		r.until = now + panicRest
+	}
+	return r.until > now
+}
+
+func (r *panicRecord) over(now int64) bool {
+	return r.until <= now && now-r.times[len(r.times)-1] >= panicWindow
+}
+
+// Forget lets a partition in again.
+func (b *Panics) Forget(id routing.Partition) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.by, id)
+}
+
+// Of describes the recent panics of a partition, or returns "". away is set if it must not be loaded.
+func (b *Panics) Of(id routing.Partition, now int64) (what string, away bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := b.by[id]
+	switch {
+	case r == nil || r.over(now):
+		return "", false
+	case r.until > now:
+		return fmt.Sprintf("it panicked %d times and stays unloaded for %v, or until its queue is repaired, resumed or updated; last panic: %s",
+			len(r.times), time.Duration(r.until-now).Round(time.Second), r.last), true
+	}
+	return fmt.Sprintf("it panicked %v ago and was reloaded; last panic: %s", time.Duration(now-r.times[len(r.times)-1]).Round(time.Second), r.last), false
+}
+
+func errPartitionFailed(id routing.Partition, what string) error {
+	return reason.New(codes.Unavailable, reason.PartitionFailed, map[string]string{"queue": id.Queue},
+		"partition %v failed because of a bug in the server: %s; see the log of the server, and run `switchyard queue repair %s --namespace %s`",
+		id, what, id.Queue, id.Namespace)
+}
+
+// PartitionError is StoreError for the partition's own work, which may also have panicked.
+func (env *Env) PartitionError(id routing.Partition, err error) error {
+	if p, ok := errors.AsType[*queues.PanicError](err); ok {
+		return env.panicked(id, p)
+	}
+	return env.StoreError(err)
+}
+
+// panicked records a panic, and returns the error for the partition's callers.
+func (env *Env) panicked(id routing.Partition, p *queues.PanicError) error {
+	suspended := env.Panics.add(id, env.Monotonic(), p.Value)
+	env.Activity.Panicked(job.QueueOf(id))
+	env.Log.Error("a partition panicked and was unloaded; please report this", "partition", id.String(), "stays_away", suspended, "panic", p.Value, "stack", string(p.Stack))
+	what, _ := env.Panics.Of(id, env.Monotonic())
+	return errPartitionFailed(id, what)
+}
+
+// Suspended returns an error for a partition that must not be loaded.
+func (env *Env) Suspended(id routing.Partition) error {
+	if what, suspended := env.Panics.Of(id, env.Monotonic()); suspended {
+		return errPartitionFailed(id, what)
+	}
+	return nil
+}
+
+// abandon ends a partition that has panicked, and takes the ends of its work until none is left.
+func (r *Runner) abandon(c *partition.Partition, t *turn, p *queues.PanicError) {
+	r.fail(r.env.panicked(r.id, p))
+	c.Abandon(r.fault, &t.work, append(t.results, t.calls...))
+	for {
+		c.Ready(&t.work)
+		r.start(&t.work)
+		r.mu.Lock()
+		events := append(r.results, r.calls...)
+		r.results, r.calls = nil, nil
+		r.mu.Unlock()
+		for _, ev := range events {
+			c.Step(ev)
+		}
+		if len(events) > 0 {
+			continue
+		}
+		if t.work.Idle && r.exit() {
+			return
+		}
+		<-r.signal
+	}
+}
+
+// Go runs work of the partition on another goroutine, and posts the event that ends it. If the work panics, failed
+// makes that event, and the partition is unloaded.
+func (r *Runner) Go(work func() partition.Event, failed func(error) partition.Event) {
+	go func() {
+		defer func() {
+			if v := recover(); v != nil {
+				err := r.env.panicked(r.id, queues.Caught(v))
+				r.Post(failed(err))
+				r.Post(partition.Fail{Err: err})
+			}
+		}()
+		r.Post(work())
+	}()
+}

@@ -1,0 +1,247 @@
+package trim
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/bound"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// Service serves all partitions of a node.
+type Service struct {
+	*job.Node
+}
+
+// New returns the service of a node.
+func New(n *job.Node) *Service {
+	return &Service{Node: n}
+}
+
+const (
+	// trimPause is the pause after a round, for each partition of the queue, since each of them reads all others.
+	trimPause = 50 * time.Millisecond
+	// Finding the oldest dead tasks takes a scan of all. A pause of scanRest times its duration bounds the load.
+	scanRest = 10
+	// orderedTries is how often a trim starts again because the oldest task has changed, before it skips such tasks.
+	orderedTries = 2
+)
+
+// trimmer removes either waiting or dead tasks.
+type trimmer struct {
+	job.Partition
+	svc     *Service
+	dead    bool
+	scanned time.Duration // since the last pause
+}
+
+// Job returns the job TrimWaiting, TrimDead or ExpireDead.
+func (svc *Service) Job(p job.Partition, kind partition.JobKind) job.Round {
+	t := &trimmer{Partition: p, svc: svc, dead: kind != partition.TrimWaiting}
+	if kind == partition.ExpireDead {
+		return t.byAge
+	}
+	return t.byCount
+}
+
+func (t *trimmer) count(m rows.Meta) int64 {
+	if t.dead {
+		return m.Counts.Dead
+	}
+	return m.Droppable()
+}
+
+// rest ends a round after which there is nothing left to do.
+func (t *trimmer) rest(ctx context.Context) (idle bool, err error) {
+	pace.Sleep(ctx, trimPause*time.Duration(t.Counts().GetRead())+scanRest*t.scanned)
+	t.scanned = 0
+	return true, ctx.Err()
+}
+
+// byAge is a round of the job that removes the tasks that have been dead for too long.
+func (t *trimmer) byAge(ctx context.Context, _ *uint64) (idle bool, err error) {
+	age := t.Settings().Bounds.DeadAge
+	if age == 0 {
+		return true, nil
+	}
+	oldest, err := t.cutDead(ctx, bound.Cut{Until: t.svc.Early() - int64(age)})
+	if err != nil {
+		return false, err
+	}
+	t.Post(partition.OldestDeath{At: oldest})
+	return t.rest(ctx)
+}
+
+// byCount is a round of the job that removes the oldest tasks above a limit, in whichever partition they are.
+func (t *trimmer) byCount(ctx context.Context, _ *uint64) (idle bool, err error) {
+	bounds := t.Settings().Bounds
+	limit, page := bounds.DropAbove, int64(job.MaxChunk)
+	if t.dead {
+		limit, page = bounds.DeadCount, job.MaxLongestDead/int64(max(t.Counts().GetRead(), 1))
+	}
+	if limit == 0 {
+		return true, nil
+	}
+	// A partition that cannot be read counts as empty, which never removes too much. The error has the round repeated.
+	counts, missed := t.svc.storedCounts(ctx, t.Partition)
+	var total int64
+	for _, c := range counts {
+		total += t.count(c)
+	}
+	switch {
+	case total <= limit:
+	case total == t.count(counts[t.ID().Number]):
+		err = t.cut(ctx, bound.Cut{Keep: limit, Until: rows.Never})
+	default:
+		err = t.cutAll(ctx, counts, limit, int(min(total-limit, page)))
+	}
+	if err = cmp.Or(err, missed); err != nil || total-limit > page {
+		return false, err
+	}
+	_, err = t.rest(ctx)
+	// Only the next count shows whether the cuts were enough.
+	return total <= limit, err
+}
+
+// cutAll compares the oldest tasks of some partitions, and has their owners remove those above the limit.
+func (t *trimmer) cutAll(ctx context.Context, of map[int32]rows.Meta, limit int64, page int) error {
+	svc, last := t.svc, int32(0)
+	for n := range of {
+		last = max(last, n)
+	}
+	stocks, began := make([]bound.Stock, last+1), svc.Monotonic()
+	err := job.Each(svc.Node, maps.All(of), func(n int32, _ rows.Meta) (err error) {
+		id := t.ID().Sibling(n)
+		stocks[n], err = queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, _ uint64) (bound.Stock, error) { return t.stock(v, id, page) })
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if t.dead {
+		t.scanned = time.Duration(svc.Monotonic() - began)
+	}
+	return job.Each(svc.Node, maps.All(bound.Cuts(stocks, limit)), func(n int32, cut bound.Cut) error {
+		peer, _, err := svc.Peers.Owner(t.ID().Sibling(n))
+		if err == nil {
+			_, err = peer.TrimPartition(ctx, &v1.TrimPartitionRequest{Namespace: t.ID().Namespace, Queue: t.ID().Queue, Partition: n, Dead: t.dead, Keep: cut.Keep, Until: cut.Until})
+		}
+		return err
+	})
+}
+
+// stock counts and lists in one view. Otherwise tasks that another partition has had removed would count twice.
+func (t *trimmer) stock(v rows.View, id routing.Partition, page int) (s bound.Stock, err error) {
+	m, err := queues.ViewMeta(v, id)
+	if err != nil || m == nil {
+		return s, err
+	}
+	if s.Tasks = t.count(*m); t.dead {
+		dead, err := rows.LongestDead(v, m.UID, page)
+		for _, d := range dead {
+			s.Oldest = append(s.Oldest, d.At)
+		}
+		return s, err
+	}
+	tasks, err := rows.OldestWaiting(v, m, page)
+	for i := range tasks {
+		s.Oldest = append(s.Oldest, tasks[i].AddedAt)
+	}
+	return s, err
+}
+
+func (svc *Service) TrimPartition(ctx context.Context, req *v1.TrimPartitionRequest) (*v1.TrimPartitionResponse, error) {
+	id := routing.Root(req.GetNamespace(), req.GetQueue()).Sibling(req.GetPartition())
+	return &v1.TrimPartitionResponse{}, svc.WithWriter(ctx, id, func(p job.Partition) error {
+		return (&trimmer{Partition: p, svc: svc, dead: req.GetDead()}).cut(ctx, bound.Cut{Keep: req.GetKeep(), Until: req.GetUntil()})
+	})
+}
+
+// DropOverflow makes an add wait for the removal of what it has displaced, so that producers cannot outrun the job.
+func (svc *Service) DropOverflow(ctx context.Context, p job.Partition) {
+	if limit := p.Settings().Bounds.DropAbove; limit > 0 {
+		// The add has succeeded either way, and the job tries again.
+		_ = (&trimmer{Partition: p, svc: svc}).cut(ctx, bound.Cut{Keep: limit, Until: rows.Never})
+	}
+}
+
+// cut removes tasks of this partition.
+func (t *trimmer) cut(ctx context.Context, cut bound.Cut) error {
+	if t.dead {
+		_, err := t.cutDead(ctx, cut)
+		return err
+	}
+	// Concurrent adds would all find the same tasks.
+	return job.State[length](t).Do(ctx, func() error { return t.cutWaiting(ctx, cut) })
+}
+
+func (t *trimmer) cutWaiting(ctx context.Context, cut bound.Cut) error {
+	for try := 0; ; try++ {
+		var excess int64
+		r := &partition.Trim{Keep: cut.Keep, InOrder: try < orderedTries}
+		err := t.remove(ctx, r, func(v *storage.View) ([]rows.StoredTask, error) {
+			m, err := queues.ViewMeta(v, t.ID())
+			if err != nil || m == nil || m.Droppable() <= cut.Keep {
+				return nil, err
+			}
+			// Workers compete for the oldest tasks, so each try looks further.
+			excess = m.Droppable() - cut.Keep
+			tasks, err := rows.OldestWaiting(v, m, int(min(excess+int64(try*job.FirstChunk), job.MaxChunk)))
+			return slices.DeleteFunc(tasks, func(t rows.StoredTask) bool { return t.AddedAt > cut.Until }), err
+		})
+		if err != nil || len(r.Tasks) == 0 || int64(r.Removed) >= excess {
+			return err
+		}
+	}
+}
+
+// cutDead removes what one scan finds. No task that it has left died before oldest.
+func (t *trimmer) cutDead(ctx context.Context, cut bound.Cut) (oldest int64, err error) {
+	svc := t.svc
+	err = svc.WithPage(ctx, func() error {
+		began := svc.Monotonic()
+		dead, err := job.View(ctx, t.Partition, func(v *storage.View) ([]rows.DeadSince, error) {
+			m, err := queues.ViewMeta(v, t.ID())
+			if err != nil || m == nil || m.Counts.Dead <= cut.Keep {
+				return nil, err
+			}
+			return rows.LongestDead(v, t.UID(), int(min(m.Counts.Dead-cut.Keep, job.MaxLongestDead)))
+		})
+		if t.scanned = time.Duration(svc.Monotonic() - began); err != nil || len(dead) == 0 {
+			oldest = rows.Never
+			return svc.StoreError(err)
+		}
+		oldest = dead[len(dead)-1].At
+		if i := slices.IndexFunc(dead, func(d rows.DeadSince) bool { return d.At > cut.Until }); i >= 0 {
+			oldest, dead = dead[i].At, dead[:i]
+		}
+		for some := range slices.Chunk(dead, job.PageRows) {
+			find := func(v *storage.View) ([]rows.StoredTask, error) { return rows.DeadBySeq(v, t.UID(), some) }
+			if err := t.remove(ctx, &partition.Trim{Keep: cut.Keep}, find); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return oldest, err
+}
+
+func (t *trimmer) remove(ctx context.Context, r *partition.Trim, find func(*storage.View) ([]rows.StoredTask, error)) error {
+	_, err := job.Lookup(ctx, t.Partition, find, func(tasks []rows.StoredTask, look uint64) partition.AnyRequest {
+		if r.Look, r.Tasks = look, tasks; len(tasks) == 0 {
+			return nil
+		}
+		return r
+	})
+	return err
+}
