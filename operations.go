@@ -81,6 +81,9 @@ type TaskUpdate struct {
 	Priority int
 	// ToQueue is for ActionMove. The queue must exist.
 	ToQueue string
+	// IncludeFailedDependents lets ActionMove take tasks that died because a
+	// dependency failed. They then run without it. Tasks in IDs are always taken.
+	IncludeFailedDependents bool
 
 	// DryRun only counts the tasks that would be changed.
 	DryRun bool
@@ -127,6 +130,37 @@ type Operation struct {
 	// many tasks of a stopped move had not arrived, or that tasks may expire
 	// after a move or a delay.
 	Problem string
+
+	skips *[]Skip // behind a pointer, so that operations remain comparable
+}
+
+// Skip counts the tasks that an operation skipped for one reason.
+type Skip struct {
+	// Reason is a name such as "leased" or "dead_letter"; see Skip.Reason in the
+	// protocol. It is "unspecified" if the server has not recorded the reason.
+	Reason string
+	Count  int64
+	// Description and Remedy are for people. Remedy can be empty.
+	Description, Remedy string
+}
+
+// Skips says why tasks were skipped. It is empty if the server is too old to say.
+func (op Operation) Skips() []Skip {
+	if op.skips == nil {
+		return nil
+	}
+	return *op.skips
+}
+
+func skipsOf(op *v1.Operation) *[]Skip {
+	if len(op.GetSkips()) == 0 {
+		return nil
+	}
+	var skips []Skip
+	for _, s := range op.GetSkips() {
+		skips = append(skips, Skip{strings.ToLower(strings.TrimPrefix(s.GetReason().String(), "REASON_")), s.GetCount(), s.GetDescription(), s.GetRemedy()})
+	}
+	return &skips
 }
 
 func operationOf(op *v1.Operation) Operation {
@@ -134,6 +168,7 @@ func operationOf(op *v1.Operation) Operation {
 		ID: op.GetId(), Queue: op.GetQueue(), Action: Action(op.GetRequest().GetAction()), DryRun: op.GetRequest().GetDryRun(),
 		State: OperationState(op.GetState()), Total: op.GetTotal(), Examined: op.GetExamined(), Changed: op.GetChanged(), Skipped: op.GetSkipped(),
 		StartedAt: timeOf(op.GetStartedAt()), StartedBy: op.GetStartedBy(), EndedAt: timeOf(op.GetEndedAt()), Problem: op.GetProblem(),
+		skips: skipsOf(op),
 	}
 }
 
@@ -150,6 +185,9 @@ func (q Queues) UpdateTasks(ctx context.Context, queue string, u TaskUpdate) (Op
 	}
 	if !u.RunAt.IsZero() {
 		request.RunAt = timestamppb.New(u.RunAt)
+	}
+	if u.IncludeFailedDependents {
+		request.IncludeFailedDependents = new(true)
 	}
 	if u.Delay != 0 {
 		request.Delay = durationpb.New(u.Delay)

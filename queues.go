@@ -288,21 +288,41 @@ func (q Queues) Resume(ctx context.Context, name string) (Queue, error) {
 // include the tasks that the first attempt removed.
 //
 // The dead letters in a dead-letter queue are waiting tasks, and are removed
-// even without includeDead. To keep them, drop the waiting states with an
-// operation, as the command "queue purge" does.
+// even without includeDead. PurgeWith can keep them.
 func (q Queues) Purge(ctx context.Context, name string, includeDead bool) (int64, error) {
+	return q.PurgeWith(ctx, name, PurgeOptions{IncludeDead: includeDead})
+}
+
+// PurgeOptions say what PurgeWith removes. At most one of them can be set.
+type PurgeOptions struct {
+	// IncludeDead removes dead tasks too.
+	IncludeDead bool
+	// KeepDeadLetters keeps the dead letters in a dead-letter queue. The purge
+	// then runs as an operation, which continues if ctx ends first. If the server
+	// lacks the feature "keep_dead_letters", the call fails and removes nothing.
+	KeepDeadLetters bool
+}
+
+// PurgeWith is Purge with options.
+func (q Queues) PurgeWith(ctx context.Context, name string, opts PurgeOptions) (int64, error) {
+	// An older server would ignore the option and remove the dead letters.
+	if opts.KeepDeadLetters {
+		if _, err := q.c.ServerInfo(ctx, "keep_dead_letters"); err != nil {
+			return 0, err
+		}
+	}
 	var purged int64
 	err := q.c.do(ctx, "purge queue", quote(name), func(ctx context.Context, _ bool) error {
 		response, err := q.c.queues.PurgeQueue(ctx, &v1.PurgeQueueRequest{
-			Namespace: q.c.opts.namespace, Queue: name, IncludeDead: includeDead})
+			Namespace: q.c.opts.namespace, Queue: name, IncludeDead: opts.IncludeDead, KeepDeadLetters: opts.KeepDeadLetters})
 		purged = response.GetPurged()
 		return err
 	})
 	return purged, err
 }
 
-// DeadTasks iterates over the dead tasks of a queue, starting with the one that
-// has been dead longest. It ends after an error.
+// DeadTasks iterates over the dead tasks of a queue, one partition after the
+// other, in the order in which they were added. It ends after an error.
 func (q Queues) DeadTasks(ctx context.Context, name string) iter.Seq2[*TaskInfo, error] {
 	return pages(func(token string) (page []*TaskInfo, next string, err error) {
 		err = q.c.do(ctx, "list the dead tasks of queue", quote(name), func(ctx context.Context, _ bool) error {

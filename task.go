@@ -1,6 +1,7 @@
 package switchyard
 
 import (
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -247,6 +248,46 @@ type TaskInfo struct {
 	// Attempts are the last 10 attempts since the task was added or redriven, the
 	// oldest first. Only Get sets them.
 	Attempts []Attempt
+	// Death is set for a dead task, and for a dead letter that has not failed
+	// in this queue. It is nil otherwise, and if the server is too old to say.
+	Death *Death
+}
+
+// Death says where and why a task died.
+type Death struct {
+	// Queue is the queue in which it died. For a dead letter, it is empty
+	// unless the caller may see payloads.
+	Queue string
+	// Attempts is the number of attempts that it had there.
+	Attempts int
+	Error    string
+	Cause    DeathCause
+	// Dependency is the task that failed, for DeathDependencyFailed, if it is
+	// known.
+	Dependency TaskRef
+}
+
+// DeathCause classifies a Death. Later versions may add causes.
+type DeathCause string
+
+// The causes of a death.
+const (
+	// DeathFailed means that the last attempt failed, or that the server could
+	// not deliver or read the task.
+	DeathFailed DeathCause = "failed"
+	// DeathDependencyFailed means that a dependency died or was removed.
+	DeathDependencyFailed DeathCause = "dependency_failed"
+)
+
+func deathOf(d *v1.Death) *Death {
+	if d == nil {
+		return nil
+	}
+	return &Death{
+		Queue: d.GetQueue(), Attempts: int(d.GetAttempts()), Error: d.GetError(),
+		Cause:      DeathCause(strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "CAUSE_"))),
+		Dependency: TaskRef{ID: d.GetDependency().GetId(), Queue: d.GetDependency().GetQueue()},
+	}
 }
 
 func taskInfoOf(t *v1.Task) *TaskInfo {
@@ -277,7 +318,7 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Sequence:   t.GetSequence(),
 		HeldBy:     holdReasons[t.GetHeldBy()],
 		WaitingFor: int(t.GetWaitingFor()), BatchMembers: int(t.GetBatchMembers()), BlockedBy: t.GetBlockedBy(),
-		Attempts: attemptsOf(t.GetAttempts()),
+		Attempts: attemptsOf(t.GetAttempts()), Death: deathOf(t.GetDeath()),
 	}
 }
 

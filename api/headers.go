@@ -16,6 +16,6 @@ const (
 	HeaderDeadLetter = "switchyard-dead-letter"
 )
 
-// DependencyFailed begins the last error of a task that has died, without an attempt, of a task that it depends on. Another
-// queue would run it without that dependency. So a move takes it only by its id, or if the filter's error text contains this.
+// DependencyFailed begins the last error of a task that died because a dependency failed. A worker's error can begin the
+// same way, so programs should check the cause in Task.death instead.
 const DependencyFailed = "dependency failed"

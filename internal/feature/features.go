@@ -3,6 +3,9 @@ package feature
 // FinishCommand is what an operator runs to raise the level.
 const FinishCommand = "switchyard cluster upgrade finish"
 
+// DeathCauses is the feature that stores why a task died, and lets a move ask for tasks by that cause.
+const DeathCauses = "death_causes"
+
 // Feature is something that a client can ask a server about.
 type Feature struct {
 	// Name is how GetServerInfo lists it. Clients compare it, so it never changes.
@@ -30,6 +33,10 @@ var All = []Feature{
 	{"unique_tasks", Base},
 
 	{"extensible_rows", ExtensibleRows},
+	{DeathCauses, ExtensibleRows},
+	{"skip_reasons", ExtensibleRows},
+	// This version honours the field at any level, but a client can rely on that only once no older node can answer it.
+	{"keep_dead_letters", ExtensibleRows},
 }
 
 // Named returns the feature of a name, if this program has it.

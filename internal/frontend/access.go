@@ -70,13 +70,15 @@ func (f *Frontend) authorize(ctx context.Context, m *method.Method, req any) (*a
 	}
 	// The names have not been checked yet, and may be of any length.
 	where := fmt.Sprintf("in namespace %.100q", namespace)
+	meta := map[string]string{"right": right.String()}
 	switch scope {
 	case method.ToCluster:
 		where = "on the cluster"
 	case method.ToQueue:
 		where = fmt.Sprintf("on queue %.100q %s", queue, where)
+		meta["queue"] = cut(queue, 255)
 	}
-	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right.String()},
+	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, meta,
 		"the %s %q does not have the right %q %s", id.Credential, id.Name, right, where)
 }
 

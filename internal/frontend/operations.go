@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 // UpdateTasks implements v1.QueueServiceServer.
@@ -24,6 +25,11 @@ func (f *Frontend) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) 
 		// A newer client may mean something by them that narrows or softens the change.
 		if len(req.ProtoReflect().GetUnknown()) > 0 {
 			return invalid(reason.InvalidRequest, "", "the request has a field that this server does not know; upgrade the server")
+		}
+		if req.IncludeFailedDependents != nil {
+			if err := f.require(feature.DeathCauses); err != nil {
+				return err
+			}
 		}
 		// This form of the comparison also refuses NaN.
 		if r := req.RateLimit; r != 0 && !(r >= api.MinOperationRate && r < math.Inf(1)) {
@@ -91,6 +97,8 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 		return invalid(reason.InvalidPriority, "priority", "priority is %d; it must be between 1 and 5", req.Priority)
 	case req.Action == v1.TaskAction_TASK_ACTION_RELEASE && req.RateLimit != 0:
 		return invalid(reason.InvalidRequest, "rate_limit", "a release cannot have a rate limit, because a worker could go on with the rest of a group meanwhile")
+	case req.IncludeFailedDependents != nil && req.Action != v1.TaskAction_TASK_ACTION_MOVE:
+		return invalid(reason.InvalidRequest, "include_failed_dependents", "include_failed_dependents is only for the action %v", v1.TaskAction_TASK_ACTION_MOVE)
 	case req.ToQueue != "" && req.ToQueue == req.Queue:
 		return invalid(reason.InvalidRequest, "to_queue", "to_queue is the queue that the tasks are in; name another one")
 	}

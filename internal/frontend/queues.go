@@ -79,6 +79,9 @@ func (f *Frontend) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) 
 // PurgeQueue implements v1.QueueServiceServer.
 func (f *Frontend) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_PurgeQueue_FullMethodName, req, f.backend.PurgeQueue, func() error {
+		if req.IncludeDead && req.KeepDeadLetters {
+			return invalid(reason.InvalidRequest, "keep_dead_letters", "keep_dead_letters cannot be combined with include_dead, because dead letters count as dead")
+		}
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }

@@ -2,9 +2,7 @@ package matching
 
 import (
 	"context"
-	"strconv"
 
-	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
@@ -70,12 +68,10 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 
 // arrivalOf says how the task of a message is added.
 func arrivalOf(m outbox.Incoming, spec *v1.TaskSpec, now int64) *partition.Arrival {
-	a := &partition.Arrival{Receipt: m.Receipt, Moved: m.Kind != rows.MessageAdd}
-	a.DeadLetter = spec.GetHeaders()[api.HeaderDeadLetter] == "true"
+	death, letter := rows.DecodeDeath(func(name string) string { return spec.GetHeaders()[name] }, m.Cause)
+	a := &partition.Arrival{Receipt: m.Receipt, Moved: m.Kind != rows.MessageAdd, DeadLetter: letter, Cause: m.Cause}
 	if m.Kind == rows.MessageReturn {
-		h := spec.GetHeaders()
-		attempts, _ := strconv.ParseInt(h[api.HeaderAttempts], 10, 32) // written by movedSpec
-		a.Dead = &rows.DeadRow{Attempt: int32(attempts), Loc: rows.Location{Deferred: true}, DeadAt: now, LastError: h[api.HeaderLastError]}
+		a.Dead = &rows.DeadRow{Attempt: death.Attempts, Loc: rows.Location{Deferred: true}, DeadAt: now, LastError: death.Error, Cause: death.Cause}
 	}
 	return a
 }

@@ -43,6 +43,10 @@ var taskContent = &Redaction{func(id *access.Identity, namespace, queue string, 
 		if t != nil {
 			t.Payload, t.PayloadFormat, t.Headers = nil, nil, nil
 		}
+		// The origin of a dead letter is one of its headers.
+		if t.GetDeath() != nil && t.GetState() != v1.TaskState_TASK_STATE_DEAD {
+			t.Death.Queue = ""
+		}
 	}
 }}
 

@@ -3907,7 +3907,8 @@ type DescribePartitionResponse struct {
 	// Both hold from the first time on.
 	DeadLetters bool `protobuf:"varint,31,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
 	Worked      bool `protobuf:"varint,32,opt,name=worked,proto3" json:"worked,omitempty"`
-	// With activity: queues that have lately moved tasks out of this partition or into it.
+	// With activity: the queue itself, if tasks have lately been moved out of this partition. Release
+	// 1c08e9f6 also lists the queue that last moved tasks into it.
 	Movers []string `protobuf:"bytes,50,rep,name=movers,proto3" json:"movers,omitempty"`
 	// If requested and loaded: the sequence numbers of the tasks whose workers are silent, in ascending order.
 	SilentLeases  []uint64 `protobuf:"varint,60,rep,packed,name=silent_leases,json=silentLeases,proto3" json:"silent_leases,omitempty"`
@@ -6270,10 +6271,12 @@ type OperationPart struct {
 	Uid    uint64 `protobuf:"fixed64,3,opt,name=uid,proto3" json:"uid,omitempty"`
 	Before uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
 	// The partition has the true counts; these may lag behind until it is done.
-	Examined      int64 `protobuf:"varint,5,opt,name=examined,proto3" json:"examined,omitempty"`
-	Changed       int64 `protobuf:"varint,6,opt,name=changed,proto3" json:"changed,omitempty"`
-	Skipped       int64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	Done          bool  `protobuf:"varint,8,opt,name=done,proto3" json:"done,omitempty"`
+	Examined int64 `protobuf:"varint,5,opt,name=examined,proto3" json:"examined,omitempty"`
+	Changed  int64 `protobuf:"varint,6,opt,name=changed,proto3" json:"changed,omitempty"`
+	Skipped  int64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Done     bool  `protobuf:"varint,8,opt,name=done,proto3" json:"done,omitempty"`
+	// The skipped tasks, indexed by Skip.Reason. Empty below feature level 3.
+	Skips         []int64 `protobuf:"varint,9,rep,packed,name=skips,proto3" json:"skips,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6362,6 +6365,13 @@ func (x *OperationPart) GetDone() bool {
 		return x.Done
 	}
 	return false
+}
+
+func (x *OperationPart) GetSkips() []int64 {
+	if x != nil {
+		return x.Skips
+	}
+	return nil
 }
 
 type ChangeOperationRequest struct {
@@ -7209,7 +7219,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\fR\vfingerprint\x122\n" +
 	"\x05parts\x18\x03 \x03(\v2\x1c.switchyard.v1.OperationPartR\x05parts\x12\x18\n" +
-	"\afailure\x18\x04 \x01(\tR\afailure\"\xe0\x01\n" +
+	"\afailure\x18\x04 \x01(\tR\afailure\"\xf6\x01\n" +
 	"\rOperationPart\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12#\n" +
 	"\rsticky_worker\x18\x02 \x01(\tR\fstickyWorker\x12\x10\n" +
@@ -7218,7 +7228,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\bexamined\x18\x05 \x01(\x03R\bexamined\x12\x18\n" +
 	"\achanged\x18\x06 \x01(\x03R\achanged\x12\x18\n" +
 	"\askipped\x18\a \x01(\x03R\askipped\x12\x12\n" +
-	"\x04done\x18\b \x01(\bR\x04done\"\xb7\x01\n" +
+	"\x04done\x18\b \x01(\bR\x04done\x12\x14\n" +
+	"\x05skips\x18\t \x03(\x03R\x05skips\"\xb7\x01\n" +
 	"\x16ChangeOperationRequest\x129\n" +
 	"\x05start\x18\x01 \x01(\v2!.switchyard.v1.UpdateTasksRequestH\x00R\x05start\x129\n" +
 	"\x04stop\x18\x02 \x01(\v2#.switchyard.v1.StopOperationRequestH\x00R\x04stop\x12\x1d\n" +

@@ -167,6 +167,92 @@ func (Operation_State) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{2, 0}
 }
 
+type Skip_Reason int32
+
+const (
+	// The reason was not recorded, because the feature "skip_reasons" was not enabled yet. The
+	// description lists the possible ones.
+	Skip_REASON_UNSPECIFIED Skip_Reason = 0
+	Skip_REASON_LEASED      Skip_Reason = 1
+	Skip_REASON_NOT_LEASED  Skip_Reason = 2
+	Skip_REASON_DEAD        Skip_Reason = 3
+	Skip_REASON_NOT_DEAD    Skip_Reason = 4
+	Skip_REASON_DEAD_LETTER Skip_Reason = 5
+	// The task is not waiting for a delay or a retry.
+	Skip_REASON_NOT_DELAYED Skip_Reason = 6
+	// The task starts after the new time anyway, or that time has passed.
+	Skip_REASON_STARTS_LATER Skip_Reason = 7
+	// The task, or a later one of its group, would expire before it starts.
+	Skip_REASON_WOULD_EXPIRE  Skip_Reason = 8
+	Skip_REASON_SAME_PRIORITY Skip_Reason = 9
+	Skip_REASON_STICKY        Skip_Reason = 10
+	// The task waits for other tasks, or others wait for it.
+	Skip_REASON_LINKED Skip_Reason = 11
+	// The task died because a dependency failed; see include_failed_dependents.
+	Skip_REASON_DEPENDENCY_FAILED Skip_Reason = 12
+)
+
+// Enum value maps for Skip_Reason.
+var (
+	Skip_Reason_name = map[int32]string{
+		0:  "REASON_UNSPECIFIED",
+		1:  "REASON_LEASED",
+		2:  "REASON_NOT_LEASED",
+		3:  "REASON_DEAD",
+		4:  "REASON_NOT_DEAD",
+		5:  "REASON_DEAD_LETTER",
+		6:  "REASON_NOT_DELAYED",
+		7:  "REASON_STARTS_LATER",
+		8:  "REASON_WOULD_EXPIRE",
+		9:  "REASON_SAME_PRIORITY",
+		10: "REASON_STICKY",
+		11: "REASON_LINKED",
+		12: "REASON_DEPENDENCY_FAILED",
+	}
+	Skip_Reason_value = map[string]int32{
+		"REASON_UNSPECIFIED":       0,
+		"REASON_LEASED":            1,
+		"REASON_NOT_LEASED":        2,
+		"REASON_DEAD":              3,
+		"REASON_NOT_DEAD":          4,
+		"REASON_DEAD_LETTER":       5,
+		"REASON_NOT_DELAYED":       6,
+		"REASON_STARTS_LATER":      7,
+		"REASON_WOULD_EXPIRE":      8,
+		"REASON_SAME_PRIORITY":     9,
+		"REASON_STICKY":            10,
+		"REASON_LINKED":            11,
+		"REASON_DEPENDENCY_FAILED": 12,
+	}
+)
+
+func (x Skip_Reason) Enum() *Skip_Reason {
+	p := new(Skip_Reason)
+	*p = x
+	return p
+}
+
+func (x Skip_Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Skip_Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_operation_proto_enumTypes[2].Descriptor()
+}
+
+func (Skip_Reason) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_operation_proto_enumTypes[2]
+}
+
+func (x Skip_Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Skip_Reason.Descriptor instead.
+func (Skip_Reason) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{3, 0}
+}
+
 type UpdateTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -192,9 +278,13 @@ type UpdateTasksRequest struct {
 	// Only counts the tasks that would be changed.
 	DryRun bool `protobuf:"varint,12,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Maximum number of tasks changed per second, over all partitions; at least 0.01. 0: no limit.
-	RateLimit     float64 `protobuf:"fixed64,13,opt,name=rate_limit,json=rateLimit,proto3" json:"rate_limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RateLimit float64 `protobuf:"fixed64,13,opt,name=rate_limit,json=rateLimit,proto3" json:"rate_limit,omitempty"`
+	// For MOVE: whether to move tasks that died because a dependency failed. They then run without it.
+	// Unset: only if the request has ids, or if filter.error_contains includes "dependency failed".
+	// Setting it needs the feature "death_causes".
+	IncludeFailedDependents *bool `protobuf:"varint,14,opt,name=include_failed_dependents,json=includeFailedDependents,proto3,oneof" json:"include_failed_dependents,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *UpdateTasksRequest) Reset() {
@@ -318,6 +408,13 @@ func (x *UpdateTasksRequest) GetRateLimit() float64 {
 	return 0
 }
 
+func (x *UpdateTasksRequest) GetIncludeFailedDependents() bool {
+	if x != nil && x.IncludeFailedDependents != nil {
+		return *x.IncludeFailedDependents
+	}
+	return false
+}
+
 type UpdateTasksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Operation     *Operation             `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
@@ -389,7 +486,9 @@ type Operation struct {
 	// the move that a dry run has counted would be refused.
 	Problem string `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`
 	// The name of the API key, certificate or token that started it. Empty if the server needed none.
-	StartedBy     string `protobuf:"bytes,14,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
+	StartedBy string `protobuf:"bytes,14,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
+	// Why tasks were skipped. The counts add up to skipped.
+	Skips         []*Skip `protobuf:"bytes,15,rep,name=skips,proto3" json:"skips,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -522,6 +621,84 @@ func (x *Operation) GetStartedBy() string {
 	return ""
 }
 
+func (x *Operation) GetSkips() []*Skip {
+	if x != nil {
+		return x.Skips
+	}
+	return nil
+}
+
+// Skip counts the tasks that an operation skipped for one reason.
+type Skip struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Reason Skip_Reason            `protobuf:"varint,1,opt,name=reason,proto3,enum=switchyard.v1.Skip_Reason" json:"reason,omitempty"`
+	Count  int64                  `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// The reason as a phrase for people, such as "leased by a worker". The wording may change.
+	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
+	// A sentence that says what to do about these tasks. It may be empty.
+	Remedy        string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Skip) Reset() {
+	*x = Skip{}
+	mi := &file_switchyard_v1_operation_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Skip) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Skip) ProtoMessage() {}
+
+func (x *Skip) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_operation_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Skip.ProtoReflect.Descriptor instead.
+func (*Skip) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Skip) GetReason() Skip_Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return Skip_REASON_UNSPECIFIED
+}
+
+func (x *Skip) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Skip) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *Skip) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 type GetOperationRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -533,7 +710,7 @@ type GetOperationRequest struct {
 
 func (x *GetOperationRequest) Reset() {
 	*x = GetOperationRequest{}
-	mi := &file_switchyard_v1_operation_proto_msgTypes[3]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +722,7 @@ func (x *GetOperationRequest) String() string {
 func (*GetOperationRequest) ProtoMessage() {}
 
 func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_operation_proto_msgTypes[3]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +735,7 @@ func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationRequest.ProtoReflect.Descriptor instead.
 func (*GetOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetOperationRequest) GetNamespace() string {
@@ -591,7 +768,7 @@ type GetOperationResponse struct {
 
 func (x *GetOperationResponse) Reset() {
 	*x = GetOperationResponse{}
-	mi := &file_switchyard_v1_operation_proto_msgTypes[4]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +780,7 @@ func (x *GetOperationResponse) String() string {
 func (*GetOperationResponse) ProtoMessage() {}
 
 func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_operation_proto_msgTypes[4]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +793,7 @@ func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationResponse.ProtoReflect.Descriptor instead.
 func (*GetOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetOperationResponse) GetOperation() *Operation {
@@ -642,7 +819,7 @@ type ListOperationsRequest struct {
 
 func (x *ListOperationsRequest) Reset() {
 	*x = ListOperationsRequest{}
-	mi := &file_switchyard_v1_operation_proto_msgTypes[5]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -654,7 +831,7 @@ func (x *ListOperationsRequest) String() string {
 func (*ListOperationsRequest) ProtoMessage() {}
 
 func (x *ListOperationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_operation_proto_msgTypes[5]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -667,7 +844,7 @@ func (x *ListOperationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperationsRequest.ProtoReflect.Descriptor instead.
 func (*ListOperationsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListOperationsRequest) GetNamespace() string {
@@ -717,7 +894,7 @@ type ListOperationsResponse struct {
 
 func (x *ListOperationsResponse) Reset() {
 	*x = ListOperationsResponse{}
-	mi := &file_switchyard_v1_operation_proto_msgTypes[6]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -729,7 +906,7 @@ func (x *ListOperationsResponse) String() string {
 func (*ListOperationsResponse) ProtoMessage() {}
 
 func (x *ListOperationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_operation_proto_msgTypes[6]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -742,7 +919,7 @@ func (x *ListOperationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperationsResponse.ProtoReflect.Descriptor instead.
 func (*ListOperationsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListOperationsResponse) GetOperations() []*Operation {
@@ -770,7 +947,7 @@ type StopOperationRequest struct {
 
 func (x *StopOperationRequest) Reset() {
 	*x = StopOperationRequest{}
-	mi := &file_switchyard_v1_operation_proto_msgTypes[7]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +959,7 @@ func (x *StopOperationRequest) String() string {
 func (*StopOperationRequest) ProtoMessage() {}
 
 func (x *StopOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_operation_proto_msgTypes[7]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +972,7 @@ func (x *StopOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopOperationRequest.ProtoReflect.Descriptor instead.
 func (*StopOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StopOperationRequest) GetNamespace() string {
@@ -828,7 +1005,7 @@ type StopOperationResponse struct {
 
 func (x *StopOperationResponse) Reset() {
 	*x = StopOperationResponse{}
-	mi := &file_switchyard_v1_operation_proto_msgTypes[8]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -840,7 +1017,7 @@ func (x *StopOperationResponse) String() string {
 func (*StopOperationResponse) ProtoMessage() {}
 
 func (x *StopOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_operation_proto_msgTypes[8]
+	mi := &file_switchyard_v1_operation_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -853,7 +1030,7 @@ func (x *StopOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopOperationResponse.ProtoReflect.Descriptor instead.
 func (*StopOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_operation_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StopOperationResponse) GetOperation() *Operation {
@@ -867,7 +1044,7 @@ var File_switchyard_v1_operation_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x1dswitchyard/v1/operation.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xc8\x03\n" +
+	"\x1dswitchyard/v1/operation.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xa7\x04\n" +
 	"\x12UpdateTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
@@ -883,9 +1060,11 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\bto_queue\x18\v \x01(\tR\atoQueue\x12\x17\n" +
 	"\adry_run\x18\f \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"rate_limit\x18\r \x01(\x01R\trateLimit\"M\n" +
+	"rate_limit\x18\r \x01(\x01R\trateLimit\x12?\n" +
+	"\x19include_failed_dependents\x18\x0e \x01(\bH\x00R\x17includeFailedDependents\x88\x01\x01B\x1c\n" +
+	"\x1a_include_failed_dependents\"M\n" +
 	"\x13UpdateTasksResponse\x126\n" +
-	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xea\x04\n" +
+	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\x95\x05\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -903,7 +1082,8 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\bended_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x18\n" +
 	"\aproblem\x18\r \x01(\tR\aproblem\x12\x1d\n" +
 	"\n" +
-	"started_by\x18\x0e \x01(\tR\tstartedBy\"z\n" +
+	"started_by\x18\x0e \x01(\tR\tstartedBy\x12)\n" +
+	"\x05skips\x18\x0f \x03(\v2\x13.switchyard.v1.SkipR\x05skips\"z\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_RUNNING\x10\x01\x12\x12\n" +
@@ -911,7 +1091,27 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"STATE_DONE\x10\x03\x12\x11\n" +
 	"\rSTATE_STOPPED\x10\x04\x12\x10\n" +
-	"\fSTATE_FAILED\x10\x05\"Y\n" +
+	"\fSTATE_FAILED\x10\x05\"\xbd\x03\n" +
+	"\x04Skip\x122\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x1a.switchyard.v1.Skip.ReasonR\x06reason\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\x12 \n" +
+	"\vdescription\x18\x03 \x01(\tR\vdescription\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\xb0\x02\n" +
+	"\x06Reason\x12\x16\n" +
+	"\x12REASON_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rREASON_LEASED\x10\x01\x12\x15\n" +
+	"\x11REASON_NOT_LEASED\x10\x02\x12\x0f\n" +
+	"\vREASON_DEAD\x10\x03\x12\x13\n" +
+	"\x0fREASON_NOT_DEAD\x10\x04\x12\x16\n" +
+	"\x12REASON_DEAD_LETTER\x10\x05\x12\x16\n" +
+	"\x12REASON_NOT_DELAYED\x10\x06\x12\x17\n" +
+	"\x13REASON_STARTS_LATER\x10\a\x12\x17\n" +
+	"\x13REASON_WOULD_EXPIRE\x10\b\x12\x18\n" +
+	"\x14REASON_SAME_PRIORITY\x10\t\x12\x11\n" +
+	"\rREASON_STICKY\x10\n" +
+	"\x12\x11\n" +
+	"\rREASON_LINKED\x10\v\x12\x1c\n" +
+	"\x18REASON_DEPENDENCY_FAILED\x10\f\"Y\n" +
 	"\x13GetOperationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -960,42 +1160,46 @@ func file_switchyard_v1_operation_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_operation_proto_rawDescData
 }
 
-var file_switchyard_v1_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_switchyard_v1_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_switchyard_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_switchyard_v1_operation_proto_goTypes = []any{
 	(TaskAction)(0),                // 0: switchyard.v1.TaskAction
 	(Operation_State)(0),           // 1: switchyard.v1.Operation.State
-	(*UpdateTasksRequest)(nil),     // 2: switchyard.v1.UpdateTasksRequest
-	(*UpdateTasksResponse)(nil),    // 3: switchyard.v1.UpdateTasksResponse
-	(*Operation)(nil),              // 4: switchyard.v1.Operation
-	(*GetOperationRequest)(nil),    // 5: switchyard.v1.GetOperationRequest
-	(*GetOperationResponse)(nil),   // 6: switchyard.v1.GetOperationResponse
-	(*ListOperationsRequest)(nil),  // 7: switchyard.v1.ListOperationsRequest
-	(*ListOperationsResponse)(nil), // 8: switchyard.v1.ListOperationsResponse
-	(*StopOperationRequest)(nil),   // 9: switchyard.v1.StopOperationRequest
-	(*StopOperationResponse)(nil),  // 10: switchyard.v1.StopOperationResponse
-	(*TaskFilter)(nil),             // 11: switchyard.v1.TaskFilter
-	(*timestamppb.Timestamp)(nil),  // 12: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),    // 13: google.protobuf.Duration
+	(Skip_Reason)(0),               // 2: switchyard.v1.Skip.Reason
+	(*UpdateTasksRequest)(nil),     // 3: switchyard.v1.UpdateTasksRequest
+	(*UpdateTasksResponse)(nil),    // 4: switchyard.v1.UpdateTasksResponse
+	(*Operation)(nil),              // 5: switchyard.v1.Operation
+	(*Skip)(nil),                   // 6: switchyard.v1.Skip
+	(*GetOperationRequest)(nil),    // 7: switchyard.v1.GetOperationRequest
+	(*GetOperationResponse)(nil),   // 8: switchyard.v1.GetOperationResponse
+	(*ListOperationsRequest)(nil),  // 9: switchyard.v1.ListOperationsRequest
+	(*ListOperationsResponse)(nil), // 10: switchyard.v1.ListOperationsResponse
+	(*StopOperationRequest)(nil),   // 11: switchyard.v1.StopOperationRequest
+	(*StopOperationResponse)(nil),  // 12: switchyard.v1.StopOperationResponse
+	(*TaskFilter)(nil),             // 13: switchyard.v1.TaskFilter
+	(*timestamppb.Timestamp)(nil),  // 14: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),    // 15: google.protobuf.Duration
 }
 var file_switchyard_v1_operation_proto_depIdxs = []int32{
-	11, // 0: switchyard.v1.UpdateTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	13, // 0: switchyard.v1.UpdateTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
 	0,  // 1: switchyard.v1.UpdateTasksRequest.action:type_name -> switchyard.v1.TaskAction
-	12, // 2: switchyard.v1.UpdateTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	13, // 3: switchyard.v1.UpdateTasksRequest.delay:type_name -> google.protobuf.Duration
-	4,  // 4: switchyard.v1.UpdateTasksResponse.operation:type_name -> switchyard.v1.Operation
-	2,  // 5: switchyard.v1.Operation.request:type_name -> switchyard.v1.UpdateTasksRequest
+	14, // 2: switchyard.v1.UpdateTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	15, // 3: switchyard.v1.UpdateTasksRequest.delay:type_name -> google.protobuf.Duration
+	5,  // 4: switchyard.v1.UpdateTasksResponse.operation:type_name -> switchyard.v1.Operation
+	3,  // 5: switchyard.v1.Operation.request:type_name -> switchyard.v1.UpdateTasksRequest
 	1,  // 6: switchyard.v1.Operation.state:type_name -> switchyard.v1.Operation.State
-	12, // 7: switchyard.v1.Operation.started_at:type_name -> google.protobuf.Timestamp
-	12, // 8: switchyard.v1.Operation.ended_at:type_name -> google.protobuf.Timestamp
-	4,  // 9: switchyard.v1.GetOperationResponse.operation:type_name -> switchyard.v1.Operation
-	4,  // 10: switchyard.v1.ListOperationsResponse.operations:type_name -> switchyard.v1.Operation
-	4,  // 11: switchyard.v1.StopOperationResponse.operation:type_name -> switchyard.v1.Operation
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 7: switchyard.v1.Operation.started_at:type_name -> google.protobuf.Timestamp
+	14, // 8: switchyard.v1.Operation.ended_at:type_name -> google.protobuf.Timestamp
+	6,  // 9: switchyard.v1.Operation.skips:type_name -> switchyard.v1.Skip
+	2,  // 10: switchyard.v1.Skip.reason:type_name -> switchyard.v1.Skip.Reason
+	5,  // 11: switchyard.v1.GetOperationResponse.operation:type_name -> switchyard.v1.Operation
+	5,  // 12: switchyard.v1.ListOperationsResponse.operations:type_name -> switchyard.v1.Operation
+	5,  // 13: switchyard.v1.StopOperationResponse.operation:type_name -> switchyard.v1.Operation
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_operation_proto_init() }
@@ -1004,13 +1208,14 @@ func file_switchyard_v1_operation_proto_init() {
 		return
 	}
 	file_switchyard_v1_task_proto_init()
+	file_switchyard_v1_operation_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_operation_proto_rawDesc), len(file_switchyard_v1_operation_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   9,
+			NumEnums:      3,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2344,12 +2344,17 @@ func (x *ResumeQueueResponse) GetQueue() *Queue {
 }
 
 type PurgeQueueRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	IncludeDead   bool                   `protobuf:"varint,3,opt,name=include_dead,json=includeDead,proto3" json:"include_dead,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Namespace   string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue       string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	IncludeDead bool                   `protobuf:"varint,3,opt,name=include_dead,json=includeDead,proto3" json:"include_dead,omitempty"`
+	// Keeps the dead letters in a dead-letter queue, which are otherwise removed like any waiting task.
+	// It cannot be combined with include_dead. The purge then runs as an operation, which continues if
+	// the call ends first. Older servers ignore this field, so first check that GetServerInfo lists the
+	// feature "keep_dead_letters".
+	KeepDeadLetters bool `protobuf:"varint,4,opt,name=keep_dead_letters,json=keepDeadLetters,proto3" json:"keep_dead_letters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PurgeQueueRequest) Reset() {
@@ -2403,12 +2408,21 @@ func (x *PurgeQueueRequest) GetIncludeDead() bool {
 	return false
 }
 
+func (x *PurgeQueueRequest) GetKeepDeadLetters() bool {
+	if x != nil {
+		return x.KeepDeadLetters
+	}
+	return false
+}
+
 type PurgeQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of removed tasks.
-	Purged        int64 `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Purged int64 `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
+	// With keep_dead_letters: the number of dead letters that were kept.
+	KeptDeadLetters int64 `protobuf:"varint,2,opt,name=kept_dead_letters,json=keptDeadLetters,proto3" json:"kept_dead_letters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PurgeQueueResponse) Reset() {
@@ -2444,6 +2458,13 @@ func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
 func (x *PurgeQueueResponse) GetPurged() int64 {
 	if x != nil {
 		return x.Purged
+	}
+	return 0
+}
+
+func (x *PurgeQueueResponse) GetKeptDeadLetters() int64 {
+	if x != nil {
+		return x.KeptDeadLetters
 	}
 	return 0
 }
@@ -3215,13 +3236,15 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"A\n" +
 	"\x13ResumeQueueResponse\x12*\n" +
-	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"j\n" +
+	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\x96\x01\n" +
 	"\x11PurgeQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
-	"\finclude_dead\x18\x03 \x01(\bR\vincludeDead\",\n" +
+	"\finclude_dead\x18\x03 \x01(\bR\vincludeDead\x12*\n" +
+	"\x11keep_dead_letters\x18\x04 \x01(\bR\x0fkeepDeadLetters\"X\n" +
 	"\x12PurgeQueueResponse\x12\x16\n" +
-	"\x06purged\x18\x01 \x01(\x03R\x06purged\"\x86\x01\n" +
+	"\x06purged\x18\x01 \x01(\x03R\x06purged\x12*\n" +
+	"\x11kept_dead_letters\x18\x02 \x01(\x03R\x0fkeptDeadLetters\"\x86\x01\n" +
 	"\x14ListDeadTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1b\n" +

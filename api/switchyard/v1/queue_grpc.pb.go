@@ -67,8 +67,8 @@ type QueueServiceClient interface {
 	// PauseQueue stops the delivery of tasks. Tasks can still be added, completed and failed.
 	PauseQueue(ctx context.Context, in *PauseQueueRequest, opts ...grpc.CallOption) (*PauseQueueResponse, error)
 	ResumeQueue(ctx context.Context, in *ResumeQueueRequest, opts ...grpc.CallOption) (*ResumeQueueResponse, error)
-	// PurgeQueue removes all waiting tasks (ready, delayed, retrying) and, if requested, the dead
-	// ones. Tasks that workers hold are not removed.
+	// PurgeQueue removes all waiting tasks (ready, delayed, retrying, held) and, if requested, the
+	// dead ones. Leased tasks are not removed.
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
 	ListDeadTasks(ctx context.Context, in *ListDeadTasksRequest, opts ...grpc.CallOption) (*ListDeadTasksResponse, error)
 	// RedriveDeadTasks makes dead tasks ready again, with all their attempts. In their own
@@ -330,8 +330,8 @@ type QueueServiceServer interface {
 	// PauseQueue stops the delivery of tasks. Tasks can still be added, completed and failed.
 	PauseQueue(context.Context, *PauseQueueRequest) (*PauseQueueResponse, error)
 	ResumeQueue(context.Context, *ResumeQueueRequest) (*ResumeQueueResponse, error)
-	// PurgeQueue removes all waiting tasks (ready, delayed, retrying) and, if requested, the dead
-	// ones. Tasks that workers hold are not removed.
+	// PurgeQueue removes all waiting tasks (ready, delayed, retrying, held) and, if requested, the
+	// dead ones. Leased tasks are not removed.
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
 	ListDeadTasks(context.Context, *ListDeadTasksRequest) (*ListDeadTasksResponse, error)
 	// RedriveDeadTasks makes dead tasks ready again, with all their attempts. In their own

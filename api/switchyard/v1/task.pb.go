@@ -338,6 +338,57 @@ func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
 }
 
+type Death_Cause int32
+
+const (
+	Death_CAUSE_UNSPECIFIED Death_Cause = 0
+	// Its last attempt failed, or the server could not deliver or read it. The error has the details.
+	Death_CAUSE_FAILED Death_Cause = 1
+	// A task that it depends on died or was removed. In another queue it would run without that task.
+	Death_CAUSE_DEPENDENCY_FAILED Death_Cause = 2
+)
+
+// Enum value maps for Death_Cause.
+var (
+	Death_Cause_name = map[int32]string{
+		0: "CAUSE_UNSPECIFIED",
+		1: "CAUSE_FAILED",
+		2: "CAUSE_DEPENDENCY_FAILED",
+	}
+	Death_Cause_value = map[string]int32{
+		"CAUSE_UNSPECIFIED":       0,
+		"CAUSE_FAILED":            1,
+		"CAUSE_DEPENDENCY_FAILED": 2,
+	}
+)
+
+func (x Death_Cause) Enum() *Death_Cause {
+	p := new(Death_Cause)
+	*p = x
+	return p
+}
+
+func (x Death_Cause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Death_Cause) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_task_proto_enumTypes[5].Descriptor()
+}
+
+func (Death_Cause) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_task_proto_enumTypes[5]
+}
+
+func (x Death_Cause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Death_Cause.Descriptor instead.
+func (Death_Cause) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21, 0}
+}
+
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
 // backoff is initial_backoff * multiplier^(n-1), but at most max_backoff. Empty fields default to
 // the settings of the queue, then to those of the server.
@@ -1969,8 +2020,11 @@ type Task struct {
 	// For LEASED: when the lease was granted, and when it was last granted or extended.
 	LeasedAt       *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=leased_at,json=leasedAt,proto3" json:"leased_at,omitempty"`
 	LeaseRenewedAt *timestamppb.Timestamp `protobuf:"bytes,32,opt,name=lease_renewed_at,json=leaseRenewedAt,proto3" json:"lease_renewed_at,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set for a DEAD task, and for a dead letter that has not failed in this queue. A task that has it
+	// and is not DEAD is a dead letter.
+	Death         *Death `protobuf:"bytes,33,opt,name=death,proto3" json:"death,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -2227,6 +2281,94 @@ func (x *Task) GetLeaseRenewedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Task) GetDeath() *Death {
+	if x != nil {
+		return x.Death
+	}
+	return nil
+}
+
+// Death says where and why a task died.
+type Death struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The queue in which it died. For a dead letter, it is empty unless the caller has the right
+	// "payloads", like the header that it comes from.
+	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Number of attempts that it had there.
+	Attempts int32       `protobuf:"varint,2,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Error    string      `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	Cause    Death_Cause `protobuf:"varint,4,opt,name=cause,proto3,enum=switchyard.v1.Death_Cause" json:"cause,omitempty"`
+	// For DEPENDENCY_FAILED: the dependency, if it is known.
+	Dependency    *TaskRef `protobuf:"bytes,5,opt,name=dependency,proto3" json:"dependency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Death) Reset() {
+	*x = Death{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Death) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Death) ProtoMessage() {}
+
+func (x *Death) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Death.ProtoReflect.Descriptor instead.
+func (*Death) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Death) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *Death) GetAttempts() int32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *Death) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Death) GetCause() Death_Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Death_CAUSE_UNSPECIFIED
+}
+
+func (x *Death) GetDependency() *TaskRef {
+	if x != nil {
+		return x.Dependency
+	}
+	return nil
+}
+
 type GetTaskRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2240,7 +2382,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2394,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2407,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -2305,7 +2447,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2459,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2472,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -2380,7 +2522,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2534,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2547,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -2530,7 +2672,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2542,7 +2684,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2555,7 +2697,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -2632,7 +2774,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2786,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2799,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -2710,7 +2852,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2864,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2877,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -2794,7 +2936,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2948,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2961,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -2887,7 +3029,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2899,7 +3041,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2912,7 +3054,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -2967,7 +3109,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3121,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3134,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -3015,7 +3157,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3169,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3182,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -3081,7 +3223,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3093,7 +3235,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3106,7 +3248,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -3131,7 +3273,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3285,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3298,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -3202,7 +3344,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3214,7 +3356,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3227,7 +3369,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 type AddTasksResponse_Result struct {
@@ -3247,7 +3389,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3401,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3468,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3480,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3537,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3549,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3455,7 +3597,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3467,7 +3609,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3507,7 +3649,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3661,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +3876,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
-	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\x85\v\n" +
+	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\xb1\v\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3773,11 +3915,24 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"lease_time\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x120\n" +
 	"\x05retry\x18\x1e \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x127\n" +
 	"\tleased_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\bleasedAt\x12D\n" +
-	"\x10lease_renewed_at\x18  \x01(\v2\x1a.google.protobuf.TimestampR\x0eleaseRenewedAt\x1a:\n" +
+	"\x10lease_renewed_at\x18  \x01(\v2\x1a.google.protobuf.TimestampR\x0eleaseRenewedAt\x12*\n" +
+	"\x05death\x18! \x01(\v2\x14.switchyard.v1.DeathR\x05death\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_payload_format\"f\n" +
+	"\x0f_payload_format\"\x88\x02\n" +
+	"\x05Death\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
+	"\battempts\x18\x02 \x01(\x05R\battempts\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x120\n" +
+	"\x05cause\x18\x04 \x01(\x0e2\x1a.switchyard.v1.Death.CauseR\x05cause\x126\n" +
+	"\n" +
+	"dependency\x18\x05 \x01(\v2\x16.switchyard.v1.TaskRefR\n" +
+	"dependency\"M\n" +
+	"\x05Cause\x12\x15\n" +
+	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fCAUSE_FAILED\x10\x01\x12\x1b\n" +
+	"\x17CAUSE_DEPENDENCY_FAILED\x10\x02\"f\n" +
 	"\x0eGetTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -3916,172 +4071,177 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_task_proto_rawDescData
 }
 
-var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(TaskState)(0),                        // 1: switchyard.v1.TaskState
 	(HoldReason)(0),                       // 2: switchyard.v1.HoldReason
 	(Unique_Mode)(0),                      // 3: switchyard.v1.Unique.Mode
 	(Attempt_Outcome)(0),                  // 4: switchyard.v1.Attempt.Outcome
-	(*RetryPolicy)(nil),                   // 5: switchyard.v1.RetryPolicy
-	(*TaskSpec)(nil),                      // 6: switchyard.v1.TaskSpec
-	(*TaskRef)(nil),                       // 7: switchyard.v1.TaskRef
-	(*Unique)(nil),                        // 8: switchyard.v1.Unique
-	(*ItemError)(nil),                     // 9: switchyard.v1.ItemError
-	(*AddTasksRequest)(nil),               // 10: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),              // 11: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),              // 12: switchyard.v1.PollTasksRequest
-	(*LeasedTask)(nil),                    // 13: switchyard.v1.LeasedTask
-	(*PollTasksResponse)(nil),             // 14: switchyard.v1.PollTasksResponse
-	(*ItemResult)(nil),                    // 15: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 16: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 17: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 18: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 19: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 20: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 21: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 22: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 23: switchyard.v1.ReleaseTasksResponse
-	(*Attempt)(nil),                       // 24: switchyard.v1.Attempt
-	(*Task)(nil),                          // 25: switchyard.v1.Task
-	(*GetTaskRequest)(nil),                // 26: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 27: switchyard.v1.GetTaskResponse
-	(*TaskFilter)(nil),                    // 28: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 29: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 30: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 31: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 32: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 33: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 34: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 35: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 36: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 37: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 38: switchyard.v1.CloseBatchResponse
-	nil,                                   // 39: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 40: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 41: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 42: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 43: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 44: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 45: switchyard.v1.ExtendLeasesResponse.Result
-	nil,                                   // 46: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 47: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 48: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 49: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 50: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 51: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 52: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 53: switchyard.v1.ForecastBasis
+	(Death_Cause)(0),                      // 5: switchyard.v1.Death.Cause
+	(*RetryPolicy)(nil),                   // 6: switchyard.v1.RetryPolicy
+	(*TaskSpec)(nil),                      // 7: switchyard.v1.TaskSpec
+	(*TaskRef)(nil),                       // 8: switchyard.v1.TaskRef
+	(*Unique)(nil),                        // 9: switchyard.v1.Unique
+	(*ItemError)(nil),                     // 10: switchyard.v1.ItemError
+	(*AddTasksRequest)(nil),               // 11: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),              // 12: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),              // 13: switchyard.v1.PollTasksRequest
+	(*LeasedTask)(nil),                    // 14: switchyard.v1.LeasedTask
+	(*PollTasksResponse)(nil),             // 15: switchyard.v1.PollTasksResponse
+	(*ItemResult)(nil),                    // 16: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 17: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 18: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 19: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 20: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 21: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 22: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 23: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 24: switchyard.v1.ReleaseTasksResponse
+	(*Attempt)(nil),                       // 25: switchyard.v1.Attempt
+	(*Task)(nil),                          // 26: switchyard.v1.Task
+	(*Death)(nil),                         // 27: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 28: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 29: switchyard.v1.GetTaskResponse
+	(*TaskFilter)(nil),                    // 30: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 31: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 32: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 33: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 34: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 35: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 36: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 37: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 38: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 39: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 40: switchyard.v1.CloseBatchResponse
+	nil,                                   // 41: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 42: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 43: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 44: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 45: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 46: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 47: switchyard.v1.ExtendLeasesResponse.Result
+	nil,                                   // 48: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 49: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 50: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 51: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 52: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 53: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 54: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 55: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	48, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	48, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	39, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	49, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	48, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
-	5,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	48, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	50, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	50, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	41, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	51, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	50, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	6,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
+	50, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	48, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
-	8,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
-	7,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
-	7,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
+	50, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	9,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
+	8,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
+	8,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
 	3,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	48, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	48, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	48, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	48, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	6,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	40, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	48, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	48, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	41, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	49, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	49, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	50, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	50, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	50, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	50, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	7,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	42, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	50, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	50, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	43, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	51, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	51, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,  // 24: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	13, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	49, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	9,  // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	15, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	42, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	43, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	44, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	45, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	48, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	15, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	49, // 35: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	49, // 36: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	14, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	51, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	10, // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	16, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	44, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	45, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	46, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	47, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	50, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	16, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	51, // 35: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	51, // 36: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
 	4,  // 37: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	46, // 38: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	48, // 38: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	1,  // 39: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	49, // 40: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	49, // 41: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	49, // 42: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	49, // 43: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	49, // 44: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	51, // 40: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	51, // 41: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	51, // 42: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	51, // 43: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	51, // 44: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,  // 45: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	2,  // 46: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	24, // 47: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	48, // 48: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	5,  // 49: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	49, // 50: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	49, // 51: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	25, // 52: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	1,  // 53: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	47, // 54: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	49, // 55: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	49, // 56: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	48, // 57: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	28, // 58: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	25, // 59: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	50, // 60: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	1,  // 61: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	51, // 62: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	52, // 63: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	52, // 64: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	53, // 65: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	49, // 66: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	48, // 67: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	1,  // 68: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	1,  // 69: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	9,  // 70: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	48, // 71: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 72: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	49, // 73: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	9,  // 74: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	48, // 75: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	49, // 76: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	9,  // 77: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	10, // 78: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	12, // 79: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	16, // 80: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	18, // 81: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	20, // 82: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	22, // 83: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	26, // 84: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	29, // 85: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	31, // 86: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	33, // 87: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	35, // 88: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	37, // 89: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	11, // 90: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	14, // 91: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	17, // 92: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	19, // 93: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	21, // 94: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	23, // 95: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	27, // 96: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	30, // 97: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	32, // 98: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	34, // 99: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	36, // 100: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	38, // 101: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	90, // [90:102] is the sub-list for method output_type
-	78, // [78:90] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	25, // 47: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	50, // 48: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	6,  // 49: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	51, // 50: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	51, // 51: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	27, // 52: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	5,  // 53: switchyard.v1.Death.cause:type_name -> switchyard.v1.Death.Cause
+	8,  // 54: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	26, // 55: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	1,  // 56: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	49, // 57: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	51, // 58: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	51, // 59: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	50, // 60: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	30, // 61: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	26, // 62: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	52, // 63: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	1,  // 64: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	53, // 65: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	54, // 66: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	54, // 67: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	55, // 68: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	51, // 69: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	50, // 70: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	1,  // 71: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	1,  // 72: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	10, // 73: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	50, // 74: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	1,  // 75: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	51, // 76: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	10, // 77: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	50, // 78: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	51, // 79: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	10, // 80: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11, // 81: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	13, // 82: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	17, // 83: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	19, // 84: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	21, // 85: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	23, // 86: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	28, // 87: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	31, // 88: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	33, // 89: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	35, // 90: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	37, // 91: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	39, // 92: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	12, // 93: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	15, // 94: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	18, // 95: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	20, // 96: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	22, // 97: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	24, // 98: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	29, // 99: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	32, // 100: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	34, // 101: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	36, // 102: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	38, // 103: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	40, // 104: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	93, // [93:105] is the sub-list for method output_type
+	81, // [81:93] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -4094,14 +4254,14 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[8].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[20].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[23].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   43,
+			NumEnums:      6,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,11 +33,11 @@ type Page struct {
 	WaitsAt routing.TaskID
 }
 
-// Skip counts one of Tasks as Read would have, had it found that the action does not apply to it.
-func (p *Page) Skip() {
+// Skip counts a selected task as skipped.
+func (p *Page) Skip(why Skip) {
 	if p.Part.Phase != phaseAhead {
 		p.Part.Examined++
-		p.Part.Skipped++
+		p.Part.Skip(uint8(why))
 	}
 }
 
@@ -230,41 +230,27 @@ func (r *reader) judge(f *rows.Found) error {
 	if err != nil {
 		return err
 	}
-	if wait := r.wait(f); matches && wait != NoWait {
+	if !matches {
+		if r.Part.Phase != phaseAhead {
+			r.Part.Examined++
+		}
+		return nil
+	}
+	if wait := r.wait(f); wait != NoWait {
 		r.Wait, r.WaitsAt = wait, f.ID
 		return nil
 	}
-	changes := matches && r.applies(f)
-	// A move cuts the links between tasks, so that a dependent could run before its parent. Dead tasks have them too.
-	if changes && r.Action == Move {
-		linked, err := r.links.Has(&f.StoredTask)
-		if err != nil {
-			return err
-		}
-		changes = !linked
-	}
-	if changes && r.Action == Delay {
-		costly, err := r.expiresBehind(f)
-		if err != nil {
-			return err
-		}
-		changes = !costly
-	}
+	why, err := r.skip(f)
 	switch {
-	case changes && !r.DryRun:
+	case err != nil:
+	case why != NoSkip:
+		r.Skip(why)
+	case r.DryRun: // It has no phaseAhead.
+		var n int64
+		n, err = r.wouldChange(f)
+		r.Part.Examined, r.Part.Changed = r.Part.Examined+1, r.Part.Changed+n
+	default:
 		r.Tasks, r.bytes = append(r.Tasks, *f), r.bytes+f.Size+f.ErrorSize
-		return nil
-	case r.Part.Phase == phaseAhead:
-		return nil
-	case changes:
-		n, err := r.wouldChange(f)
-		if err != nil {
-			return err
-		}
-		r.Part.Changed += n
-	case matches:
-		r.Part.Skipped++
 	}
-	r.Part.Examined++
-	return nil
+	return err
 }

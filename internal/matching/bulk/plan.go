@@ -1,9 +1,6 @@
 package bulk
 
 import (
-	"strings"
-
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
@@ -32,6 +29,8 @@ type Plan struct {
 	// TimeToLive is that of the queue to which tasks are moved, in nanoseconds, or 0.
 	TimeToLive int64
 	DryRun     bool
+	// FailedDependents is include_failed_dependents of the request.
+	FailedDependents *bool
 
 	// IDs, if there are any, are the only tasks to look at.
 	IDs    []routing.TaskID
@@ -74,7 +73,7 @@ func (p *Plan) Adapt(m *rows.Meta) {
 func (p *Plan) selects(f *rows.Found) (bool, error) {
 	// A redrive meets dead letters only to count them as skipped, which tells its caller that they need a move.
 	if p.Action == Redrive && len(p.IDs) == 0 && f.State != rows.StoredDead {
-		if _, letter := search.LetterError(f); !letter || f.State == rows.StoredLeased {
+		if !f.DeadLetter() || f.State == rows.StoredLeased {
 			return false, nil
 		}
 	}
@@ -146,45 +145,6 @@ func (p *Plan) wait(f *rows.Found) Wait {
 		return ForLease
 	}
 	return NoWait
-}
-
-// applies reports whether the action can be carried out on a task, and would change it.
-func (p *Plan) applies(f *rows.Found) bool {
-	if f.State == rows.StoredLeased {
-		return p.Action == Cancel || p.Action == Release
-	}
-	switch p.Action {
-	case Release:
-		return false
-	case Redrive:
-		return f.State == rows.StoredDead
-	case Drop:
-		// Dead letters count as dead, so they stay if the dead tasks do.
-		_, letter := search.LetterError(f)
-		return !letter || p.Filter.States == 0 || p.Filter.States.Has(search.Dead)
-	case RunNow:
-		return p.Start(f) != 0
-	case Delay:
-		return f.State != rows.StoredDead && p.At > max(p.Start(f), p.Now) && !p.outlasts(f)
-	case SetPriority:
-		return f.Body.Priority != p.Priority && (f.Body.Priority != 0 || p.Priority != rows.DefaultPriority)
-	case Move:
-		// A sticky queue has no alarm, so after a crash nobody would empty its outbox.
-		if p.Sticky {
-			return false
-		}
-		// The other queue knows nothing of the tasks that this one waits for, and would run it too early.
-		if f.State == rows.StoredHeld && f.Held.Reasons != rows.HeldByKey {
-			return false
-		}
-		// Nor does it know of a dependency that has failed. Whoever wants the task to run regardless has to say so.
-		if f.DiedOfDependency() && len(p.IDs) == 0 && !strings.Contains(p.Filter.Error, api.DependencyFailed) {
-			return false
-		}
-		// It would refuse a task that expires there before it can start, and that would block all later ones.
-		return p.TimeToLive == 0 || p.Start(f) < p.Now+p.TimeToLive || f.Body.ExpiresAt != 0 && !f.Started()
-	}
-	return true
 }
 
 // The phases of a part. Their numbers are on disk.

@@ -129,7 +129,7 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	}
 	maps.Copy(s.Headers, queues.HeaderMap(b.Headers))
 	// A task does not belong to a queue that has only kept it, as a dead letter or without trying it.
-	letter := s.Headers[api.HeaderDeadLetter] == "true"
+	letter := b.IsLetter()
 	if kept := !deadLetter && (letter || !f.Failed()); !kept || s.Headers[api.HeaderOriginQueue] == "" || s.Headers[api.HeaderOriginID] == "" {
 		s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
 	}

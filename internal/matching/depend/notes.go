@@ -1,8 +1,6 @@
 package depend
 
 import (
-	"fmt"
-
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -84,8 +82,8 @@ func Ended(verb Verb, task rows.Address, how rows.Ending) Reply {
 	return Reply{Verdict: Over, Task: task, Fate: how.Fate()}
 }
 
-// failure is the last error of a task that dies of a parent.
-func failure(parent rows.Address, fate rows.Fate) string {
+// failure returns the death of a task whose parent has failed. Release 1c08e9f6 parses the error, so it must not change.
+func failure(parent rows.Address, fate rows.Fate) *rows.Death {
 	what := "was removed"
 	switch fate {
 	case rows.FateDead:
@@ -99,11 +97,8 @@ func failure(parent rows.Address, fate rows.Fate) string {
 	case rows.EndingMoved.Fate():
 		what = "was moved to another queue"
 	}
-	return api.DependencyFailed + ": " + parent.String() + " " + what
-}
-
-// FailedParent returns the parent that the last error of a task names, if the task has died of one.
-func FailedParent(lastError string) (id, queue string, ok bool) {
-	_, err := fmt.Sscanf(lastError, api.DependencyFailed+": task %s of queue %q", &id, &queue)
-	return id, queue, err == nil
+	return &rows.Death{
+		Error: api.DependencyFailed + ": " + parent.String() + " " + what,
+		Cause: rows.Cause{Kind: rows.CauseDependency, ParentQueue: parent.Queue, ParentID: parent.ID},
+	}
 }

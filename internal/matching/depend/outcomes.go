@@ -69,7 +69,7 @@ func (p *planner) review(e *Effect, o *rows.Outcome) {
 	switch w := (&rows.Wait{Seq: o.Seq}); {
 	case !e.held():
 	case o.Fate == rows.FateDamaged:
-		e.Failure = api.DependencyFailed + ": the record of what the task waits for was damaged"
+		e.Failure = &rows.Death{Error: api.DependencyFailed + ": the record of what the task waits for was damaged", Cause: rows.Cause{Kind: rows.CauseDependency}}
 	default:
 		e.Release = !p.get(w) || w.Left() == 0
 	}

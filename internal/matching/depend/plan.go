@@ -37,14 +37,14 @@ type Effect struct {
 	Notes    []Note
 	Receipts []*rows.Receipt
 	Watches  int // by how many those of the task grow
-	// Release lets the task go on, Purge removes it, and Failure makes it dead with this error. At most one is set.
+	// Release lets the task go on, Purge removes it, and Failure makes it dead. At most one is set.
 	Release, Purge bool
-	Failure        string
+	Failure        *rows.Death
 }
 
 // held reports whether the task is still held for its dependencies after the effect.
 func (e *Effect) held() bool {
-	return e.Task.Held.Reasons&rows.HeldByDependency != 0 && !e.Release && !e.Purge && e.Failure == ""
+	return e.Task.Held.Reasons&rows.HeldByDependency != 0 && !e.Release && !e.Purge && e.Failure == nil
 }
 
 // planner makes a plan. It sees its own changes, except in scans, and keeps the first error of a read.

@@ -30,8 +30,8 @@ type Registration struct {
 
 	// Refusal is the first reply that rules the task out.
 	Refusal *Reply
-	// Failure, if set, is the error with which the task is dead from the start.
-	Failure string
+	// Failure, if set, makes the task dead from the start.
+	Failure *rows.Death
 
 	parents map[rows.Address]bool
 	edges   []rows.Address // the parents, in a fixed order

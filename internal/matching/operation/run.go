@@ -232,7 +232,7 @@ func sumUp(s *v1.StoredOperation, now int64) {
 		op.Examined += p.GetExamined()
 		op.Skipped += p.GetSkipped()
 	}
-	op.Total = max(op.GetTotal(), op.GetExamined())
+	op.Total, op.Skips = max(op.GetTotal(), op.GetExamined()), queues.SumSkips(s.GetParts())
 	if !allDone(s.GetParts()) {
 		return
 	}

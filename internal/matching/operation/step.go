@@ -67,7 +67,7 @@ func (svc *Service) StepOperation(ctx context.Context, req *v1.StepOperationRequ
 	}
 	return &v1.StepOperationResponse{Part: &v1.OperationPart{
 		Partition: id.Number, StickyWorker: id.Sticky, Uid: known.GetUid(), Before: known.GetBefore(),
-		Examined: part.Examined, Changed: part.Changed, Skipped: part.Skipped, Done: part.Done,
+		Examined: part.Examined, Changed: part.Changed, Skipped: part.Skipped, Skips: part.Skips(), Done: part.Done,
 	}}, nil
 }
 
@@ -185,7 +185,7 @@ func (svc *Service) CountsForOperation(ctx context.Context, id routing.Partition
 // planOf returns the plan of an operation, without what depends on the partition and the time.
 func planOf(op *v1.Operation) (*bulk.Plan, error) {
 	req := op.GetRequest()
-	p := &bulk.Plan{Action: bulk.Action(req.GetAction()), Priority: uint8(req.GetPriority()), DryRun: req.GetDryRun()}
+	p := &bulk.Plan{Action: bulk.Action(req.GetAction()), Priority: uint8(req.GetPriority()), DryRun: req.GetDryRun(), FailedDependents: req.IncludeFailedDependents}
 	// A newer frontend may have accepted more. Ignoring a condition would change too many tasks.
 	unknown := len(req.ProtoReflect().GetUnknown())+len(req.GetFilter().ProtoReflect().GetUnknown()) > 0
 	badPriority := p.Action == bulk.SetPriority && (p.Priority < 1 || p.Priority > rows.MaxPriority)

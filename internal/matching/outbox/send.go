@@ -358,7 +358,7 @@ func turnedBack(m *rows.Message, queue string) ([]byte, error) {
 		if last := h[api.HeaderLastError]; last != "" {
 			why += "\nits error before that: " + last
 		}
-		h[api.HeaderLastError] = why
+		h[api.HeaderLastError], m.Cause = why, rows.Cause{}
 	}
 	delete(s.Headers, api.HeaderDeadLetter)
 	s.Id = "" // The message has it.

@@ -195,6 +195,9 @@ func (c *Partition) addOne(it *AddItem) {
 	seq := c.m.NextSeq
 	c.m.NextSeq++
 	it.Seq = seq
+	if a := it.Arrival; a != nil && a.DeadLetter && a.Cause.Kind != 0 {
+		it.Body = rows.BodyWithCause(it.Body, a.Cause)
+	}
 	if it.Ties == nil {
 		it.Ties = rows.BodyTies(it.Body)
 	}
@@ -233,7 +236,7 @@ func (c *Partition) addOne(it *AddItem) {
 		c.putDead(b, taskRef{seq, it.ID, it.Ties}, it.Arrival.Dead)
 		return
 	}
-	if it.Dependencies != nil && it.Dependencies.Registration.Failure != "" {
+	if it.Dependencies != nil && it.Dependencies.Registration.Failure != nil {
 		c.failDependent(b, taskRef{seq, it.ID, it.Ties}, it.Dependencies.Registration.Failure)
 		return
 	}

@@ -12,6 +12,8 @@ func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, expired boo
 
 // forgetFailures deletes what earlier attempts have left of a task that ends or is redriven.
 func (c *Partition) forgetFailures(b *Batch, t *rows.StoredTask) {
-	c.forgetLate(b, t)
+	if t.Failed() {
+		b.DeleteRow(rows.SpaceLate, c.m.UID, t.Seq)
+	}
 	b.DeleteAttempts(c.m.UID, t.Seq, t.EndedAttempts())
 }

@@ -82,7 +82,7 @@ func (c *Partition) admitDependent(it *AddItem) bool {
 		l.Refusal = &depend.Reply{Verdict: depend.Crowded, Task: l.Self.Address}
 	}
 	// An earlier try may have found the parents in other states.
-	if it.Hold &^= rows.HeldByDependency; l.Held() || l.Failure != "" {
+	if it.Hold &^= rows.HeldByDependency; l.Held() || l.Failure != nil {
 		it.Hold |= rows.HeldByDependency
 	}
 	return l.Refusal == nil
@@ -104,10 +104,10 @@ func (c *Partition) storeDependencies(b *Batch, t taskRef, it *AddItem) {
 }
 
 // failDependent makes a task without a state dead because of a parent.
-func (c *Partition) failDependent(b *Batch, t taskRef, why string) {
-	c.countBytes(len(why))
+func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death) {
+	c.countBytes(len(death.Error))
 	c.stats.count(c.now, StatDependencyFailed, 1)
-	c.putDead(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: why})
+	c.putDead(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: death.Error, Cause: death.Cause})
 }
 
 // noteFate writes one row, however many others the change concerns. A background job does the rest.
@@ -169,7 +169,7 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 			c.stats.count(c.now, StatDependenciesMet, 1)
 		} else if e.Purge {
 			c.endStoredIn(b, t, rows.EndingPurged)
-		} else if e.Failure != "" {
+		} else if e.Failure != nil {
 			c.m.Spared.Leave(t.Seq)
 			c.leaveState(b, t)
 			c.forgetFailures(b, t)

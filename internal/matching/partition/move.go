@@ -31,7 +31,7 @@ func (c *Partition) move(m *Move) {
 // moveOut ends a task that has not changed since a lookup found it, and posts spec to another queue.
 func (c *Partition) moveOut(b *Batch, t *rows.StoredTask, queue string, spec []byte) {
 	c.endStoredIn(b, t, rows.EndingMoved)
-	c.post(b, rows.TaskLane(queue), &rows.Message{Kind: rows.MessageMove, ID: t.ID, Body: spec})
+	c.post(b, rows.TaskLane(queue), &rows.Message{Kind: rows.MessageMove, ID: t.ID, Body: spec, Cause: t.Cause})
 	c.stats.count(c.now, StatMoved, 1)
 }
 
@@ -53,6 +53,7 @@ type Arrival struct {
 	Dead *rows.DeadRow
 	// DeadLetter says that the task comes because it has died in another queue.
 	DeadLetter bool
+	Cause      rows.Cause // of that death, if it was recorded
 	// seen is when the id was last added, as far as memory knew when it asked for a lookup.
 	seen int64
 }

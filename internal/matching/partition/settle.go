@@ -2,7 +2,6 @@ package partition
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -173,7 +172,7 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
-	c.putDead(b, l.ref(), &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text})
+	c.putDead(b, l.ref(), &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text, Cause: rows.Cause{Kind: rows.CauseFailed}})
 }
 
 // reschedule lets a task whose lease has just ended wait until at, on the partition's clock. attempts is how many
@@ -227,20 +226,11 @@ func (c *Partition) extend(l *heldLease, it *settleItem) {
 	it.At = c.now + l.Duration
 }
 
-// leaseRanOut begins the last error of a task whose lease has expired.
-const leaseRanOut = "lease ran out: "
-
-// supersedeLate keeps the worker of an expired lease from completing a task that has been leased again.
+// supersedeLate keeps the worker of an expired lease from completing a task that has been leased again. An expired lease
+// counts as an attempt, so a first attempt has no such row.
 func (c *Partition) supersedeLate(b *Batch, l *heldLease) {
-	if strings.HasPrefix(l.LastError, leaseRanOut) {
+	if l.Attempt > 1 {
 		b.DeleteRow(rows.SpaceLate, c.m.UID, l.seq)
-	}
-}
-
-// forgetLate does the same for a task that ends or is redriven. Only one with a last error can have the row.
-func (c *Partition) forgetLate(b *Batch, t *rows.StoredTask) {
-	if t.ErrorSize > len(leaseRanOut) {
-		b.DeleteRow(rows.SpaceLate, c.m.UID, t.Seq)
 	}
 }
 
@@ -253,7 +243,8 @@ func (c *Partition) expireLeases() {
 		}
 		l := c.leases.heap[0]
 		c.endStalePolls(l.Identity, d-c.ahead)
-		text := fmt.Sprintf(leaseRanOut+"worker %q did not answer within %v", l.Identity, time.Duration(l.Duration))
+		// Release 1c08e9f6 parses this text, so it must not change.
+		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration))
 		b := c.open()
 		c.endLease(b, l)
 		b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))

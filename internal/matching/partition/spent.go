@@ -34,10 +34,13 @@ func (c *Partition) markSpentDead() {
 func (c *Partition) markUnleasedDead(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
-	c.putDead(b, t.ref(), &rows.DeadRow{Attempt: t.attempt, Loc: t.loc, DeadAt: c.wall, LastError: t.lastError})
+	c.putDead(b, t.ref(), &rows.DeadRow{Attempt: t.attempt, Loc: t.loc, DeadAt: c.wall, LastError: t.lastError, Cause: rows.Cause{Kind: rows.CauseFailed}})
 }
 
 func (c *Partition) putDead(b *Batch, t taskRef, row *rows.DeadRow) {
+	if !c.m.Tagged {
+		row.Cause = rows.Cause{} // Older nodes could not read the row.
+	}
 	b.PutRow(rows.SpaceDead, c.m.UID, t.seq, row)
 	c.m.Counts.Dead++
 	c.stats.count(c.now, StatDead, 1)

@@ -78,6 +78,9 @@ func (c *Partition) updateTasks(u *UpdateTasks) {
 		c.operation = u.Part.Number
 		c.applyPage(b, u)
 		c.operation = 0
+		if !c.m.Tagged {
+			u.Part.Extensions = "" // Older nodes could not read the row.
+		}
 		b.Change(rows.Put(c.m.UID, &u.Part))
 		c.touchLookups(partMark(u.Part.Number))
 		for _, old := range u.Forget {
@@ -104,7 +107,7 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 			// still be moved: a fast worker takes the first task of a key during every lookup.
 			if u.Plan.Action == bulk.Move && key != "" && !behind[key] {
 				if c.leases.bySeq[t.Seq] != nil {
-					u.Skip() // If it were pending, its lease could end before the next step, and it would follow them.
+					u.Skip(bulk.SkipLeased) // If it were pending, its lease could end before the next step, and it would follow them.
 					continue
 				}
 				behind[key] = !c.erased[t.Seq]

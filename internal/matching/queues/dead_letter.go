@@ -2,12 +2,16 @@ package queues
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc/codes"
+
+	"github.com/google/uuid"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // maxDeadLetterChain bounds how many dead-letter queues may follow a queue.
@@ -41,4 +45,38 @@ func (q *Queues) loadAffected(ctx context.Context, row *v1.StoredQueue) {
 		}
 		return nil // One that is missed acts when it is next used.
 	})
+}
+
+// purgeButLetters purges a queue with an operation, because only a filter tells dead letters from other waiting tasks.
+func (q *Queues) purgeButLetters(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
+	drop := DropWaiting(req.GetQueue())
+	drop.Namespace, drop.OperationId = req.GetNamespace(), uuid.Must(uuid.NewV7()).String()
+	started, err := q.UpdateTasks(ctx, drop)
+	if err != nil {
+		return nil, err
+	}
+	op := started.GetOperation()
+	for pause := pace.Doubling(2*time.Millisecond, 250*time.Millisecond); op.GetEndedAt() == nil; {
+		if !pause.Sleep(ctx) {
+			return nil, reason.New(codes.DeadlineExceeded, reason.DeadlineExceeded, map[string]string{"operation": op.GetId()},
+				"the purge is still running, as operation %q", op.GetId())
+		}
+		got, err := q.GetOperation(ctx, &v1.GetOperationRequest{Namespace: op.GetNamespace(), Queue: op.GetQueue(), Id: op.GetId()})
+		if err != nil {
+			return nil, reason.Uncertain(err)
+		}
+		op = got.GetOperation()
+	}
+	if op.GetState() != v1.Operation_STATE_DONE {
+		return nil, reason.New(codes.Canceled, reason.RequestCancelled, map[string]string{"operation": op.GetId()},
+			"the purge is incomplete, because operation %q was stopped; tasks removed: %d", op.GetId(), op.GetChanged())
+	}
+	return &v1.PurgeQueueResponse{Purged: op.GetChanged(), KeptDeadLetters: op.GetSkipped()}, nil
+}
+
+// DropWaiting returns the request that removes the waiting tasks of a queue and skips its dead letters.
+func DropWaiting(queue string) *v1.UpdateTasksRequest {
+	return &v1.UpdateTasksRequest{Queue: queue, Action: v1.TaskAction_TASK_ACTION_DROP, Filter: &v1.TaskFilter{States: []v1.TaskState{
+		v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_HELD,
+	}}}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -180,10 +179,9 @@ func (q *Queues) countFailures(ctx context.Context, tally *errorgroup.Tally[fail
 func deathsOf(id routing.Partition, tasks []rows.Found) (failures []errorgroup.Failure[failedTask]) {
 	for i := range tasks {
 		f := &tasks[i]
-		if text, ok := search.LetterError(f); ok {
-			attempts, _ := strconv.ParseInt(HeaderMap(f.Body.Headers)[api.HeaderAttempts], 10, 32) // The server has written it.
-			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask, attempts: int32(attempts)}, Kind: f.Body.Kind,
-				Error: text, Dead: f.State != rows.StoredLeased, AddedAt: f.AddedAt, At: f.AddedAt})
+		if death, ok := f.Death(); ok && f.State != rows.StoredDead {
+			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask, attempts: death.Attempts}, Kind: f.Body.Kind,
+				Error: death.Error, Dead: f.State != rows.StoredLeased, AddedAt: f.AddedAt, At: f.AddedAt})
 		}
 	}
 	return failures

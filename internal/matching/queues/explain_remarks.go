@@ -15,7 +15,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
-	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -122,8 +121,7 @@ func letterOf(ctx context.Context, row *v1.StoredQueue, task *v1.Task, consumed 
 	if !access.Viewer(ctx).May(access.Payloads, row.GetNamespace(), row.GetName()) {
 		origin = ""
 	}
-	h := task.GetHeaders()
-	ofDependency := h[api.HeaderAttempts] == "0" && strings.HasPrefix(h[api.HeaderLastError], api.DependencyFailed)
+	ofDependency := task.GetDeath().GetCause() == v1.Death_CAUSE_DEPENDENCY_FAILED
 	return &forecast.Letter{Origin: origin, Key: task.GetKey(), Consumed: consumed, OfDependency: ofDependency}
 }
 
@@ -133,9 +131,8 @@ func (q *Queues) deathOf(ctx context.Context, req *v1.ExplainTaskRequest) foreca
 	got, _ := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: ns, Queue: req.GetQueue(), Id: req.GetId(), Key: req.GetKey()})
 	task := got.GetTask()
 	d := forecast.Death{Key: task.GetKey(), Awaited: q.isAwaited(ctx, req)}
-	// Only the error names the parent. After an attempt, it is a worker's and could say anything.
-	id, queue, ok := depend.FailedParent(task.GetLastError())
-	if !ok || task.GetAttempt() > 0 || !access.Viewer(ctx).May(access.Read, ns, queue) {
+	id, queue := task.GetDeath().GetDependency().GetId(), task.GetDeath().GetDependency().GetQueue()
+	if id == "" || !access.Viewer(ctx).May(access.Read, ns, queue) {
 		return d
 	}
 	d.Parent = &forecast.Parent{Queue: queue, ID: id}

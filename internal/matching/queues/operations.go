@@ -41,6 +41,7 @@ func DecodeOperation(row *rows.Operation) (*v1.StoredOperation, error) {
 func ShowOperation(s *v1.StoredOperation) *v1.Operation {
 	op := proto.CloneOf(s.GetOperation())
 	op.Request.Ids = nil
+	describeSkips(op)
 	return op
 }
 

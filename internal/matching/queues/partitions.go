@@ -169,6 +169,9 @@ func (q *Queues) LoadPartitions(ctx context.Context, ids []routing.Partition) {
 // PurgeQueue removes waiting tasks that were there when it began; see
 // QueueService. It works in chunks: cut short, it has removed a part.
 func (q *Queues) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
+	if req.GetKeepDeadLetters() {
+		return q.purgeButLetters(ctx, req)
+	}
 	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
@@ -230,6 +233,7 @@ func (q *Queues) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksRequest
 		part := &v1.ListDeadTasksRequest{Namespace: id.Namespace, Queue: id.Queue, PageSize: int32(room), PageToken: inner}
 		err := q.callRemaining(ctx, id, func(peer v1.MatchingServiceServer) error {
 			got, err := peer.ListPartitionDeadTasks(ctx, &v1.ListPartitionDeadTasksRequest{Partition: n, Request: part})
+			FillDeaths(got.GetResponse().GetTasks()...)
 			resp.Tasks = append(resp.Tasks, got.GetResponse().GetTasks()...)
 			size += proto.Size(got.GetResponse())
 			inner = got.GetResponse().GetNextPageToken()

@@ -1,6 +1,8 @@
 package queues
 
 import (
+	"cmp"
+
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -26,8 +28,8 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	t.Key, t.Unique, t.Sequence = f.Ties.GetKey(), f.Ties.GetUnique(), f.Ties.GetSequence()
 	t.PayloadFormat = FormatProto(f.Body.Format)
 	t.Attempt, t.MaxAttempts, t.LastError = f.Attempt, f.Body.MaxAttempts, f.LastError
-	if text, ok := search.LetterError(f); ok {
-		t.LastError = text
+	if t.Death = deathProto(f, id.Queue); t.Death != nil {
+		t.LastError = t.Death.Error
 	}
 	if t.MaxAttempts == 0 {
 		t.MaxAttempts = maxAttempts
@@ -55,6 +57,38 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 		t.DeadAt = Timestamp(f.DeadAt)
 	}
 	return t
+}
+
+// deathProto returns nil unless a task of the queue is dead or counts as dead.
+func deathProto(f *rows.Found, queue string) *v1.Death {
+	d, ok := f.Death()
+	if !ok {
+		return nil
+	}
+	out := &v1.Death{Queue: cmp.Or(d.Queue, queue), Attempts: d.Attempts, Error: d.Error, Cause: v1.Death_Cause(d.Cause.Kind)}
+	if d.Cause.ParentQueue != "" {
+		out.Dependency = &v1.TaskRef{Id: d.Cause.ParentID.String(), Queue: d.Cause.ParentQueue}
+	}
+	return out
+}
+
+// FillDeaths sets the field death in tasks that come from a node of release 1c08e9f6, which does not know it.
+func FillDeaths(tasks ...*v1.Task) {
+	for _, t := range tasks {
+		if t == nil || t.Death != nil {
+			continue
+		}
+		f := rows.Found{LastError: t.LastError}
+		if f.Attempt = t.Attempt; t.State == v1.TaskState_TASK_STATE_DEAD {
+			f.State = rows.StoredDead
+		} else if t.State == v1.TaskState_TASK_STATE_LEASED {
+			f.State = rows.StoredLeased
+		}
+		for key, value := range t.Headers {
+			f.Body.Headers = append(f.Body.Headers, rows.Header{Key: key, Value: value})
+		}
+		t.Death = deathProto(&f, t.Queue)
+	}
 }
 
 // holdReasonProto returns the first gate that a held task has yet to pass.

@@ -377,6 +377,7 @@ func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.
 		if resp = r.GetResponse(); resp.GetTask().GetState() == v1.TaskState_TASK_STATE_MOVED {
 			return GoneError(req.GetId(), rows.EndingMoved)
 		}
+		FillDeaths(resp.GetTask())
 		return nil
 	})
 	if reason.Of(err) == reason.TaskMoved {

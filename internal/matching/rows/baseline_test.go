@@ -128,7 +128,7 @@ var writes = map[string]func(*Batch){
 	},
 	"outbox": func(b *Batch) {
 		b.PutLane(1, TaskLane("queue"), 2)
-		b.PutMessage(1, NoteLane("queue", 3), &Message{4, MessageMove, sampleID, []byte("body")})
+		b.PutMessage(1, NoteLane("queue", 3), &Message{Number: 4, Kind: MessageMove, ID: sampleID, Body: []byte("body")})
 	},
 	"receipt":  func(b *Batch) { b.PutReceipt(1, &Receipt{routing.Root("namespace", "queue"), 2, 3}) },
 	"alarm":    func(b *Batch) { b.SetAlarm(1, Alarm{2, routing.Root("namespace", "queue")}) },

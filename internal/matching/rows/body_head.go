@@ -7,7 +7,8 @@ type Head struct {
 	ExpiresAt          int64 // as in Body
 	Kind, Key, FairKey []byte
 	headers            []byte // names and values in turn, each with its length
-	size               int    // of the body without its payload
+	extensions         []byte
+	size               int // of the body without its payload
 }
 
 // read replaces h by the head of a stored body. It skips the fields in the order of Body.Append.
@@ -23,7 +24,8 @@ func (h *Head) read(b []byte) error {
 		r.Bytes(1 + 4) // priority and weight
 		h.FairKey = r.Bytes(int(r.Byte()))
 	}
-	if _, tied := r.beforeTies(version); tied {
+	var tied bool
+	if h.extensions, tied = r.beforeTies(version); tied {
 		h.Key = skipTies(&r)
 	}
 	if flags&BodyMaxAttempts != 0 {

@@ -3,9 +3,7 @@ package rows
 import (
 	"cmp"
 	"slices"
-	"strings"
 
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -47,7 +45,8 @@ func (r MovableRead) Read(v View, m *Meta) ([]Movable, error) {
 	var b Body
 	body := func(seq uint64, value []byte) bool {
 		if bad == nil && r.From <= seq && seq < r.Before && !leased[seq] {
-			if bad = b.Decode(value); bad == nil && r.IsLetter(&b) && !b.letterOfDependency() {
+			bad = b.Decode(value)
+			if d, ok := b.Letter(); bad == nil && ok && r.IsLetter(&b) && d.Cause.Kind != CauseDependency {
 				keep(Movable{DeadSince{b.AddedAt, seq}, b.ID})
 			}
 		}
@@ -80,7 +79,7 @@ func (r MovableRead) eachDead(v View, uid uint64, found func(Movable)) error {
 			var d DeadRow
 			bad = d.decode(value)
 			page = append(page, DeadSince{d.DeadAt, LastSeq(key)})
-			free[LastSeq(key)] = !ofDependency(d.Attempt, d.LastError)
+			free[LastSeq(key)] = newDeath("", d.Attempt, d.LastError, d.Cause).Cause.Kind != CauseDependency
 			return bad == nil && len(page) < pageRows
 		})
 		if err = cmp.Or(err, bad); err != nil || len(page) == 0 {
@@ -117,28 +116,4 @@ func (r MovableRead) first(all []Movable) []Movable {
 		slices.SortStableFunc(all, func(a, b Movable) int { return cmp.Compare(a.At, b.At) })
 	}
 	return all[:min(len(all), r.Limit)]
-}
-
-// IsLetter reports whether the task is marked as having died in another queue.
-func (t *Body) IsLetter() bool {
-	return slices.Contains(t.Headers, Header{Key: api.HeaderDeadLetter, Value: "true"})
-}
-
-// DiedOfDependency reports whether a task has died of one that it depends on: here or, as a dead letter, in another queue.
-func (f *Found) DiedOfDependency() bool {
-	if f.State == StoredDead {
-		return ofDependency(f.Attempt, f.LastError)
-	}
-	return f.Body.letterOfDependency()
-}
-
-// ofDependency reports whether a dependency is the cause of a death. After an attempt, the error is a worker's and could
-// say anything.
-func ofDependency(attempts int32, lastError string) bool {
-	return attempts == 0 && strings.HasPrefix(lastError, api.DependencyFailed)
-}
-
-func (t *Body) letterOfDependency() bool {
-	return t.IsLetter() && slices.Contains(t.Headers, Header{Key: api.HeaderAttempts, Value: "0"}) &&
-		slices.ContainsFunc(t.Headers, func(h Header) bool { return h.Key == api.HeaderLastError && ofDependency(0, h.Value) })
 }

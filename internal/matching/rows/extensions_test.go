@@ -40,6 +40,9 @@ var versionsWithExtensions = map[string]any{
 	"meta 7":                  sample(plainMeta, tagged),
 	"meta 7, with timers":     sample(plainMeta, tagged, uncounted),
 	"meta 7, with everything": sample(plainMeta, tagged, sized, held, timers, letters, func(m *Meta) { m.Extensions = sampleExtensions }),
+	"dead 2, failed":          &DeadRow{Attempt: 2, Loc: deferred, DeadAt: 3, LastError: "error", Cause: Cause{Kind: CauseFailed}},
+	"dead 2, of a parent":     &DeadRow{Loc: deferred, DeadAt: 3, LastError: "error", Cause: Cause{CauseDependency, "parents", sampleID}},
+	"part of an operation 2":  sample(OperationPart{Number: 1}, func(p *OperationPart) { p.Skip(2) }),
 	"record 2":                &note{"text", sampleExtensions},
 }
 

@@ -34,8 +34,9 @@ type StoredTask struct {
 	// At is the time of a scheduled task, as in its key; see OwnTime.
 	At       int64
 	Ties     *Ties
-	Admitted bool // as in the row of a scheduled task
-	Held     Held // the row of a held task
+	Admitted bool  // as in the row of a scheduled task
+	Held     Held  // the row of a held task
+	Cause    Cause // as in the row of a dead task
 	// Changed is a result. The partition sets it if the task has changed since it was found, and leaves the task
 	// alone. The caller then looks it up again.
 	Changed bool
@@ -190,7 +191,7 @@ func (f *Found) setState(state storedState, value []byte) (err error) {
 	case StoredDead:
 		var d DeadRow
 		err = d.decode(value)
-		f.Attempt, f.LastError, f.DeadAt = d.Attempt, d.LastError, d.DeadAt
+		f.Attempt, f.LastError, f.DeadAt, f.Cause = d.Attempt, d.LastError, d.DeadAt, d.Cause
 	case StoredHeld:
 		err = f.Held.decode(value)
 		f.Attempt, f.LastError = f.Held.Attempt, f.Held.LastError

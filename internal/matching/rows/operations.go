@@ -48,11 +48,36 @@ type OperationPart struct {
 	Pending                    string
 	Examined, Changed, Skipped int64
 	Done                       bool
+	Extensions                 Extensions
+}
+
+// partTagSkips is the tag of the counts that Skips returns, as varints.
+const partTagSkips Tag = 1
+
+// Skip counts a skipped task. Package bulk defines the reasons.
+func (p *OperationPart) Skip(reason uint8) {
+	counts := p.Skips()
+	counts = append(counts, make([]int64, max(int(reason)+1-len(counts), 0))...)
+	counts[reason]++
+	var value []byte
+	for _, n := range counts {
+		value = binary.AppendVarint(value, n)
+	}
+	p.Skipped, p.Extensions = p.Skipped+1, p.Extensions.With(partTagSkips, value)
+}
+
+// Skips returns the number of skipped tasks by reason. It lacks those skipped below feature.ExtensibleRows.
+func (p *OperationPart) Skips() (counts []int64) {
+	value, _ := p.Extensions.Get(partTagSkips)
+	for r := (Reader{Rest: value}); len(r.Rest) > 0 && !r.Bad; {
+		counts = append(counts, r.varint())
+	}
+	return counts
 }
 
 // Fields implements Record.
 func (p *OperationPart) Fields() []any {
-	return []any{&p.Number, &p.Phase, &p.Cursor, &p.End, &p.Pending, &p.Examined, &p.Changed, &p.Skipped, &p.Done}
+	return []any{&p.Number, &p.Phase, &p.Cursor, &p.End, &p.Pending, &p.Examined, &p.Changed, &p.Skipped, &p.Done, &p.Extensions}
 }
 
 // Key implements Row.

@@ -85,20 +85,31 @@ type Message struct {
 	Kind   MessageKind
 	ID     routing.TaskID
 	Body   []byte
+	Cause  Cause // of a task that was dead when it left
 }
 
 // Append appends the stored form of m, without its number.
 func (m *Message) Append(b []byte) []byte {
-	return append(append(append(b, FormatV1, byte(m.Kind)), m.ID[:]...), m.Body...)
+	version, extensions := m.Cause.format()
+	if b = append(append(b, version, byte(m.Kind)), m.ID[:]...); version == extendedRecord {
+		b = appendString(b, string(extensions))
+	}
+	return append(b, m.Body...)
 }
 
 // DecodeMessage reads the stored form of a message. The body aliases b.
 func DecodeMessage(number uint64, b []byte) (Message, error) {
+	r := Reader{Rest: b}
+	version, m := r.Byte(), Message{Number: number, Kind: MessageKind(r.Byte())}
+	if copy(m.ID[:], r.Bytes(len(m.ID))); version == extendedRecord {
+		m.Cause = r.extensions(r.strBytes()).cause()
+	}
 	// An unknown kind is an error. Skipping the message could lose a task that exists nowhere else.
-	if len(b) < 18 || b[0] != FormatV1 || b[1] == 0 || b[1] > byte(MessageReturn) {
+	if r.Bad || version != FormatV1 && version != extendedRecord || m.Kind == 0 || m.Kind > MessageReturn {
 		return Message{}, Corrupt("message")
 	}
-	return Message{number, MessageKind(b[1]), routing.TaskID(b[2:18]), b[18:]}, nil
+	m.Body = r.Rest
+	return m, nil
 }
 
 // PutMessage writes a message.

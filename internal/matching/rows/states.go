@@ -201,26 +201,32 @@ type DeadRow struct {
 	Loc       Location
 	DeadAt    int64 // unix nanoseconds
 	LastError string
+	Cause     Cause
 }
 
 // Append appends the stored form of d.
 func (d *DeadRow) Append(b []byte) []byte {
-	b = append(b, FormatV1, d.Loc.byte())
+	version, extensions := d.Cause.format()
+	b = append(b, version, d.Loc.byte())
 	b = binary.BigEndian.AppendUint64(b, uint64(d.DeadAt))
 	b = binary.AppendUvarint(b, uint64(d.Attempt))
-	return appendString(b, d.LastError)
+	return append(appendString(b, d.LastError), extensions...)
 }
 
 func (d *DeadRow) decode(b []byte) error {
 	*d = DeadRow{}
 	r := Reader{Rest: b}
 	// A row of an unknown version is refused: guessing its layout could point to the wrong body.
-	if r.Byte() != FormatV1 {
+	version := r.Byte()
+	if version != FormatV1 && version != extendedRecord {
 		return Corrupt("dead task")
 	}
 	d.Loc = locationOf(r.Byte())
 	d.DeadAt = int64(r.U64())
 	d.Attempt = int32(r.uvarint())
 	d.LastError = r.str()
+	if version == extendedRecord {
+		d.Cause = r.lastExtensions().cause()
+	}
 	return r.end("dead task")
 }

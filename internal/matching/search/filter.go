@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -136,29 +135,14 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 		if err := e.ReadHead(); err != nil {
 			return false, err
 		}
-		if mark, _ := e.Head.Header(api.HeaderDeadLetter); string(mark) == "true" {
-			last, _ := e.Head.Header(api.HeaderLastError)
-			text, failed = string(last), true
+		if death, ok := e.Head.Letter(); ok {
+			text, failed = death.Error, true
 		} else if asDead {
 			return false, nil
 		}
 	}
 	return (f.Error == "" || strings.Contains(strings.ToLower(text), f.Error)) &&
 		(f.ErrorGroup == "" || failed && errorgroup.Parse(text).ID() == f.ErrorGroup), nil
-}
-
-// LetterError returns the error of which a dead letter has died in another queue. ok is false for other tasks, and once
-// it has an error of its own. Frontends keep producers from marking a task as a dead letter.
-func LetterError(f *rows.Found) (text string, ok bool) {
-	if f.Failed() || !slices.Contains(f.Body.Headers, rows.Header{Key: api.HeaderDeadLetter, Value: "true"}) {
-		return "", false
-	}
-	for _, h := range f.Body.Headers {
-		if h.Key == api.HeaderLastError {
-			text = h.Value
-		}
-	}
-	return text, true
 }
 
 func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
