@@ -12,10 +12,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 )
 
-// Hints that lead from a queue to its dead letters, and from those to the command that sends them back. An error only
-// costs the hint.
+// Hints that lead from a queue to its dead letters, and from those to the command that sends them back. If a lookup fails,
+// its hint is left out.
 
 // lookForHint runs a look-up for a hint on a connection of its own.
 func (a *app) lookForHint(ctx context.Context, look func(context.Context, *conn)) {
@@ -63,7 +64,7 @@ type selection struct {
 	queue  string
 	filter *v1.TaskFilter
 	ids    []string
-	words  []string // the flags that say the same as filter, and others to keep
+	words  []string // the flags of the filter, and others to repeat in a hint
 }
 
 // words returns the flags that are set, as they can be given again. It leaves out the origin of dead letters.
@@ -91,18 +92,18 @@ func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 	if len(origins) == 0 {
 		return false
 	}
-	fmt.Fprintf(a.stderr, "Dead letters count as dead, but wait in %s like other tasks. To run them again, move them back to where they died:\n", s.queue)
+	fmt.Fprintf(a.stderr, "To run the dead letters in %s again, move them back to their queue:\n", s.queue)
 	words := slices.Concat([]string{s.queue}, s.ids, s.words)
 	if len(s.filter.GetStates()) == 0 {
 		words = append(words, "--state", "dead")
 	}
-	// A part of the letters of a key would overtake the others.
+	// Moving only some letters of a key would change their order.
 	keyed := slices.IndexFunc(letters, func(t *v1.Task) bool { return t.GetKey() != "" })
-	orphans := slices.ContainsFunc(letters, diedOfDependency)
-	if keyed >= 0 && len(s.ids) == 1 && !orphans {
+	dependents := slices.ContainsFunc(letters, failedDependent)
+	if keyed >= 0 && len(s.ids) == 1 && !dependents {
 		words = []string{s.queue, "--key", letters[keyed].GetKey(), "--header", api.HeaderDeadLetter + "=true"}
 	} else if keyed >= 0 && (len(s.ids) > 0 || len(s.words) > 0) && s.filter.GetKey() == "" {
-		defer fmt.Fprintln(a.stderr, "They would overtake the letters of their keys that stay. To keep the order, select by --key instead.")
+		defer fmt.Fprintln(a.stderr, "They would overtake other dead letters with the same keys. To keep the order, select by --key instead.")
 	}
 	for _, origin := range origins[:min(len(origins), hintQueues)] {
 		if origin == "" { // The caller may not see headers.
@@ -111,10 +112,8 @@ func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 		line := a.command("task update", slices.Concat(words, []string{"--header", api.HeaderOriginQueue + "=" + origin, "--move-to", origin})...)
 		fmt.Fprintf(a.stderr, "  %s\n", printable(line, unlimited))
 	}
-	if orphans && s.movesOrphans() {
-		fmt.Fprintln(a.stderr, "Caution: this includes tasks that died because a dependency failed. They would run without it.")
-	} else if orphans {
-		fmt.Fprintln(a.stderr, "This skips tasks that died because a dependency failed, as they would run without it, and then says how to move those.")
+	if dependents {
+		fmt.Fprintf(a.stderr, "Caution: some died because a dependency failed, and would run without it. A move takes those only by ID or with --%s.\n", includeFailedDependents)
 	}
 	return true
 }
@@ -129,14 +128,14 @@ func (a *app) confirmOtherOrigins(ctx context.Context, yes bool, s selection, to
 	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
 		others = slices.DeleteFunc(originsOf(a.lettersOf(ctx, conn, s)), func(origin string) bool { return origin == "" || origin == to })
 		if len(others) > 0 {
-			fmt.Fprintf(a.stderr, "Caution: the workers of %s would run tasks that have died in %s.\n", to, printable(others[0], unlimited))
+			fmt.Fprintf(a.stderr, "Caution: the workers of %s would run tasks that died in %s.\n", to, printable(others[0], unlimited))
 			a.hintWayBack(ctx, conn, s)
 		}
 	})
 	if len(others) == 0 {
 		return nil
 	}
-	return a.confirm(yes, fmt.Sprintf("Send them to queue %q all the same?", to))
+	return a.confirm(yes, fmt.Sprintf("Send them to queue %q anyway?", to))
 }
 
 // hintLettersNow says which of some tasks are now in the dead-letter queue of their queue, and reports whether any is.
@@ -162,7 +161,7 @@ func (a *app) lettersOf(ctx context.Context, conn *conn, s selection) []*v1.Task
 func (a *app) deadOf(ctx context.Context, conn *conn, s selection) (tasks []*v1.Task) {
 	for _, id := range s.ids[:min(len(s.ids), hintProbes)] {
 		resp, _ := conn.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.namespace, Queue: s.queue, Id: id})
-		if t := resp.GetTask(); t.GetHeaders()[api.HeaderDeadLetter] != "" || t.GetState() == v1.TaskState_TASK_STATE_DEAD {
+		if t := resp.GetTask(); t != nil {
 			tasks = append(tasks, t)
 		}
 	}
@@ -173,7 +172,8 @@ func (a *app) deadOf(ctx context.Context, conn *conn, s selection) (tasks []*v1.
 		page, _ := conn.tasks.ListTasks(ctx, &v1.ListTasksRequest{Namespace: a.namespace, Queue: s.queue, Filter: filter, PageSize: pageSize, ScanLimit: hintScanLimit})
 		tasks = page.GetTasks()
 	}
-	return tasks
+	queues.FillDeaths(tasks...) // The server may be older.
+	return slices.DeleteFunc(tasks, func(t *v1.Task) bool { return len(s.ids) > 0 && t.GetDeath() == nil })
 }
 
 // coversDead reports whether the states of a selection include dead tasks.
@@ -205,10 +205,10 @@ func (a *app) hintElsewhere(ctx context.Context, conn *conn, s selection, comman
 		return false
 	}
 	origin := []string{"--header", api.HeaderOriginQueue + "=" + s.queue}
-	text, line := "Matching tasks have died and moved to the dead-letter queue %s, which this does not cover. For those:\n  %s\n",
+	text, line := "Some matching tasks are now in the dead-letter queue %s, which this does not cover. For those, run:\n  %s\n",
 		a.command(command, slices.Concat([]string{there.queue}, s.ids, s.words, origin, flags)...)
 	if inexact {
-		text = "Tasks that may match have died and moved to the dead-letter queue %s, where times and attempts count anew; see:\n  %s\n"
+		text = "Some tasks in the dead-letter queue %s may match too, but their times and attempts were reset; see:\n  %s\n"
 		line = a.command("task list", append([]string{there.queue}, origin...)...)
 	}
 	fmt.Fprintf(a.stderr, text, there.queue, printable(line, unlimited))
@@ -218,7 +218,7 @@ func (a *app) hintElsewhere(ctx context.Context, conn *conn, s selection, comman
 // originsOf returns the queues in which dead letters have died.
 func originsOf(letters []*v1.Task) (origins []string) {
 	for _, t := range letters {
-		if origin := t.GetHeaders()[api.HeaderOriginQueue]; !slices.Contains(origins, origin) {
+		if origin := t.GetDeath().GetQueue(); !slices.Contains(origins, origin) {
 			origins = append(origins, origin)
 		}
 	}

@@ -81,7 +81,7 @@ func (a *app) listOperations(ctx context.Context, conn *conn, req *v1.ListOperat
 		return array.close()
 	}
 	if shown == 0 {
-		fmt.Fprintln(a.stderr, "There are no such operations.")
+		fmt.Fprintln(a.stderr, "No operations found.")
 	}
 	return t.flush()
 }
@@ -91,8 +91,8 @@ func newOperationGetCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get QUEUE ID",
 		Short: "Show an operation",
-		Long: `Show what an operation does and how far it has come. With --wait, the exit code
-says how it has ended. Interrupting this command does not stop the operation.`,
+		Long: `Show what an operation does, and its progress. With --wait, the exit code
+says how it ended. Interrupting this command does not stop the operation.`,
 		Example: "  switchyard operation get mail redrive-timeouts --wait",
 		Args:    exactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -157,10 +157,30 @@ type operationView struct {
 	Examined  int64           `json:"examined"`
 	Changed   int64           `json:"changed"`
 	Skipped   int64           `json:"skipped"`
+	Skips     []skipView      `json:"skips,omitempty"`
 	StartedAt *time.Time      `json:"started_at"`
 	StartedBy string          `json:"started_by,omitempty"`
 	EndedAt   *time.Time      `json:"ended_at,omitempty"`
 	Problem   string          `json:"problem,omitempty"`
+}
+
+type skipView struct {
+	Reason      string `json:"reason"`
+	Count       int64  `json:"count"`
+	Description string `json:"description"`
+	Remedy      string `json:"remedy,omitempty"`
+}
+
+// skippedText returns the number of skipped tasks, with the server's reasons.
+func skippedText(op *v1.Operation) string {
+	var reasons []string
+	for _, s := range op.GetSkips() {
+		reasons = append(reasons, printable(s.GetDescription(), unlimited)+": "+count(s.GetCount()))
+	}
+	if len(reasons) == 0 {
+		return count(op.GetSkipped())
+	}
+	return count(op.GetSkipped()) + " (" + strings.Join(reasons, "; ") + ")"
 }
 
 func viewOperation(op *v1.Operation) operationView {
@@ -174,6 +194,9 @@ func viewOperation(op *v1.Operation) operationView {
 	}
 	if at := op.GetStartedAt().AsTime().Add(req.GetDelay().AsDuration()); req.GetDelay() != nil && (v.RunAt == nil || at.After(*v.RunAt)) {
 		v.RunAt = &at
+	}
+	for _, s := range op.GetSkips() {
+		v.Skips = append(v.Skips, skipView{strings.ToLower(strings.TrimPrefix(s.GetReason().String(), "REASON_")), s.GetCount(), s.GetDescription(), s.GetRemedy()})
 	}
 	if proto.Size(req.GetFilter()) > 0 {
 		v.Filter = json.RawMessage(filterText(req.GetFilter()))
@@ -228,9 +251,9 @@ func (a *app) printOperation(op *v1.Operation) error {
 	}
 	t.field("State", v.State)
 	t.field("Problem", v.Problem)
-	t.field("Looked at", count(v.Examined)+" of about "+count(v.Total))
+	t.field("Examined", count(v.Examined)+" of about "+count(v.Total))
 	t.field("Changed", count(v.Changed))
-	t.field("Skipped", count(v.Skipped))
+	t.field("Skipped", skippedText(op))
 	t.field("Started", viewTimeText(v.StartedAt))
 	t.field("Started by", printable(v.StartedBy, unlimited))
 	t.field("Ended", viewTimeText(v.EndedAt))

@@ -16,12 +16,10 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// Starting an operation and following it to its end.
-
 // following says how a command waits for an operation.
 type following struct {
 	progress bool // show it even if standard error is not a terminal
-	// impatient gives up once a problem has kept the operation from getting on for --timeout. It is for commands that
+	// impatient gives up once a problem has blocked the operation for --timeout. It is for commands that
 	// scripts expect to fail when a partition is out of service.
 	impatient bool
 }
@@ -31,7 +29,7 @@ func (a *app) startOperation(ctx context.Context, conn *conn, req *v1.UpdateTask
 	req.Namespace, req.OperationId = a.namespace, cmp.Or(req.GetOperationId(), switchyard.NewID())
 	resp, err := conn.queues.UpdateTasks(ctx, req)
 	if r := reason.From(err); err != nil && (r.Reason() == reason.OutcomeUnknown || r.Reason() == reason.DeadlineExceeded) {
-		fmt.Fprintf(a.stderr, "The operation may have started all the same; see: %s\n", a.command("operation get", req.GetQueue(), req.GetOperationId()))
+		fmt.Fprintf(a.stderr, "The operation may have started anyway; see: %s\n", a.command("operation get", req.GetQueue(), req.GetOperationId()))
 	}
 	return resp.GetOperation(), err
 }
@@ -102,7 +100,7 @@ func (a *app) followOperation(ctx context.Context, conn *conn, op *v1.Operation,
 		}
 	}
 	if p.end(); err != nil && reason.From(err).Code() != codes.NotFound {
-		fmt.Fprintf(a.stderr, "The operation goes on; see: %s\n", a.command("operation get", op.GetQueue(), op.GetId(), "--wait"))
+		fmt.Fprintf(a.stderr, "The operation is still running; see: %s\n", a.command("operation get", op.GetQueue(), op.GetId(), "--wait"))
 	}
 	return op, err
 }
@@ -124,7 +122,7 @@ func progressText(op *v1.Operation) string {
 	if op.GetRequest().GetDryRun() {
 		changed = "to change"
 	}
-	text := fmt.Sprintf("%s %s, %s of about %s looked at", count(op.GetChanged()), changed, count(op.GetExamined()), count(op.GetTotal()))
+	text := fmt.Sprintf("%s %s, %s of about %s examined", count(op.GetChanged()), changed, count(op.GetExamined()), count(op.GetTotal()))
 	if op.GetState() == v1.Operation_STATE_STOPPING {
 		text += "; stopping"
 	}

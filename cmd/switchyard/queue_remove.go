@@ -10,9 +10,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 )
 
-// Commands that remove things for good, and the ones around dead tasks.
+// Commands that remove tasks or queues, and commands for dead tasks.
 
 func newQueuePurgeCommand(a *app) *cobra.Command {
 	var yes, dead bool
@@ -36,18 +37,17 @@ This is short for "task update --drop", which can also select some of the tasks.
 			if err := a.confirm(yes, fmt.Sprintf("Remove %s of queue %q in namespace %q?", what, args[0], a.namespace)); err != nil {
 				return err
 			}
-			// Leased tasks would be skipped anyway.
-			req := &v1.UpdateTasksRequest{Queue: args[0], Action: v1.TaskAction_TASK_ACTION_DROP, All: dead}
-			if !dead {
-				req.Filter = &v1.TaskFilter{States: []v1.TaskState{
-					v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_HELD,
-				}}
+			// This is the operation behind keep_dead_letters. Starting it here works with older servers too, and lets
+			// the command show progress and stop it.
+			req := queues.DropWaiting(args[0])
+			if dead {
+				req.Filter, req.All = nil, true
 			}
 			op, err := a.runOperation(c.Context(), req, following{impatient: true})
 			if err != nil {
 				return err
 			}
-			defer a.hintLeftOut(c.Context(), selection{queue: args[0], filter: req.GetFilter()}, req, op)
+			defer a.hintLeftOut(c.Context(), selection{queue: args[0], filter: req.GetFilter()}, req)
 			if left := op.GetSkipped(); left > 0 && !dead {
 				defer fmt.Fprintf(a.stderr, "Left %s; --include-dead removes dead letters too.\n", plural(left, "dead letter"))
 			}
@@ -187,7 +187,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 		fmt.Fprintf(a.stderr, "Queue %s has no dead tasks.\n", queue)
 		a.hintDeadLetters(ctx, conn, queue, "task list")
 		if len(a.lettersOf(ctx, conn, selection{queue: queue})) > 0 {
-			fmt.Fprintln(a.stderr, "It has dead letters, which have died in other queues; see:", a.command("task list", queue, "--state", "dead"))
+			fmt.Fprintln(a.stderr, "It has dead letters from other queues; see:", a.command("task list", queue, "--state", "dead"))
 		}
 	case token != "":
 		fmt.Fprintf(a.stderr, "There are more; --limit 0 lists all.\n")
@@ -202,9 +202,9 @@ func newQueueRedriveCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "redrive QUEUE (ID... | --all)",
 		Short: "Make dead tasks ready again",
-		Long: `Make dead tasks ready again, with a fresh set of attempts. If one of the IDs is
-not that of a dead task, none is redriven. With --limit, the tasks
-that have been dead longest are redriven.
+		Long: `Make dead tasks ready again and reset their attempts. If any of the IDs is not
+a dead task, nothing is redriven. With --limit, the tasks that have been dead
+longest are redriven.
 
 With --to, the dead letters that wait in a dead-letter queue are moved too, in
 the order of their arrival and whichever queue they came from; the command asks
@@ -236,7 +236,7 @@ filter the tasks and limit the rate.`,
 					return err
 				}
 			}
-			a.warnOfOrphans(c.Context(), selection{queue: args[0], ids: args[1:]}, to != "" && to != args[0])
+			a.warnOfFailedDependents(c.Context(), selection{queue: args[0], ids: args[1:]}, to != "" && to != args[0])
 			redriven, err := a.redrive(c.Context(), &v1.RedriveDeadTasksRequest{Namespace: a.namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {
 				// A task that is not dead here may be a dead letter, in this queue or in its dead-letter queue.
@@ -253,12 +253,12 @@ filter the tasks and limit the rate.`,
 			} else if to != "" && to != args[0] {
 				_, err = fmt.Fprintf(a.stdout, "sent %s of queue %s to queue %s\n", plural(redriven, "dead task"), args[0], to)
 				if redriven > 0 {
-					fmt.Fprintf(a.stderr, "If %s is full, they wait for room. Those still on their way are counted by: %s\n", to, a.command("queue describe", args[0]))
+					fmt.Fprintf(a.stderr, "If %s is full, they wait for room. To see how many are still on their way: %s\n", to, a.command("queue describe", args[0]))
 				}
 			} else if id := a.heldByDependency(c.Context(), args[0], args[1:]); id != "" {
 				_, err = fmt.Fprintf(a.stdout, "redrove %s of queue %s; task %s waits for its dependencies again\n", plural(redriven, "dead task"), args[0], id)
 			} else {
-				_, err = fmt.Fprintf(a.stdout, "made %s of queue %s ready again\n", plural(redriven, "dead task"), args[0])
+				_, err = fmt.Fprintf(a.stdout, "redrove %s of queue %s\n", plural(redriven, "dead task"), args[0])
 			}
 			if err != nil || !all {
 				return err
@@ -267,7 +267,7 @@ filter the tasks and limit the rate.`,
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before dead letters go to a queue in which they have not died")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before dead letters go to a queue that they did not come from")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
@@ -289,9 +289,13 @@ func (a *app) reportNotRedriven(ctx context.Context, queue, to string, redriven,
 			return
 		}
 		if n > 0 {
-			fmt.Fprintf(a.stderr, "Queue %s still has %s. Those that wait for others, or that others wait for, can only be redriven without --to.\n", queue, plural(n, "dead task"))
+			fmt.Fprintf(a.stderr, "Queue %s still has %s. Tasks with dependencies or dependents can only be redriven without --to.\n", queue, plural(n, "dead task"))
 		}
-		left = a.hintSkippedOrphans(ctx, conn, selection{queue: queue}, to, false) || n > 0
+		if left = n > 0; len(a.failedDependentsOf(ctx, conn, selection{queue: queue})) > 0 {
+			left = true
+			fmt.Fprintf(a.stderr, "Skipped tasks that died because a dependency failed, as they would run without it. To move them anyway:\n  %s\n",
+				a.moveFailedDependentsCommand(selection{queue: queue}, to, false))
+		}
 	})
 	if left && redriven == 0 {
 		return &exitError{code: exitRefused, err: fmt.Errorf("no dead task of queue %q could be redriven", queue)}

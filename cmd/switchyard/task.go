@@ -73,10 +73,10 @@ func (a *app) hintMoved(ctx context.Context, conn *conn, queue, id string) {
 	// An error only costs a part of the hint.
 	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
 	if to := d.GetQueue().GetConfig().GetDeadLetterQueue(); to != "" {
-		fmt.Fprintln(a.stderr, "If it has died:", a.command("task get", to, id))
+		fmt.Fprintln(a.stderr, "If it died:", a.command("task get", to, id))
 	}
-	fmt.Fprintln(a.stderr, "If an operation has moved it, this shows where to:", a.command("operation list", queue))
-	fmt.Fprintln(a.stderr, "If it is still on its way, it is counted by:", a.command("queue describe", queue))
+	fmt.Fprintln(a.stderr, "If an operation moved it:", a.command("operation list", queue))
+	fmt.Fprintln(a.stderr, "If it is still on its way:", a.command("queue describe", queue))
 }
 
 func keyFlag(c *cobra.Command, key *string) {

@@ -32,7 +32,7 @@ func (f *updateFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.id, "operation-id", "", "`ID` of the operation; repeating the command with the same one starts nothing new")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "return as soon as the operation has started")
 	c.Flags().BoolVar(&f.progress, "progress", false, "show progress even if standard error is not a terminal")
-	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before tasks are removed, taken from workers, or sent to a queue in which they have not died")
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before tasks are removed, taken from workers, or sent to a queue that they did not come from")
 }
 
 // queueAndIDs accepts a queue and any number of IDs.
@@ -47,6 +47,7 @@ func newTaskUpdateCommand(a *app) *cobra.Command {
 	var flags updateFlags
 	var delay time.Duration
 	var at time.Time
+	var dependents bool
 	req := &v1.UpdateTasksRequest{}
 	c := &cobra.Command{
 		Use:   "update QUEUE [ID...] ACTION",
@@ -60,10 +61,10 @@ The server carries the change out as an operation, which survives the loss of a
 node or of this command and changes no task twice. The command shows its
 progress; Ctrl-C stops it. "switchyard operation" shows it from elsewhere.
 
-Only --cancel and --release apply to leased tasks. To cancel or drop tasks without
-naming them, the command asks for confirmation; scripts need --yes. So it does to
-release tasks that neither IDs, --worker nor --silent select. In an ordered queue,
---release takes back all leased tasks of a group if it selects one.`,
+Only --cancel and --release apply to leased tasks. The command asks before it
+cancels or drops tasks without IDs, and before it releases tasks without IDs,
+--worker or --silent; scripts need --yes. In an ordered queue, --release takes
+back all leased tasks of a group if it selects one.`,
 		Example: `  switchyard task update mail --state dead --error timeout --redrive --dry-run
   switchyard task update mail --state dead --error timeout --redrive --rate 200
   switchyard task update mail --kind newsletter --delay 2h
@@ -75,6 +76,9 @@ release tasks that neither IDs, --worker nor --silent select. In an ordered queu
 			if req.Action, err = actionOf(c); err != nil {
 				return usageOf(c, err)
 			}
+			if c.Flag(includeFailedDependents).Changed {
+				req.IncludeFailedDependents = &dependents
+			}
 			if delay != 0 {
 				req.Delay = durationpb.New(delay)
 			}
@@ -85,12 +89,13 @@ release tasks that neither IDs, --worker nor --silent select. In an ordered queu
 		},
 	}
 	c.Flags().Bool("cancel", false, "cancel the tasks, leased ones too")
-	c.Flags().Bool("redrive", false, "make dead tasks ready again, with all their attempts")
-	c.Flags().Bool("run-now", false, "end the wait of delayed and retrying tasks")
+	c.Flags().Bool("redrive", false, "make dead tasks ready again and reset their attempts")
+	c.Flags().Bool("run-now", false, "run delayed and retrying tasks now")
 	c.Flags().DurationVar(&delay, "delay", 0, "let waiting tasks start no earlier than this long from now")
 	c.Flags().Var(timeFlag{&at}, "run-at", "let waiting tasks start no earlier than this `TIME` (RFC 3339)")
 	c.Flags().Int32Var(&req.Priority, "priority", 0, "give the tasks priority `N`, 1 (first) to 5")
 	c.Flags().StringVar(&req.ToQueue, "move-to", "", "move the tasks to this `QUEUE`")
+	c.Flags().BoolVar(&dependents, includeFailedDependents, false, "with --move-to, also move tasks that died because a dependency failed; they run without it")
 	// These two have no variables, because actionOf only asks which flag was given.
 	c.Flags().Bool("release", false, "take leased tasks back from their workers; the attempts do not count")
 	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, it spares leased ones, and dead letters if --state leaves out dead")
@@ -154,8 +159,8 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 	if err := a.confirmOtherOrigins(c.Context(), f.yes || f.dryRun, s, req.ToQueue); err != nil {
 		return err
 	}
-	if req.Action == v1.TaskAction_TASK_ACTION_REDRIVE || req.ToQueue != "" {
-		a.warnOfOrphans(c.Context(), s, req.ToQueue != "")
+	if req.Action == v1.TaskAction_TASK_ACTION_REDRIVE || req.ToQueue != "" && req.IncludeFailedDependents == nil {
+		a.warnOfFailedDependents(c.Context(), s, req.ToQueue != "")
 	}
 	if f.noWait {
 		return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
@@ -182,8 +187,9 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 		if problem := op.GetProblem(); problem != "" {
 			fmt.Fprintln(a.stderr, "warning:", printable(problem, unlimited))
 		}
-		if !a.hintLeftOut(c.Context(), s, req, op) {
-			a.hintUnchanged(c.Context(), f, req, op)
+		a.printRemedies(c.Context(), s, op)
+		if !a.hintLeftOut(c.Context(), s, req) && op.GetChanged()+op.GetSkipped() == 0 {
+			a.hintNoMatch(c.Context(), s, req)
 		}
 	}
 	if missing := int64(op.GetIdCount()) - op.GetExamined(); err == nil && missing > 0 {
@@ -192,21 +198,38 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 	return err
 }
 
-// hintLeftOut names tasks that a move or a removal was probably meant for and has left, and reports whether there are any.
-func (a *app) hintLeftOut(ctx context.Context, s selection, req *v1.UpdateTasksRequest, op *v1.Operation) (told bool) {
-	var flags []string
-	switch req.GetAction() {
-	case v1.TaskAction_TASK_ACTION_CANCEL:
-		flags = []string{"--cancel"}
-	case v1.TaskAction_TASK_ACTION_DROP:
-		flags = []string{"--drop"}
-	default:
-		if req.GetToQueue() != "" && op.GetSkipped() > 0 {
-			a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
-				told = a.hintSkippedOrphans(ctx, conn, s, req.GetToQueue(), req.GetDryRun())
-			})
+// printRemedies prints what the server suggests for skipped tasks, and adds the command lines for it.
+func (a *app) printRemedies(ctx context.Context, s selection, op *v1.Operation) {
+	req := op.GetRequest()
+	for _, skip := range op.GetSkips() {
+		if skip.GetReason() == v1.Skip_REASON_DEAD_LETTER && req.GetAction() != v1.TaskAction_TASK_ACTION_DROP {
+			back, told := s, false
+			if rate := req.GetRateLimit(); rate > 0 {
+				back.words = append(back.words, "--rate", fmt.Sprint(rate))
+			}
+			if req.GetDryRun() {
+				back.words = append(back.words, "--dry-run")
+			}
+			if a.lookForHint(ctx, func(ctx context.Context, conn *conn) { told = a.hintWayBack(ctx, conn, back) }); told {
+				continue
+			}
 		}
-		return told
+		if skip.GetRemedy() != "" {
+			fmt.Fprintf(a.stderr, "Skipped %s: %s. %s\n", plural(skip.GetCount(), "task"), printable(skip.GetDescription(), unlimited), printable(skip.GetRemedy(), unlimited))
+		}
+		if skip.GetReason() == v1.Skip_REASON_DEPENDENCY_FAILED {
+			fmt.Fprintf(a.stderr, "  %s\n", a.moveFailedDependentsCommand(s, req.GetToQueue(), req.GetDryRun()))
+		}
+	}
+}
+
+// hintLeftOut names the tasks that a removal has missed because they have left the queue, and reports whether there are any.
+func (a *app) hintLeftOut(ctx context.Context, s selection, req *v1.UpdateTasksRequest) (told bool) {
+	flags := []string{"--cancel"}
+	if req.GetAction() == v1.TaskAction_TASK_ACTION_DROP {
+		flags = []string{"--drop"}
+	} else if req.GetAction() != v1.TaskAction_TASK_ACTION_CANCEL {
+		return false
 	}
 	if req.GetDryRun() {
 		flags = append(flags, "--dry-run")
@@ -215,42 +238,22 @@ func (a *app) hintLeftOut(ctx context.Context, s selection, req *v1.UpdateTasksR
 	return told
 }
 
-// hintUnchanged names the usual mistakes after which an operation leaves tasks as they were.
-func (a *app) hintUnchanged(ctx context.Context, f *updateFlags, req *v1.UpdateTasksRequest, op *v1.Operation) {
-	told, dead := false, slices.Contains(req.GetFilter().GetStates(), v1.TaskState_TASK_STATE_DEAD)
-	redrive := req.GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE
-	if (redrive || req.GetAction() == v1.TaskAction_TASK_ACTION_RUN_NOW) && op.GetSkipped() > 0 {
-		s := selection{queue: req.GetQueue(), filter: req.GetFilter(), ids: req.GetIds(), words: f.filter.words()}
-		if f.rate > 0 {
-			s.words = append(s.words, "--rate", fmt.Sprint(f.rate))
-		}
-		if f.dryRun {
-			s.words = append(s.words, "--dry-run")
-		}
-		a.lookForHint(ctx, func(ctx context.Context, conn *conn) { told = a.hintWayBack(ctx, conn, s) })
-	}
-	if told || op.GetChanged() > 0 {
-		return
-	}
-	if redrive || dead {
+// hintNoMatch names the usual reasons why an operation has selected no tasks.
+func (a *app) hintNoMatch(ctx context.Context, s selection, req *v1.UpdateTasksRequest) {
+	told, redrive := false, req.GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE
+	if redrive || slices.Contains(s.filter.GetStates(), v1.TaskState_TASK_STATE_DEAD) {
 		a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
-			told = a.hintDeadLetters(ctx, conn, req.GetQueue(), "task list", f.filter.words()...)
+			told = a.hintDeadLetters(ctx, conn, s.queue, "task list", s.words...)
 		})
 	}
-	switch action := req.GetAction(); {
-	case redrive && told && (dead || op.GetSkipped() == 0): // The tasks that were meant are in the dead-letter queue.
-	case redrive && op.GetSkipped() == 0 && req.GetFilter().GetErrorGroup() != "":
-		fmt.Fprintln(a.stderr, "No dead task matched. The error groups are listed by:", a.command("queue errors", req.GetQueue()))
-	case redrive && op.GetSkipped() == 0:
+	switch {
+	case told || !redrive:
+	case s.filter.GetErrorGroup() != "":
+		fmt.Fprintln(a.stderr, "No dead task matched. To list the error groups:", a.command("queue errors", s.queue))
+	default:
 		fmt.Fprintln(a.stderr, "No dead task matched. For those that wait for a retry, use --run-now.")
-	case redrive:
-		fmt.Fprintln(a.stderr, "--redrive applies only to dead tasks. For those that wait for a retry, use --run-now.")
-	case action == v1.TaskAction_TASK_ACTION_RUN_NOW:
-		fmt.Fprintln(a.stderr, "--run-now applies only to delayed and retrying tasks. For dead ones, use --redrive.")
-	case action == v1.TaskAction_TASK_ACTION_RELEASE && op.GetSkipped() > 0:
-		fmt.Fprintln(a.stderr, "--release applies only to leased tasks. To see who holds which:", a.command("task list", req.GetQueue(), "--state", "leased"))
 	}
-	a.hintRetrying(req.GetFilter())
+	a.hintRetrying(s.filter)
 }
 
 // outcomes say what an action has done to a number of tasks of a queue, and what it would do.
@@ -286,15 +289,8 @@ func (a *app) printOutcome(op *v1.Operation) error {
 		defer fmt.Fprintln(a.stderr, "In an ordered queue they are at the end of their groups, so later tasks of their keys can run before them.")
 		defer fmt.Fprintln(a.stderr, "Those that are back:", a.command("task list", op.GetQueue(), "--state", "dead", "--error", "was deleted while the task was being moved"))
 	}
-	if n := op.GetSkipped(); n > 0 {
-		text += fmt.Sprintf("; skipped %s to which this does not apply", count(n))
-		if req.GetToQueue() != "" {
-			text += " (tasks that are leased, have dependencies or dependents, died of a dependency, or wait to run again" +
-				" after a task with their unique value are among those that stay)"
-		} else if req.GetAction() == v1.TaskAction_TASK_ACTION_DELAY {
-			text += " (tasks that are leased or dead, start later anyway, or whose time to live, or that of a later task of their group," +
-				" would end first; all if the new time has passed)"
-		}
+	if op.GetSkipped() > 0 {
+		text += "; skipped " + skippedText(op)
 	}
 	_, err := fmt.Fprintln(a.stdout, text)
 	return err

@@ -144,6 +144,7 @@ type taskView struct {
 	Worker        string            `json:"worker,omitempty"`
 	LastError     string            `json:"last_error,omitempty"`
 	DeadAt        *time.Time        `json:"dead_at,omitempty"`
+	Death         *deathView        `json:"death,omitempty"`
 	ExpiresAt     *time.Time        `json:"expires_at,omitempty"`
 
 	Priority       int32   `json:"priority,omitempty"`
@@ -163,6 +164,15 @@ type taskView struct {
 	Retry     *retryView `json:"retry,omitempty"`
 
 	Attempts []attemptView `json:"attempts,omitempty"`
+}
+
+type deathView struct {
+	Queue           string `json:"queue,omitempty"`
+	Attempts        int32  `json:"attempts"`
+	Error           string `json:"error"`
+	Cause           string `json:"cause"`
+	DependencyQueue string `json:"dependency_queue,omitempty"`
+	DependencyID    string `json:"dependency_id,omitempty"`
 }
 
 func viewTime(t *timestamppb.Timestamp) *time.Time {
@@ -297,6 +307,10 @@ func viewTask(t *v1.Task) taskView {
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
 		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), Attempts: viewAttempts(t.GetAttempts()),
 		LeaseTime: viewSeconds(t.GetLeaseTime()), Retry: viewRetry(t.GetRetry()),
+	}
+	if d := t.GetDeath(); d != nil {
+		cause := strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "CAUSE_"))
+		v.Death = &deathView{d.GetQueue(), d.GetAttempts(), d.GetError(), cause, d.GetDependency().GetQueue(), d.GetDependency().GetId()}
 	}
 	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {
 		v.HeldBy = strings.ToLower(strings.TrimPrefix(by.String(), "HOLD_REASON_"))
