@@ -3,7 +3,6 @@ package console
 import (
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -17,7 +16,7 @@ type failure struct {
 	Heading, Message, Reason string
 	// Right is the one that the caller lacks, if that is why, and Queue where, if that is known.
 	Right, Queue string
-	// Simple says that these two tell all that Message does.
+	// Simple says that Message adds nothing to these two.
 	Simple bool
 	// Unchanged says that a change has certainly not been made, and Unsure that it may have been.
 	Unchanged, Unsure bool
@@ -50,12 +49,6 @@ func (r *request) explain(err error) *view {
 		return r.toLogin()
 	}
 	f := &failure{Message: e.Message(), Reason: e.Reason(), Right: e.Meta()["right"], Queue: e.Meta()["queue"]}
-	// A change can involve several queues, and the refusal of a call names the one at fault only in its message.
-	for _, queue := range []string{r.Query.Get("queue"), r.typed("queue"), r.typed("to")} {
-		if f.Queue == "" && strings.Contains(f.Message, "queue "+strconv.Quote(queue)) {
-			f.Queue = queue
-		}
-	}
 	v := page("error", "", f)
 	v.still = true
 	switch e.Code() {
@@ -75,10 +68,10 @@ func (r *request) explain(err error) *view {
 	case codes.FailedPrecondition, codes.AlreadyExists, codes.Aborted:
 		f.Heading, v.status = "This cannot be done now", http.StatusConflict
 	case codes.ResourceExhausted:
-		f.Heading, v.status = "A limit is reached", http.StatusTooManyRequests
+		f.Heading, v.status = "Limit reached", http.StatusTooManyRequests
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
 		// The page comes back by itself when the server does.
-		f.Heading, v.status, v.still = "This is out of reach", http.StatusServiceUnavailable, false
+		f.Heading, v.status, v.still = "Temporarily unavailable", http.StatusServiceUnavailable, false
 		if f.Outage = true; r.May("operate") && !r.live {
 			f.Store = r.store()
 		}
@@ -93,7 +86,7 @@ func (r *request) explain(err error) *view {
 	return v
 }
 
-// rejected returns the view of a form again with what is wrong, if the user can mend that, and else the error.
+// rejected returns the view of a form again with what is wrong, if the user can correct that, and otherwise the error.
 func rejected(form *view, err error) (*view, error) {
 	if form == nil {
 		return nil, err

@@ -224,14 +224,6 @@ func dismissOperation(r *request) (*view, error) {
 	return redirect(ownPage(r.Form.Get("next"))), nil
 }
 
-// Skips names the tasks that its action leaves alone, or returns "" if there is nothing to say.
-func (o operation) Skips() string { return o.action().skips }
-
-// LeftLetters reports whether it is a redrive that has met dead letters. Without IDs, it skips nothing else.
-func (o operation) LeftLetters() bool {
-	return o.Redrove() && o.GetIdCount() == 0 && o.GetSkipped() > 0
-}
-
 // Redrove reports whether it is a redrive.
 func (o operation) Redrove() bool {
 	return o.GetRequest().GetAction() == v1.TaskAction_TASK_ACTION_REDRIVE

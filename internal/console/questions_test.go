@@ -84,8 +84,10 @@ func TestPurge_leavesDeadLettersUnlessTheyAreIncluded(t *testing.T) {
 		return strings.Contains(b.Get("queue?queue=mail").Text(), "tasks like these in the dead-letter queue")
 	})
 	p := b.Get("queue/purge?queue=letters")
-	require.Contains(t, answerEntry(b, p, "confirm", "letters").Text(), "Its dead letters stay.")
-	await.True(t, "the purge has counted the letter", func() bool { return strings.Contains(b.Get("queue?queue=letters").Text(), "It did not apply to 1") })
+	require.Contains(t, answerEntry(b, p, "confirm", "letters").Text(), "Purged 2 tasks from letters. Kept 1 dead letter.")
+	await.True(t, "the purge has counted the letter", func() bool {
+		return strings.Contains(b.Get("queue?queue=letters").Text(), "Skipped 1 task: dead letters.")
+	})
 	p = b.Get("queue/purge?queue=letters")
 	require.Contains(t, answerEntry(b, p, "confirm", "letters", "dead", "on").Text(), "Purged 1 task ")
 }

@@ -31,7 +31,7 @@ func waiting(c *v1.QueueCounts) int64 {
 	return c.GetReady() + c.GetDelayed() + c.GetRetrying() + c.GetHeld()
 }
 
-// The questions before a pause and its end need no counts, so that a queue can be stopped while a part of it is out of reach.
+// The questions before a pause or a resume need no counts, so that a queue can be paused while a partition is unreachable.
 
 func askPause(r *request) (*question, error) {
 	name := r.Query.Get("queue")
@@ -77,7 +77,7 @@ func askPurge(r *request) (*question, error) {
 	name, counts := d.GetQueue().GetName(), d.GetCounts()
 	q := &question{
 		Title: "Purge " + name + "?", Type: name, Button: "Purge " + show.Plural(waiting(counts), "task"), Grave: true, Back: r.queueURL(),
-		Text:  "All waiting tasks are removed, and those that workers hold stay. " + dependentsFail + " If there are over a tenth more when you confirm, you are asked again. This cannot be undone.",
+		Text:  "All waiting tasks are removed, and leased ones stay. " + dependentsFail + " If the queue grows by more than 10% before you confirm, you are asked again. This cannot be undone.",
 		Facts: countFacts(counts), Destroys: []tally{{N: waiting(counts)}, {N: counts.GetDead()}},
 	}
 	if counts.GetDead() > 0 {
@@ -102,30 +102,15 @@ func (r *request) mayHaveLetters(queue string) (bool, error) {
 }
 
 func purgeQueue(r *request) (*view, error) {
-	name := r.Query.Get("queue")
-	if !r.Form.Has("dead") {
-		if letters, err := r.mayHaveLetters(name); err != nil {
-			return nil, err
-		} else if letters {
-			return purgeButLetters(r, name)
-		}
-	}
-	resp, err := r.queues.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeDead: r.Form.Has("dead")})
+	name, dead := r.Query.Get("queue"), r.Form.Has("dead")
+	resp, err := r.queues.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeDead: dead, KeepDeadLetters: !dead})
 	if err != nil {
 		return nil, err
 	}
-	return r.done(r.queueURL(), "Purged %s from %s.", show.Plural(resp.GetPurged(), "task"), name), nil
-}
-
-// purgeButLetters purges with an operation, because PurgeQueue would remove the dead letters.
-func purgeButLetters(r *request, name string) (*view, error) {
-	filter := &v1.TaskFilter{States: []v1.TaskState{
-		v1.TaskState_TASK_STATE_READY, v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING, v1.TaskState_TASK_STATE_HELD,
-	}}
-	if _, err := r.queues.UpdateTasks(r.ctx, &v1.UpdateTasksRequest{Namespace: r.Namespace, Queue: name, Action: v1.TaskAction_TASK_ACTION_DROP, Filter: filter}); err != nil {
-		return nil, err
+	if kept := resp.GetKeptDeadLetters(); kept > 0 {
+		return r.done(r.queueURL(), "Purged %s from %s. Kept %s.", show.Plural(resp.GetPurged(), "task"), name, show.Plural(kept, "dead letter")), nil
 	}
-	return r.done(r.queueURL(), "Started to purge %s. Its dead letters stay.", name), nil
+	return r.done(r.queueURL(), "Purged %s from %s.", show.Plural(resp.GetPurged(), "task"), name), nil
 }
 
 func askDelete(r *request) (*question, error) {
@@ -156,7 +141,7 @@ func askDelete(r *request) (*question, error) {
 	}
 	return &question{
 		Title: "Delete " + name + "?", Type: name, Grave: true, Back: r.queueURL(), Facts: facts,
-		Text:   "The queue is deleted with its settings, its schedules and all its tasks, also those that workers hold. This cannot be undone.",
+		Text:   "The queue is deleted with its settings, its schedules and all its tasks, including leased ones. This cannot be undone.",
 		Button: button, Destroys: []tally{{N: n}},
 	}, nil
 }

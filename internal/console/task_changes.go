@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
@@ -38,37 +37,29 @@ type taskAction struct {
 	// The words go before a number of tasks.
 	verb, doing, did string
 	effect           string
-	// skips names the tasks that it leaves alone although they are selected.
-	skips   string
-	applies func(taskState) bool
+	applies          func(taskState) bool
 }
 
 // taskActions has the actions in the order of their buttons.
 var taskActions = []taskAction{
 	{action: v1.TaskAction_TASK_ACTION_REDRIVE, Key: "redrive", Label: "Redrive", Icon: "again", verb: "Redrive", doing: "Redriving", did: "Redrove",
-		effect: "Dead tasks become ready again, with all their attempts.",
-		skips:  "tasks that are not dead, and dead letters", applies: taskState.Dead},
+		effect: "Dead tasks become ready again, and their attempts are reset.", applies: taskState.Dead},
 	{action: v1.TaskAction_TASK_ACTION_RUN_NOW, Key: "run", Label: "Run now", Icon: "hand", verb: "Run", doing: "Ending the wait of", did: "Ended the wait of",
-		effect: "Delayed and retrying tasks stop waiting for their time. They still wait for their keys and dependencies.",
-		skips:  "tasks that wait for no time", applies: taskState.Timed},
+		effect: "Delayed and retrying tasks become ready now. They still wait for their keys and dependencies.", applies: taskState.Timed},
 	{action: v1.TaskAction_TASK_ACTION_DELAY, Key: "delay", Label: "Delay", verb: "Delay", doing: "Delaying", did: "Delayed",
-		effect: "Waiting tasks are postponed.",
-		skips:  "leased and dead tasks, those that start later anyway or would expire first, those ahead of one in their group that would, and all once the new time has passed", applies: taskState.Waiting},
+		effect: "Waiting tasks are postponed.", applies: taskState.Waiting},
 	{action: v1.TaskAction_TASK_ACTION_MOVE, Key: "move", Label: "Move to a queue", verb: "Move", doing: "Moving", did: "Moved",
-		effect: "Waiting and dead tasks go to another queue, where they have all their attempts and lose their unique values. Dead ones become ready. " +
-			"One that died of a failed dependency would run without it, so it moves only if it is ticked or the search is for the error “dependency failed”.",
-		skips: "leased tasks, those that wait for other tasks or that others wait for, those that died of a dependency and were not asked for, those in sticky queues, and those that would expire in the destination before they start", applies: taskState.resting},
+		effect: "Waiting and dead tasks go to another queue, where their attempts are reset and they lose their unique values. Dead ones become ready. " +
+			"A task that died because a dependency failed would run without it, so tick it to move it.", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_SET_PRIORITY, Key: "priority", Label: "Change priority", verb: "Reprioritise", doing: "Reprioritising", did: "Reprioritised",
-		effect: "Waiting and dead tasks get another priority. Ready ones go to its end, and a group keeps its order.",
-		skips:  "leased tasks, and those that have this priority already", applies: taskState.resting},
+		effect: "Waiting and dead tasks get another priority. Ready ones go to the back of that priority, and a group keeps its order.", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_RELEASE, Key: "release", Label: "Take back", Grave: true, verb: "Take back", doing: "Taking back", did: "Took back",
-		effect: "Leased tasks become ready again, and their attempts do not count. In an ordered queue, the other leased tasks of their groups are taken back too. A worker that is alive may still be running them.",
-		skips:  "tasks that are not leased", applies: taskState.Leased},
+		effect: "Leased tasks become ready again, and their attempts do not count. In an ordered queue, the other leased tasks of their groups are taken back too. A worker that is alive may still be running them.", applies: taskState.Leased},
 	{action: v1.TaskAction_TASK_ACTION_CANCEL, Key: "cancel", Label: "Cancel tasks", Grave: true, verb: "Cancel", doing: "Cancelling", did: "Cancelled",
-		effect:  "The tasks are removed, also those that workers hold. " + dependentsFail + " This cannot be undone.",
+		effect:  "The tasks are removed, including leased ones. " + dependentsFail + " This cannot be undone.",
 		applies: func(s taskState) bool { return !s.Ended() }},
 	// It has no button. Other clients start it, and so does a purge that must leave dead letters.
-	{action: v1.TaskAction_TASK_ACTION_DROP, doing: "Dropping", did: "Dropped", skips: "leased tasks, and dead letters unless dead tasks are selected", applies: func(taskState) bool { return false }},
+	{action: v1.TaskAction_TASK_ACTION_DROP, doing: "Dropping", did: "Dropped", applies: func(taskState) bool { return false }},
 }
 
 // taskChange is an action with the tasks that it is for.
@@ -179,23 +170,20 @@ func askTaskChange(r *request) (*entry, error) {
 	}
 	e.Title = c.verb + " " + count.Tasks() + " of " + strings.Join(queues, ", ") + "?"
 	e.Button = c.verb + " " + count.String()
-	if c.skips != "" {
-		e.Text += " This skips " + c.skips + "."
-	}
 
 	switch c.action {
 	case v1.TaskAction_TASK_ACTION_DELAY:
-		e.Inputs = []input{{Name: "delay", Label: "For how long", Hint: "From now, such as 90s or 2h", Required: true}}
+		e.Inputs = []input{{Name: "delay", Label: "Delay", Hint: "From now, such as 90s or 2h", Required: true}}
 	case v1.TaskAction_TASK_ACTION_MOVE:
-		e.Inputs = []input{{Name: "to", Label: "To the queue", Hint: "It must exist.", Required: true}}
+		e.Inputs = []input{{Name: "to", Label: "Destination queue", Hint: "It must exist.", Required: true}}
 		r.adviseOnPause(c, queues, e)
 	case v1.TaskAction_TASK_ACTION_SET_PRIORITY:
 		e.Inputs = []input{priorityInput(1)}
 	}
 	if c.all {
-		e.Text += " The server does this by itself, to all tasks that match when it reaches them. You can stop it."
+		e.Text += " This runs on the server, and changes each task that matches when it is reached. You can stop it."
 		if c.action != v1.TaskAction_TASK_ACTION_RELEASE {
-			e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks a second", Hint: "Empty: as fast as possible"})
+			e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks per second", Hint: "Empty: as fast as possible"})
 		}
 		if c.Grave {
 			e.Type, e.Destroys = queues[0], []tally{count}
@@ -271,13 +259,13 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			if c.filter.GetErrorGroup() != "" && len(f.tasks) > 0 {
 				e.Facts = append(e.Facts, fact{sampleFact, taskview.Pattern(f.tasks[0].GetLastError())})
 			}
-			// A trial names its tasks, so the server would take it that these are wanted.
-			if c.action == v1.TaskAction_TASK_ACTION_MOVE && len(f.tasks) > 0 && !strings.Contains(strings.ToLower(c.filter.GetErrorContains()), api.DependencyFailed) {
+			// A trial names its tasks by ID, which the server takes as consent to run them without their dependencies.
+			if c.action == v1.TaskAction_TASK_ACTION_MOVE && len(f.tasks) > 0 {
 				f.tasks = slices.DeleteFunc(slices.Clone(f.tasks), func(t *v1.Task) bool {
-					return t.GetAttempt() == 0 && strings.HasPrefix(t.GetLastError(), api.DependencyFailed)
+					return t.GetDeath().GetCause() == v1.Death_CAUSE_DEPENDENCY_FAILED
 				})
 				if len(f.tasks) == 0 {
-					return count, nil, invalid("these tasks died of a failed dependency and would run without it; go back and tick them to move them regardless")
+					return count, nil, invalid("these tasks died because a dependency failed, and would run without it; to move them anyway, go back and tick them")
 				}
 			}
 			e.Hidden.Del("task")
@@ -337,7 +325,7 @@ func changeTasks(r *request, e *entry) (*view, error) {
 	var rate float64
 	if text := r.typed("rate"); text != "" {
 		if rate, err = strconv.ParseFloat(text, 64); err != nil || !(rate > 0) {
-			return nil, invalid("%.40q is not a number of tasks a second", text)
+			return nil, invalid("%.40q is not a number of tasks per second", text)
 		}
 	}
 	selected := byQueue(e.Hidden["task"])
@@ -371,7 +359,7 @@ func changeTasks(r *request, e *entry) (*view, error) {
 				_, s.err = r.queues.UpdateTasks(r.ctx, req)
 			}
 		}
-		// A mistyped destination can be mended in the form, which still has the ticked tasks.
+		// A mistyped destination can be corrected in the form, which still has the ticked tasks.
 		if s.err != nil && req.ToQueue != "" && reason.From(s.err).Code() == codes.NotFound {
 			s.err = invalid("%s", reason.From(s.err).Message())
 		}

@@ -75,7 +75,7 @@ func takePictures(ctx context.Context, console, key string) (err error) {
 	take("tasks", "are selected")
 	tab.Press("Redrive")
 	tab.Type("rate", "20")
-	take("question", "Tasks a second")
+	take("question", "Tasks per second")
 	tab.Press("Redrive")
 	tab.See("left.")
 	visit("operation", "/dead")
