@@ -82,7 +82,7 @@ func TestBadInput_partition_numbers_out_of_range_are_refused_by_every_call(t *te
 			require.Contains(t, []string{reason.InvalidPartition, reason.InvalidForward}, reason.Of(call()), "%s at %d", name, n)
 		}
 	}
-	require.Empty(t, f.inMemory(), "nothing was loaded for them")
+	require.Empty(t, f.All(), "nothing was loaded for them")
 }
 
 func TestBadInput_forwarded_calls_that_claim_to_be_from_a_root_or_no_neighbour_are_refused(t *testing.T) {
@@ -137,5 +137,5 @@ func TestBadInput_counts_in_headers_that_lie_change_nothing(t *testing.T) {
 		_, err := f.PublishCounts(f.ctx, &v1.PublishCountsRequest{Namespace: "default", Queue: "q", Partition: 0, Counts: lie})
 		require.NoError(t, err)
 	}
-	require.EqualValues(t, 4, f.present(routing.Root("default", "q")).partitionCounts().GetRead())
+	require.EqualValues(t, 4, f.Present(routing.Root("default", "q")).Counts().GetRead())
 }

@@ -109,16 +109,16 @@ func TestIdle_descriptions_do_not_keep_a_partition_in_memory_but_a_poll_does(t *
 		_, _ = f.PollTasks(ctx, pollRequest("q", 1, 10*time.Minute)) // it is cancelled
 	}()
 	await.True(t, "the poll waits", func() bool {
-		o := f.present(routing.Root("default", "q"))
-		return o != nil && o.waiting.Load() == 1
+		o := f.Present(routing.Root("default", "q"))
+		return o != nil && o.Status.Waiting.Load() == 1
 	})
-	o := f.present(routing.Root("default", "q"))
+	o := f.Present(routing.Root("default", "q"))
 	// Another queue that goes idle shows that enough time has passed, however busy the machine is.
 	for range 3 {
 		f.add("idle", spec("x"))
 		await.True(t, "the other queue is unloaded", func() bool { return !f.isLoaded("idle", 0) })
 	}
-	require.True(t, o == f.present(routing.Root("default", "q")), "it stays in memory while the poll waits")
+	require.True(t, o == f.Present(routing.Root("default", "q")), "it stays in memory while the poll waits")
 	endPoll()
 	<-done
 	await.True(t, "it is unloaded", func() bool {
@@ -133,9 +133,9 @@ func TestOverload_what_is_beyond_a_partitions_limits_is_refused_at_once(t *testi
 		o.Limits = partition.Limits{WaitingPolls: 2, PendingCalls: 5, PendingBytes: 1, BatchBytes: 1, WritesInFlight: 1}
 	})
 	f.makeQueue("q", 1)
-	write := f.write
+	write := f.Write
 	var gate sync.RWMutex // of writes
-	f.write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
+	f.Write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
 		go func() {
 			gate.RLock()
 			defer gate.RUnlock()

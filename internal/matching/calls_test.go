@@ -72,10 +72,7 @@ func TestCall_finds_a_worker_in_any_partition_and_brings_its_answer(t *testing.T
 			callers.Wait()
 			stop()
 			workers.Wait()
-			f.calls.mu.Lock()
-			defer f.calls.mu.Unlock()
-			require.Empty(t, f.calls.lines, "nothing is left of calls and polls that ended")
-			require.Empty(t, f.calls.taken)
+			require.Zero(t, f.Stats(), "nothing is left of calls and polls that ended")
 		})
 	}
 }
@@ -171,9 +168,7 @@ func TestCall_waits_on_at_the_new_owner_when_its_partition_moves(t *testing.T) {
 		answered <- err
 	}()
 	await.True(t, "the call waits", func() bool {
-		fs[0].calls.mu.Lock()
-		defer fs[0].calls.mu.Unlock()
-		return len(fs[0].calls.lines) == 1
+		return fs[0].Stats().Partitions == 1
 	})
 	r.setOwner(func(routing.Partition) int { return 1 })
 	resp, err := fs[1].pollCalls(fs[1].ctx, "q", 1, 20*time.Second)
@@ -214,9 +209,7 @@ func TestPollCalls_responsesAreLimitedInBytes(t *testing.T) {
 	for i, size := range []int{3000, 1000, 1000, 1000} {
 		callers.Go(func() { _, _ = f.Call(ctx, callRequest("q", string(make([]byte, size)), time.Hour)) })
 		await.True(t, "the call waits", func() bool {
-			f.calls.mu.Lock()
-			defer f.calls.mu.Unlock()
-			return len(f.calls.line(routing.Partition{Namespace: "default", Queue: "q"}).calls) > i
+			return f.Stats().Calls > i
 		})
 	}
 	for _, want := range []int{1, 2, 1} {

@@ -105,10 +105,7 @@ func (f *fixture) unloadAll(queue string, partitions int32) {
 }
 
 func (f *fixture) isLoaded(queue string, n int32) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	_, ok := f.runners[routing.Partition{Namespace: "default", Queue: queue, Number: n}]
-	return ok
+	return f.InMemory(routing.Partition{Namespace: "default", Queue: queue, Number: n})
 }
 
 func pollRequest(queue string, max int, wait time.Duration) *v1.PollTasksRequest {

@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
+	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -133,7 +134,7 @@ func TestOutbox_learnsFromASlowPartitionThatATaskBelongsElsewhere(t *testing.T) 
 		require.NotZero(r, keyhome.Home(stray.GetKey(), 16))
 		r.expect("", "q", stray)
 		r.setPartitionCount("q", 16)
-		p.delayAll(deliveryTime * 2 / 3)
+		p.delayAll(outbox.DeliveryTime * 2 / 3)
 		require.NoError(r, r.putSchedule("q", "s", 0))
 		r.afterPeriods(3)
 		require.Greater(r, r.describe("q").GetCounts().GetReady(), int64(1))

@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -84,7 +85,7 @@ func (r dependencyRig) awaitNoRows(spaces ...storage.Space) {
 	for _, space := range spaces {
 		for i, queue := range []string{"p", "p", "q", "q"} {
 			await.True(r, "the rows are gone", func() bool {
-				found, err := viewStored(r.ctx, r.Engine, routing.Root("default", queue).Sibling(int32(i%2)), func(v *storage.View, uid uint64) (found bool, err error) {
+				found, err := queues.ViewStored(r.ctx, r.Queues, routing.Root("default", queue).Sibling(int32(i%2)), func(v *storage.View, uid uint64) (found bool, err error) {
 					err = v.Scan(space, rows.UIDEnd(uid-1), rows.UIDEnd(uid), false, func(_, _ []byte) bool { found = true; return false })
 					return found, err
 				})
@@ -284,8 +285,8 @@ func TestAfter_aWatchThatAnEarlierReleaseLeftDoesNotKeepADeadTask(t *testing.T) 
 	r.awaitDead(child)
 	id, err := queues.ParseUUID(left.GetId())
 	require.NoError(t, err)
-	require.NoError(t, r.retryUnloaded(r.ctx, routing.Root("default", "p"), false, func(o *runner) error {
-		return o.plan(r.ctx, func(s depend.Site) (depend.Plan, error) {
+	require.NoError(t, r.With(r.ctx, routing.Root("default", "p"), func(p job.Partition) error {
+		return r.Plan(r.ctx, p, func(s depend.Site) (depend.Plan, error) {
 			plan, _, err := depend.Receive(s, []depend.Note{{Verb: depend.Watch, To: rows.Address{Queue: "p", ID: id}, From: rows.Address{Queue: "q", ID: routing.TaskID{1}}}})
 			plan[0].Notes = nil // so that nothing finds out
 			return plan, err

@@ -3,7 +3,6 @@ package matching
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -67,28 +67,24 @@ func (f *fixture) storeQueue(name string, partitions, tasks int) error {
 	}
 	for n := range partitions {
 		id := routing.Partition{Namespace: "default", Queue: name, Number: int32(n)}
-		row, err := f.router.Call(f.ctx, f.BucketOf(id), router.CallRW, fnTake, takeArgs(id.Hash(), rand.Uint64(), id.Key()))
+		m, err := fence.Take(f.ctx, f.Router, id)
 		if err != nil {
 			return err
 		}
 		if tasks == 0 {
 			continue
 		}
-		var m rows.Meta
-		if err := m.Decode(row); err != nil {
-			return err
-		}
 		var write rows.Batch
 		write.Begin(id.Hash(), m.UID, m.RangeID, id.Key())
 		for range tasks {
-			body := rows.Body{AddedAt: f.now(), Kind: "kind", Payload: make([]byte, 200)}
+			body := rows.Body{AddedAt: f.Now(), Kind: "kind", Payload: make([]byte, 200)}
 			write.PutBody(rows.Location{Priority: rows.DefaultPriority, Pass: m.NextSeq}, m.UID, m.NextSeq, body.Append(nil))
 			m.Count(rows.DefaultPriority, 1)
 			m.NextSeq++
 		}
 		m.Batch++
 		write.Seal(&m)
-		if _, err := f.router.Call(f.ctx, f.BucketOf(id), router.CallRW, fnWrite, write.Args); err != nil {
+		if _, err := f.Router.Call(f.ctx, f.BucketOf(id), router.CallRW, fence.Write, write.Args); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/trim"
 )
 
 // withEnds runs a test in virtual time, with the queue "q". Its rows must be sound afterwards.
@@ -55,13 +57,13 @@ func TestMaxLength_refusesByTheWholeQueue(t *testing.T) {
 			for _, r := range f.add("q", tasks[:9]...) {
 				require.Nil(f, r.GetError())
 			}
-			time.Sleep(censusLife)
+			time.Sleep(trim.CensusLife)
 			for i, r := range f.add("q", tasks...) {
 				require.Equal(f, i < 9, r.GetAlreadyAdded())
 				require.Equal(f, i >= 9, r.GetError().GetReason() == reason.QueueFull)
 			}
 			f.poll("q", 1, time.Minute, 0)
-			time.Sleep(censusLife)
+			time.Sleep(trim.CensusLife)
 			require.Nil(f, f.add("q", tasks[9])[0].GetError())
 		})
 	})
@@ -92,12 +94,12 @@ func TestMaxLength_deadLettersWaitForRoom(t *testing.T) {
 			f.add("q", spec("p"))
 			f.failNext(true)
 		}
-		time.Sleep(3 * jobPause)
+		time.Sleep(3 * runner.JobPause)
 		usage, err := f.Usage(f.ctx, "default")
 		require.NoError(f, err)
 		require.EqualValues(f, 4, usage.Tasks, "those on their way count towards the quotas")
 		for range 4 {
-			time.Sleep(3 * jobPause)
+			time.Sleep(3 * runner.JobPause)
 			require.Equal(f, []string{""}, f.complete("dlq", f.poll("dlq", 9, time.Minute, 0)...))
 		}
 	})

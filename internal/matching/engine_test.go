@@ -16,7 +16,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -181,30 +180,6 @@ func TestTask_older_than_its_time_to_live_is_dropped(t *testing.T) {
 	await.True(t, "the deadline has passed", func() bool { return time.Now().After(over) })
 	require.Empty(t, f.poll("q", 1, 0, 0))
 	require.Equal(t, v1.TaskState_TASK_STATE_EXPIRED, f.get("q", s.GetId()).GetState())
-}
-
-func TestAdd_aTimeLongPastIsPast(t *testing.T) {
-	for _, at := range []time.Time{{}, time.Date(1601, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(1677, 9, 21, 0, 12, 43, 0, time.UTC), time.Unix(0, 0)} {
-		var b rows.Body
-		specBody(&b, routing.TaskID{}, time.Now().UnixNano(), 0, &v1.TaskSpec{RunAt: timestamppb.New(at)})
-		require.Zero(t, b.RunAt, "%v", at)
-	}
-}
-
-func TestAdd_aDelayCountsFromTheServersClock(t *testing.T) {
-	now := time.Now()
-	for name, c := range map[string]struct {
-		spec *v1.TaskSpec
-		want time.Time
-	}{
-		"a delay":           {&v1.TaskSpec{Delay: durationpb.New(time.Hour)}, now.Add(time.Hour)},
-		"a later run_at":    {&v1.TaskSpec{Delay: durationpb.New(time.Hour), RunAt: timestamppb.New(now.Add(2 * time.Hour))}, now.Add(2 * time.Hour)},
-		"an earlier run_at": {&v1.TaskSpec{Delay: durationpb.New(time.Hour), RunAt: timestamppb.New(now.Add(time.Minute))}, now.Add(time.Hour)},
-	} {
-		var b rows.Body
-		specBody(&b, routing.TaskID{}, now.UnixNano(), 0, c.spec)
-		require.Equal(t, c.want.UnixNano(), b.RunAt, name)
-	}
 }
 
 func TestPayloadFormat_staysWithTheTask(t *testing.T) {
@@ -383,9 +358,7 @@ func TestIdle_partition_leaves_memory_and_comes_back(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), func(o *Options) { o.IdleTime = 20 * time.Millisecond })
 	f.add("q", spec("x"))
 	await.True(t, "the partition is unloaded", func() bool {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		return len(f.runners) == 0
+		return len(f.All()) == 0
 	})
 	require.Len(t, f.poll("q", 1, 0, 0), 1)
 }
@@ -458,7 +431,7 @@ func TestPause_isNotUndone_byARowThatWasReadBefore(t *testing.T) {
 	require.NoError(t, err)
 	_, err = f.PauseQueue(f.ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	f.present(routing.Root("default", "q")).configure(before)
+	f.Present(routing.Root("default", "q")).Configure(before)
 	require.Empty(t, f.poll("q", 1, 0, 0))
 	_, err = f.ResumeQueue(f.ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)

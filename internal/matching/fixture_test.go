@@ -3,10 +3,12 @@ package matching
 import (
 	"context"
 	"flag"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -92,7 +94,7 @@ func newFixture(t testing.TB, r *router.Router, change func(*Options)) *fixture 
 // newClient replaces the client in front of the engine by one that knows no queue yet.
 func (f *fixture) newClient() {
 	f.Helper()
-	q, err := queues.New(queues.Options{Router: f.router, Peers: f.peers, Logger: f.log, AutoCreateQueues: true})
+	q, err := queues.New(queues.Options{Router: f.Router, Peers: f.Peers, Logger: f.Node.Log, AutoCreateQueues: true})
 	require.NoError(f, err)
 	f.Queues = q
 }
@@ -162,4 +164,25 @@ func (f *fixture) describeIfThere(queue string) *v1.DescribeQueueResponse {
 		return &v1.DescribeQueueResponse{Partitions: []*v1.PartitionDescription{{}}}
 	}
 	return resp
+}
+
+// metric returns a counter or gauge of the engine, or 0 if it has no such series. labels are in the order of their names.
+func (f *fixture) metric(name string, labels ...string) float64 {
+	f.Helper()
+	reg := prometheus.NewRegistry()
+	reg.MustRegister(f.Collectors...)
+	families, err := reg.Gather()
+	require.NoError(f, err)
+	for _, family := range families {
+		for _, m := range family.GetMetric() {
+			var values []string
+			for _, l := range m.GetLabel() {
+				values = append(values, l.GetValue())
+			}
+			if family.GetName() == "switchyard_matching_"+name && slices.Equal(values, labels) {
+				return m.GetCounter().GetValue() + m.GetGauge().GetValue()
+			}
+		}
+	}
+	return 0
 }

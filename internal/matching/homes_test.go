@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/homes"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -95,7 +96,7 @@ func TestRepeatedAdd_is_recognised_where_tasks_go_by_room(t *testing.T) {
 	f.add("q", tasks...)
 	f.addTo("q", 0, someTasks(200, true)...)
 	await.True(t, "the root is known to be full", func() bool {
-		backlog := f.present(routing.Root("default", "q")).partitionCounts().GetBacklog()
+		backlog := f.Present(routing.Root("default", "q")).Counts().GetBacklog()
 		return len(backlog) > 0 && backlog[0] > 2
 	})
 	full := f.describe("q").GetPartitions()[0].GetCounts().GetReady()
@@ -161,13 +162,17 @@ func TestRepeatedAdd_is_recognised_by_a_node_that_has_missed_the_change(t *testi
 func TestPartition_refuses_an_add_that_a_confirmation_has_overtaken(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	f.add("q", spec("x"))
-	o := f.present(routing.Root("default", "q"))
-	late := &partition.Add{Placement: o.homes.Load().version}
+	o := f.Present(routing.Root("default", "q"))
+	version := func() int64 {
+		row, err := f.GetRow(f.ctx, "default", "q")
+		require.NoError(t, err)
+		return queues.PlacementVersion(row)
+	}
+	late := &partition.Add{Placement: version()}
 	f.setPartitionCount("q", 2)
-	_, err := f.Confirm(f.ctx, o.id, o.homes.Load().version)
+	_, err := f.Confirm(f.ctx, o.ID(), version())
 	require.NoError(t, err)
-	expect(late)
-	require.ErrorIs(t, o.do(f.ctx, late), partition.ErrOldPlacement)
+	require.ErrorIs(t, o.Do(f.ctx, late), partition.ErrOldPlacement)
 }
 
 func TestFormerHomes_are_asked_only_while_they_may_have_an_id(t *testing.T) {
@@ -180,7 +185,7 @@ func TestFormerHomes_are_asked_only_while_they_may_have_an_id(t *testing.T) {
 	root := routing.Root("default", "q")
 	asks := func(task *v1.TaskSpec, after int64) bool {
 		items := []partition.AddItem{{ID: routing.TaskID(uuid.MustParse(task.GetId()))}}
-		return f.present(root.Sibling(1)).homes.Load().whomToAsk(1, items, f.now()+after) != nil
+		return homes.WhomToAsk(f.Present(root.Sibling(1)), items, f.Now()+after) != nil
 	}
 	require.False(t, asks(spec("x"), 0), "it is above all that the former home has")
 	require.True(t, asks(tasks[0], rows.DedupWindow), "some partition may still go by the old placement")
@@ -196,7 +201,7 @@ func TestRepeatedAdd_is_recognised_after_more_changes_than_a_row_lists(t *testin
 	f.add("q", tasks...)
 	row, err := f.ChangeRow(f.ctx, "default", "q", func(q *v1.StoredQueue) error {
 		for n := int32(70); n > 0; n-- {
-			queues.SetPlacement(q, n, nil, 0, f.now())
+			queues.SetPlacement(q, n, nil, 0, f.Now())
 		}
 		return nil
 	})
@@ -224,7 +229,7 @@ func TestRepeatedAdd_isRecognised_afterItsPartitionIsGone(t *testing.T) {
 	for _, s := range tasks {
 		require.True(t, f.add("q", s)[0].GetAlreadyAdded())
 	}
-	f.dropLeft(f.ctx, routing.Root("default", "q"), f.now()+rows.DedupWindow)
+	f.dropLeft(f.ctx, routing.Root("default", "q"), f.Now()+rows.DedupWindow)
 	for n := int32(1); n < 4; n++ {
 		_, ok, err := f.StoredMeta(f.ctx, routing.Root("default", "q").Sibling(n))
 		require.NoError(t, err)

@@ -24,10 +24,10 @@ type stalledWrite struct {
 // stallWrites holds the next n writes of partitions back. Call it before there are any.
 func (f *fixture) stallWrites(n int32) <-chan stalledWrite {
 	stalled := make(chan stalledWrite, n)
-	write := f.write
+	write := f.Write
 	var left atomic.Int32
 	left.Store(n)
-	f.write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
+	f.Write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
 		if left.Add(-1) < 0 {
 			write(b, args, done)
 			return
@@ -44,11 +44,9 @@ func (f *fixture) stallWrites(n int32) <-chan stalledWrite {
 // partition has taken that call.
 func (f *fixture) afterNext(queue string, do func()) {
 	f.Helper()
-	o := f.present(routing.Root("default", queue))
+	o := f.Present(routing.Root("default", queue))
 	used := func() int64 {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		return o.lastUsed
+		return o.LastUsed()
 	}
 	before := used()
 	do()
@@ -158,8 +156,8 @@ func TestStop_afterACallerHasLeft_leavesNothingLeased(t *testing.T) {
 		left <- err
 	}()
 	await.True(t, "it waits at the root", func() bool {
-		o := f.present(routing.Root("default", "q"))
-		return o != nil && o.waiting.Load() == 1
+		o := f.Present(routing.Root("default", "q"))
+		return o != nil && o.Status.Waiting.Load() == 1
 	})
 	added := make(chan struct{})
 	go func() {
@@ -203,7 +201,7 @@ func TestFailedWrite_whileTooMuchWaits_isOvercome(t *testing.T) {
 	stalled := f.stallWrites(1)
 	f.makeQueue("q", 1)
 	f.describe("q")
-	o := f.present(routing.Root("default", "q"))
+	o := f.Present(routing.Root("default", "q"))
 	added := make(chan error)
 	adds := 0
 	await.True(t, "calls are left waiting", func() bool {
@@ -212,9 +210,7 @@ func TestFailedWrite_whileTooMuchWaits_isOvercome(t *testing.T) {
 			_, err := f.AddTasks(f.ctx, &v1.AddTasksRequest{Namespace: "default", Queue: "q", Tasks: []*v1.TaskSpec{spec("x")}})
 			added <- err
 		}()
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		return len(o.calls) >= 10
+		return o.Pending() >= 10
 	})
 	(<-stalled).tell(&shard.Error{Code: shard.NonMaster})
 	for range adds {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/homes"
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -46,7 +46,7 @@ func tasksOfKeys(keys ...string) (tasks []*v1.TaskSpec) {
 // holders returns the partitions of queue q that hold a key.
 func (f *fixture) holders(key string) (numbers []int32) {
 	for n := range int32(16) {
-		held, err := viewStored(f.ctx, f.Engine, homesRoot.Sibling(n), func(v *storage.View, uid uint64) (bool, error) { return rows.Holds(v, uid, key) })
+		held, err := queues.ViewStored(f.ctx, f.Queues, homesRoot.Sibling(n), func(v *storage.View, uid uint64) (bool, error) { return rows.Holds(v, uid, key) })
 		require.NoError(f, err)
 		if held {
 			numbers = append(numbers, n)
@@ -148,26 +148,25 @@ func TestFormerHome_doesNotAnswer_whileItAcceptsAStray(t *testing.T) {
 	f.makeQueue("q", 4)
 	f.add("q", tasksOfKeys(key)...)
 	f.setPartitionCount("q", 16)
-	lock := &f.present(homesRoot.Sibling(3)).strays.lock
+	lock := homes.StrayLock(f.Present(homesRoot.Sibling(3)))
 	var wg sync.WaitGroup
 	// The add waits twice: for the answer to its home, and then to be accepted.
-	turn := lock.join(accepting)
+	turn := lock.Join(homes.Accepting)
 	wg.Go(func() { f.add("q", tasksOfKeys(key)...) })
-	for _, kind := range []strayWork{answering, accepting} {
+	for _, kind := range []homes.StrayWork{homes.Answering, homes.Accepting} {
 		await.True(t, "the add waits for its turn", func() bool {
-			lock.mu.Lock()
-			defer lock.mu.Unlock()
-			return len(lock.groups) == 2 && lock.groups[1].kind == kind
+			kinds := lock.Kinds()
+			return len(kinds) == 2 && kinds[1] == kind
 		})
 		f.purge("q")
-		if kind == answering {
+		if kind == homes.Answering {
 			f.addTo("q", 3, tasksOfKeys(key)...)
 		}
-		next := lock.join(kind)
-		lock.leave(turn)
+		next := lock.Join(kind)
+		lock.Leave(turn)
 		turn = next
 	}
-	lock.leave(turn)
+	lock.Leave(turn)
 	wg.Wait()
 	require.Equal(t, []int32{9}, f.holders(key), "the stray left while the task was on its way")
 }
@@ -199,7 +198,7 @@ func TestKey_ignoresTheBacklogCap(t *testing.T) {
 	f, key := newFixture(t, newStore(t, ""), nil), wanderers(1)[0]
 	f.makeQueue("q", 4)
 	row, err := f.ChangeRow(f.ctx, "default", "q", func(q *v1.StoredQueue) error {
-		require.True(t, queues.SetPlacement(q, 4, []byte{0, 0, 0, 200}, 64, f.now()))
+		require.True(t, queues.SetPlacement(q, 4, []byte{0, 0, 0, 200}, 64, f.Now()))
 		return nil
 	})
 	require.NoError(t, err)
@@ -261,7 +260,7 @@ func TestFormerHomes_areAskedOnlyAboutTheirStrays_andForgottenWhenTheseHaveLeft(
 		require.NoError(t, f.SettleKeys(f.ctx, homesRoot))
 		row, err := f.GetRow(f.ctx, "default", "q")
 		require.NoError(t, err)
-		return queues.KeyPlacementOf(row, f.now()+after).Fewest == 4
+		return queues.KeyPlacementOf(row, f.Now()+after).Fewest == 4
 	}
 	f.makeQueue("q", 4)
 	f.add("q", tasksOfKeys(keys[0])...)
@@ -280,7 +279,7 @@ func TestFormerHomes_areAskedOnlyAboutTheirStrays_andForgottenWhenTheseHaveLeft(
 func TestFormerHome_withTooManyStraysToList_isAskedAboutEachKey(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	var keys []string
-	for i := 0; len(keys) < maxStrayList+3; i++ {
+	for i := 0; len(keys) < homes.MaxStrayList+3; i++ {
 		if key := fmt.Sprintf("%06d", i); keyhome.Home(key, 2) == 1 {
 			keys = append(keys, key)
 		}
@@ -305,30 +304,5 @@ func TestTaskWithAKey_isFoundByIt_orByASearchThatLoadsNoOtherPartition(t *testin
 	f.setPartitionCount("q", 2)
 	_, err = f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: task.GetId(), Key: task.GetKey()})
 	require.NoError(t, err)
-	require.Len(t, f.inMemory(), 1)
-}
-
-func TestGroupMutex_letsKindsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var lock groupMutex[strayWork]
-		var inside [2]atomic.Int32
-		leave := make(chan struct{})
-		impatient, giveUp := context.WithCancel(t.Context())
-		enter := func(ctx context.Context, kind strayWork) {
-			go func() {
-				_ = lock.do(ctx, kind, func() error { inside[kind].Add(1); <-leave; inside[kind].Add(-1); return nil })
-			}()
-			synctest.Wait()
-		}
-		for _, kind := range []strayWork{accepting, accepting, answering, accepting, answering} {
-			enter(t.Context(), kind)
-		}
-		enter(impatient, answering)
-		giveUp()
-		for _, want := range [][2]int32{{2, 0}, {1, 0}, {0, 2}, {0, 1}, {1, 0}} {
-			synctest.Wait()
-			require.Equal(t, want, [2]int32{inside[accepting].Load(), inside[answering].Load()})
-			leave <- struct{}{}
-		}
-	})
+	require.Len(t, f.All(), 1)
 }

@@ -318,12 +318,12 @@ func TestListTasks_loadsNoPartitionAndLeavesOutWhatHasExpiredThere(t *testing.T)
 	require.NoError(t, f.Stop(f.ctx))
 
 	f = newFixture(t, store, nil)
-	later, err := queues.New(queues.Options{Router: store, Peers: f.peers, Now: func() int64 { return time.Now().Add(2 * time.Hour).UnixNano() }})
+	later, err := queues.New(queues.Options{Router: store, Peers: f.Peers, Now: func() int64 { return time.Now().Add(2 * time.Hour).UnixNano() }})
 	require.NoError(t, err)
 	require.Len(t, f.listPage(&v1.ListTasksRequest{PageSize: 10}, "").GetTasks(), 2)
 	f.Queues = later
 	require.Equal(t, []string{specs[0].GetId()}, listedIDs(f.listPage(&v1.ListTasksRequest{PageSize: 10}, "").GetTasks()))
-	require.Empty(t, f.inMemory())
+	require.Empty(t, f.All())
 }
 
 func TestListTasks_coversStickyQueues(t *testing.T) {

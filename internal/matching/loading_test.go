@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -34,7 +33,7 @@ func TestLoading_a_root_has_only_partitions_with_work_loaded_and_counts_them(t *
 	f.addTo("q", 3, spec("x"))
 	f.unloadAll("q", 25)
 	f.addTo("q", 3, spec("x")) // in memory already
-	forced := func(result string) float64 { return testutil.ToFloat64(f.metrics.forces.WithLabelValues(result)) }
+	forced := func(result string) float64 { return f.metric("force_loads_total", result) }
 	before := [3]float64{forced("loaded"), forced("unnecessary"), forced("empty")}
 	f.addTo("q", 0, spec("x"))
 	await.True(t, "all are asked", func() bool {
@@ -87,13 +86,13 @@ func TestLoading_partitions_of_another_node_are_unloaded_and_their_polls_end(t *
 		polled <- resp
 	}()
 	await.True(t, "the poll waits", func() bool {
-		o := fs[0].present(routing.Root("default", "empty"))
-		return o != nil && o.waiting.Load() == 1
+		o := fs[0].Present(routing.Root("default", "empty"))
+		return o != nil && o.Status.Waiting.Load() == 1
 	})
 	r.setOwner(func(routing.Partition) int { return 1 })
 	require.Empty(t, (<-polled).GetResponse().GetTasks())
 	await.True(t, "both are unloaded", func() bool { return !fs[0].isLoaded("q", 0) && !fs[0].isLoaded("empty", 0) })
-	require.Zero(t, testutil.ToFloat64(fs[0].metrics.partitions))
+	require.Zero(t, fs[0].metric("loaded_partitions"))
 	require.Zero(t, fs[0].activity()["waiting_polls empty"], "metrics of a partition leave with it")
 
 	_, err := fs[0].PartitionPollTasks(fs[0].ctx, &v1.PartitionPollTasksRequest{Request: pollRequest("q", 1, time.Second)})
@@ -137,8 +136,8 @@ func TestLoading_a_partition_that_was_not_told_of_a_change_finds_out_by_itself(t
 			_, err := fs[1].ReleaseTasks(fs[1].ctx, &v1.ReleaseTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[0].GetLeaseToken()}})
 			require.NoError(t, err)
 		}
-		o := fs[1].present(routing.Partition{Namespace: "default", Queue: "q", Number: 1})
-		return len(tasks) == 0 && o != nil && o.settings.Load().Paused
+		o := fs[1].Present(routing.Partition{Namespace: "default", Queue: "q", Number: 1})
+		return len(tasks) == 0 && o != nil && o.Settings().Paused
 	})
 }
 

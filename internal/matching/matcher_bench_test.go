@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -93,20 +94,20 @@ func newBenchQueue(b testing.TB, n int, keep bool) *benchQueue {
 	for i := range n {
 		stores[f.BucketOf(routing.Root("default", "q").Sibling(int32(i)))] = &benchStore{keep: keep}
 	}
-	f.write = func(bucket shard.BucketID, args []byte, done func([]byte, error)) {
+	f.Write = func(bucket shard.BucketID, args []byte, done func([]byte, error)) {
 		stores[bucket].write(args)
 		done(nil, nil)
 	}
-	f.readRows = func(_ context.Context, o *runner, request any) (any, error) {
-		return partition.Read(stores[o.bucket], o.uid, request)
+	f.Read = func(_ context.Context, o *runner.Runner, request partition.Read) (partition.Event, error) {
+		return request.Run(stores[f.BucketOf(o.ID())], o.UID())
 	}
 	f.makeQueue("q", n)
 	for i := range n { // loads the partition
 		_, err := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: int32(i)}, Request: pollRequest("q", 1, 0)})
 		require.NoError(b, err)
 	}
-	root := f.present(routing.Root("default", "q"))
-	return &benchQueue{fixture: f, partitions: n, counts: root.partitionCounts(), placement: root.homes.Load().Placement}
+	root := f.Present(routing.Root("default", "q"))
+	return &benchQueue{fixture: f, partitions: n, counts: root.Counts(), placement: routing.NewPlacement(int32(n), nil, 0)}
 }
 
 // add adds tasks to a partition and waits for the answer.

@@ -42,7 +42,7 @@ func TestMetrics_tell_how_long_tasks_waited_and_ran(t *testing.T) {
 		require.InDelta(f, 2+7, shown()["task_run_seconds q"], 0.1, "a new owner knows when the lease began")
 
 		reg := prometheus.NewRegistry()
-		reg.MustRegister(f.metrics.queues)
+		reg.MustRegister(f.Activity)
 		families, err := reg.Gather()
 		require.NoError(f, err)
 		upTo := map[float64]uint64{}

@@ -47,7 +47,7 @@ func values(t testing.TB, reg *prometheus.Registry) map[string]float64 {
 // activity returns the values of the metrics of single queues.
 func (f *fixture) activity() map[string]float64 {
 	reg := prometheus.NewRegistry()
-	reg.MustRegister(f.metrics.queues)
+	reg.MustRegister(f.Activity)
 	return values(f, reg)
 }
 
@@ -69,7 +69,7 @@ func TestMetrics_of_a_partition_go_to_zero_when_it_leaves_the_node(t *testing.T)
 func (f *fixture) monitor(limit int, chosen func() bool) *prometheus.Registry {
 	f.Helper()
 	reg := prometheus.NewRegistry()
-	m := depth.New(depth.Options{Router: f.router, Chosen: chosen, Load: f.LoadPartitions, Reclaim: f.ReclaimPartitions, Queues: limit, Pause: time.Millisecond})
+	m := depth.New(depth.Options{Router: f.Router, Chosen: chosen, Load: f.LoadPartitions, Reclaim: f.ReclaimPartitions, Queues: limit, Pause: time.Millisecond})
 	require.NoError(f, reg.Register(m))
 	ctx, stop := context.WithCancel(context.Background())
 	var run sync.WaitGroup
@@ -151,7 +151,7 @@ func TestMetrics_beyond_the_limit_are_summed_up(t *testing.T) {
 	require.Equal(t, []float64{1, 2, 12}, []float64{m["tasks_total added q0"], m["tasks_total added q1"], m["tasks_total added _other"]}, "%v", m)
 	await.True(t, "a busy queue takes the place of another", func() bool {
 		f.add("q4", specs(10)...)
-		f.metrics.queues.Rank()
+		f.Activity.Rank()
 		return values(t, own)["tasks_total added q4"] > 0
 	})
 	require.NotContains(t, values(t, own), "tasks_total added q0")

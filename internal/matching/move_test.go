@@ -14,7 +14,10 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -82,7 +85,7 @@ func (r *mailRig) setUp(o *Options) { o.Peers, o.AutoCreateQueues = r, false }
 
 func (r *mailRig) restart() {
 	require.NoError(r, r.Stop(r.ctx))
-	r.fixture = newFixture(r.TB, r.router, r.setUp)
+	r.fixture = newFixture(r.TB, r.Router, r.setUp)
 	r.engine.Store(r.Engine)
 }
 
@@ -122,7 +125,7 @@ func (r *mailRig) addDead(queue string, tasks ...*v1.TaskSpec) {
 }
 
 func (f *fixture) pending(queue string, n int32) rows.PendingWork {
-	d, err := viewStored(f.ctx, f.Engine, routing.Root("default", queue).Sibling(n), func(v *storage.View, uid uint64) (rows.PendingWork, error) {
+	d, err := queues.ViewStored(f.ctx, f.Queues, routing.Root("default", queue).Sibling(n), func(v *storage.View, uid uint64) (rows.PendingWork, error) {
 		return rows.ReadPendingWork(v, uid)
 	})
 	require.NoError(f, err)
@@ -138,7 +141,7 @@ func (r *mailRig) awaitLanes(queue string, some bool) {
 func specAt(n int32) *v1.TaskSpec {
 	for {
 		s := spec("p")
-		if ids, _ := parseIDs([]string{s.GetId()}); routing.NewPlacement(2, nil, 0).Home(ids[0]) == n {
+		if ids, _ := convert.ParseIDs([]string{s.GetId()}); routing.NewPlacement(2, nil, 0).Home(ids[0]) == n {
 			return s
 		}
 	}
@@ -273,7 +276,7 @@ func TestOutbox_aLostAnswerRepeatsNothingAlthoughTheDestinationIsRemoved(t *test
 	r.addDead("q", specAt(1))
 	r.complete("dlq", r.next("dlq"))
 
-	dlq, muchLater := routing.Root("default", "dlq"), r.now()+2*rows.DedupWindow
+	dlq, muchLater := routing.Root("default", "dlq"), r.Now()+2*rows.DedupWindow
 	r.set("dlq", &v1.QueueConfig{Partitions: 1})
 	r.Shrink(r.ctx, dlq)
 	require.EqualValues(t, 1, r.describe("dlq").GetQueue().GetReadPartitions())
@@ -342,7 +345,7 @@ func TestOutbox_addsMergeAndACancelWaitsForItsAdd(t *testing.T) {
 	r.set("q", nil)
 	r.set("to", &v1.QueueConfig{Partitions: 2})
 	message := func(number uint64, to int32, kind rows.MessageKind, s *v1.TaskSpec) partition.Diverted {
-		ids, _ := parseIDs([]string{s.GetId()})
+		ids, _ := convert.ParseIDs([]string{s.GetId()})
 		body, _ := proto.Marshal(s)
 		return partition.Diverted{To: rows.OutboxLane{Queue: "to", Partition: to, Tasks: true}, Message: rows.Message{Number: number, Kind: kind, ID: ids[0], Body: body}}
 	}
@@ -352,9 +355,9 @@ func TestOutbox_addsMergeAndACancelWaitsForItsAdd(t *testing.T) {
 	r.cut(func(req *v1.DeliverMessagesRequest) bool {
 		return tries.Add(1-req.GetPartition()) < 2 && req.GetPartition() == 1
 	})
-	o, err := r.runner(r.ctx, routing.Root("default", "q"), loadUse)
+	o, err := r.Runner(r.ctx, routing.Root("default", "q"), owner.ToUse)
 	require.NoError(t, err)
-	require.NoError(t, o.request(&partition.UpdateLane{Lane: rows.TaskLane("to"), Divert: []partition.Diverted{
+	require.NoError(t, o.Request(&partition.UpdateLane{Lane: rows.TaskLane("to"), Divert: []partition.Diverted{
 		message(1, 1, rows.MessageAdd, cancelled), message(2, 0, rows.MessageCancel, cancelled),
 		message(3, rows.Unsorted, rows.MessageAdd, first), message(4, rows.Unsorted, rows.MessageAdd, second),
 	}}))

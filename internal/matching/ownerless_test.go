@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -21,8 +22,8 @@ func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T
 	var ahead atomic.Int64
 	start := func() *fixture {
 		f := newFixture(t, store, uncounted)
-		f.now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
-		f.monotonic = f.now
+		f.Now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
+		f.Monotonic = f.Now
 		return f
 	}
 	ahead.Store(-int64(time.Hour))
@@ -44,11 +45,11 @@ func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T
 	require.EqualValues(t, 2, counts().GetLeased(), "the time without an owner does not count")
 	reg := f.monitor(10, always)
 	id := routing.Root("default", "q").Sibling(2)
-	await.True(t, "the partition is loaded", func() bool { o := f.present(id); return o != nil && o.leased.Load() })
+	await.True(t, "the partition is loaded", func() bool { o := f.Present(id); return o != nil && o.Status.Leased.Load() })
 	ahead.Store(int64(20 * time.Minute))
-	o := f.present(id)
-	f.unloadIdle()
-	require.NoError(t, o.submit(countsChanged{}, false), "a partition with leases is not idle")
+	o := f.Present(id)
+	f.UnloadIdle()
+	require.NoError(t, o.Submit(partition.Visit(func(*partition.Partition) {}), false), "a partition with leases is not idle")
 	ahead.Store(int64(time.Hour))
 	await.True(t, "the leases have expired", func() bool {
 		c, m := counts(), values(t, reg)
@@ -59,8 +60,8 @@ func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T
 func TestTasks_that_expire_behind_live_ones_go_though_nobody_uses_their_queue(t *testing.T) {
 	store := newStore(t, "")
 	f := newFixture(t, store, uncounted)
-	f.now = func() int64 { return time.Now().Add(-time.Hour).UnixNano() }
-	f.monotonic = f.now
+	f.Now = func() int64 { return time.Now().Add(-time.Hour).UnixNano() }
+	f.Monotonic = f.Now
 	tasks := make([]*v1.TaskSpec, 50)
 	for i := range tasks {
 		if tasks[i] = spec("x"); i >= 20 {

@@ -2,7 +2,6 @@ package matching
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,20 +13,19 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-// bomb is an event that no partition knows.
-type bomb struct{}
+var bomb = partition.Visit(func(*partition.Partition) { panic("bomb") })
 
 // blowUp has a partition panic.
 func (f *fixture) blowUp(queue string) {
 	f.Helper()
-	o := f.present(routing.Root("default", queue))
+	o := f.Present(routing.Root("default", queue))
 	require.NotNil(f, o)
-	o.internal(bomb{})
-	<-o.exited
-	f.forget(o)
+	o.Post(bomb)
+	require.NoError(f, f.AwaitExit(f.ctx, o))
 }
 
 func TestPanic_ofAPartition_isToldToAllWhoWaitAndToNobodyElse(t *testing.T) {
@@ -55,7 +53,7 @@ func TestPanic_ofAPartition_isToldToAllWhoWaitAndToNobodyElse(t *testing.T) {
 		added <- err
 	}()
 	write := <-stalled // of the task, and of its lease for the first poll
-	f.present(routing.Root("default", "q")).internal(bomb{})
+	f.Present(routing.Root("default", "q")).Post(bomb)
 	for range 2 {
 		require.Equal(t, reason.PartitionFailed, reason.Of((<-polls).err))
 	}
@@ -73,7 +71,7 @@ func TestPanic_forTheThirdTime_keepsAPartitionAwayUntilSomebodyActs(t *testing.T
 	f := newFixture(t, newStore(t, ""), nil)
 	f.makeQueue("q", 1)
 	f.add("q", spec("x"))
-	for range maxPanics {
+	for range 3 {
 		f.describe("q") // loads it
 		f.blowUp("q")
 	}
@@ -89,9 +87,9 @@ func TestPanic_forTheThirdTime_keepsAPartitionAwayUntilSomebodyActs(t *testing.T
 
 func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
-	read := f.readRows
+	read := f.Read
 	var panics atomic.Int32
-	f.readRows = func(ctx context.Context, o *runner, request any) (any, error) {
+	f.Read = func(ctx context.Context, o *runner.Runner, request partition.Read) (partition.Event, error) {
 		if _, ok := request.(partition.FetchBodies); ok && panics.Add(1) == 1 {
 			panic("a read")
 		}
@@ -99,8 +97,8 @@ func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
 	}
 	// Only the body of a task that was delayed has to be fetched.
 	var ahead atomic.Int64
-	f.now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
-	f.monotonic = f.now
+	f.Now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
+	f.Monotonic = f.Now
 	f.makeQueue("q", 1)
 	s := spec("x")
 	s.RunAt = queues.Timestamp(time.Now().Add(time.Minute).UnixNano())
@@ -111,29 +109,4 @@ func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
 		return err == nil && len(resp.GetTasks()) == 1
 	})
 	require.EqualValues(t, 2, panics.Load())
-}
-
-func TestPanicBook_countsThoseOfTenMinutes(t *testing.T) {
-	id, minute := routing.Root("n", "q"), int64(time.Minute)
-	for name, test := range map[string]struct {
-		at   []int64 // minutes
-		look int64
-		away bool
-		text string
-	}{
-		"none":               {nil, 0, false, ""},
-		"two":                {[]int64{0, 1}, 2, false, "was reloaded"},
-		"three":              {[]int64{0, 1, 9}, 10, true, "stays unloaded"},
-		"three over longer":  {[]int64{0, 6, 11}, 12, false, "was reloaded"},
-		"three, an hour ago": {[]int64{0, 1, 2}, 63, false, ""},
-		"one, long ago":      {[]int64{0}, 11, false, ""},
-	} {
-		var b panicBook
-		for _, at := range test.at {
-			b.add(id, at*minute, "boom")
-		}
-		what, away := b.of(id, test.look*minute)
-		require.Equal(t, test.away, away, name)
-		require.True(t, strings.Contains(what, test.text) && (what == "") == (test.text == ""), "%s: %s", name, what)
-	}
 }

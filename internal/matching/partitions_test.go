@@ -203,14 +203,14 @@ func TestPoll_is_cancelled_by_its_id_also_when_it_was_forwarded(t *testing.T) {
 			ended <- resp
 		}()
 		await.True(t, "it waits at the root", func() bool {
-			o := f.present(routing.Root("default", "q"))
-			return o != nil && o.waiting.Load() == 1
+			o := f.Present(routing.Root("default", "q"))
+			return o != nil && o.Status.Waiting.Load() == 1
 		})
 		resp, err := f.CancelPoll(f.ctx, &v1.CancelPollRequest{Namespace: "default", Queue: "q", Partition: n, PollId: "mine"})
 		require.NoError(t, err)
 		require.True(t, resp.GetFound())
 		require.Empty(t, (<-ended).GetResponse().GetTasks())
-		await.True(t, "it has left the root", func() bool { return f.present(routing.Root("default", "q")).waiting.Load() == 0 })
+		await.True(t, "it has left the root", func() bool { return f.Present(routing.Root("default", "q")).Status.Waiting.Load() == 0 })
 	}
 }
 
@@ -269,14 +269,8 @@ func TestPoll_of_a_worker_is_cancelled_in_all_partitions_and_refused_for_a_while
 		}
 	})
 	await.True(t, "the sticky poll and those for calls wait", func() bool {
-		o := f.present(routing.Partition{Namespace: "default", Queue: "q", Sticky: "mine"})
-		f.calls.mu.Lock()
-		defer f.calls.mu.Unlock()
-		polls := 0
-		for _, l := range f.calls.lines {
-			polls += len(l.polls)
-		}
-		return o != nil && o.waiting.Load() == 1 && polls == 2
+		o := f.Present(routing.Partition{Namespace: "default", Queue: "q", Sticky: "mine"})
+		return o != nil && o.Status.Waiting.Load() == 1 && f.Stats().Polls == 2
 	})
 	resp, err := f.EndWorkerPolls(f.ctx, &v1.EndWorkerPollsRequest{Namespace: "default", Queue: "q", Identity: "test"})
 	require.NoError(t, err)

@@ -25,14 +25,14 @@ func TestPoll_with_newer_counts_than_its_partition_waits(t *testing.T) {
 	f.setScaling("q", &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: 4, BacklogCap: 1000})
 	await.True(t, "the queue is managed", func() bool { return f.hasPartitions("q", 4, true) })
 	f.poll("q", 1, 0, 0) // loads the partition
-	o := f.present(routing.Partition{Namespace: "default", Queue: "q", Number: 3})
+	o := f.Present(routing.Partition{Namespace: "default", Queue: "q", Number: 3})
 	require.NotNil(t, o)
-	later := f.now() + int64(time.Hour) // than what the root tells meanwhile
+	later := f.Now() + int64(time.Hour) // than what the root tells meanwhile
 	counts := func(backlogs int64) *v1.PartitionCounts {
-		c := o.partitionCounts()
+		c := o.Counts()
 		return &v1.PartitionCounts{Read: 4, Write: 4, Version: c.GetVersion(), BacklogCap: 1000, Backlog: []byte{5, 0, 0, 0}, BacklogVersion: later + backlogs}
 	}
-	o.learnCounts(counts(1))
+	o.LearnCounts(counts(1))
 	poll := func(client *v1.PartitionCounts) (waiting bool) {
 		ctx, cancel := context.WithCancel(f.ctx)
 		defer cancel()
@@ -69,9 +69,9 @@ func TestGetTask_of_an_unknown_id_loads_no_partition(t *testing.T) {
 	require.Equal(t, reason.TaskNotFound, reason.Of(err))
 	_, err = f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: id})
 	require.Equal(t, reason.TaskNotFound, reason.Of(err))
-	require.Empty(t, f.inMemory())
+	require.Empty(t, f.All())
 	require.Equal(t, v1.TaskState_TASK_STATE_READY, f.get("q", known.GetId()).GetState())
-	require.Len(t, f.inMemory(), 1)
+	require.Len(t, f.All(), 1)
 }
 
 // mute are peers that nobody can reach.
@@ -84,14 +84,14 @@ func (mute) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
 func TestSettings_a_lone_node_hears_of_a_change_that_nobody_told_it(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), func(o *Options) { o.RefreshTime, o.IdleTime = 10*time.Millisecond, 500*time.Millisecond })
 	f.add("q", spec("x"))
-	other, err := queues.New(queues.Options{Router: f.router, Peers: mute{}, Logger: f.log})
+	other, err := queues.New(queues.Options{Router: f.Router, Peers: mute{}, Logger: f.Node.Log})
 	require.NoError(t, err)
 	_, err = other.PauseQueue(f.ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
 	await.True(t, "the queue is paused", func() bool {
 		f.add("q", spec("x")) // keeps the partition in memory
-		o := f.present(routing.Root("default", "q"))
-		return o != nil && o.settings.Load().Paused
+		o := f.Present(routing.Root("default", "q"))
+		return o != nil && o.Settings().Paused
 	})
 }
 

@@ -103,5 +103,5 @@ func TestPurge_doesNotLoadPartitionsThatWereNeverUsed(t *testing.T) {
 	f.makeQueue("q", 8)
 	_, err := f.PurgeQueue(f.ctx, &v1.PurgeQueueRequest{Namespace: "default", Queue: "q"})
 	require.NoError(t, err)
-	require.Empty(t, f.inMemory())
+	require.Empty(t, f.All())
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -58,7 +59,7 @@ func (f *fixture) newPatient(t *testing.T, queue string) *patient {
 
 // hold reads the rows and calls fn, while not even background work can load the partition.
 func (p *patient) hold(fn func()) {
-	require.NoError(p, p.whileUnloaded(p.ctx, p.id, func() error { p.readAll(); fn(); return nil }))
+	require.NoError(p, p.WhileUnloaded(p.ctx, p.id, func() error { p.readAll(); fn(); return nil }))
 }
 
 func (p *patient) readAll() {
@@ -66,7 +67,7 @@ func (p *patient) readAll() {
 	p.meta, _, err = p.StoredMeta(p.ctx, p.id)
 	require.NoError(p, err)
 	for _, space := range rows.PartitionSpaces {
-		p.rows[space], err = queues.ViewRows(p.ctx, p.router, p.BucketOf(p.id), router.CallMR, func(v *storage.View) (all []rows.Change, err error) {
+		p.rows[space], err = queues.ViewRows(p.ctx, p.Router, p.BucketOf(p.id), router.CallMR, func(v *storage.View) (all []rows.Change, err error) {
 			err = v.Scan(space, p.key(""), rows.UIDEnd(p.meta.UID), false, func(key, value []byte) bool {
 				all = append(all, rows.Change{Space: space, Key: bytes.Clone(key), Value: bytes.Clone(value)})
 				return true
@@ -92,7 +93,7 @@ func (p *patient) damage() {
 	}
 	p.meta.Batch++
 	b.Seal(&p.meta)
-	_, err := p.router.Call(p.ctx, p.BucketOf(p.id), router.CallRW, fnWrite, b.Args)
+	_, err := p.Router.Call(p.ctx, p.BucketOf(p.id), router.CallRW, fence.Write, b.Args)
 	require.NoError(p, err)
 }
 
@@ -235,7 +236,7 @@ func TestRepair_canBeRepeatedAfterAnotherOwnerInterruptedIt(t *testing.T) {
 			write, left := job.Write, rng.IntN(6)
 			job.PageRows, job.Write = 1+rng.IntN(5), func(args []byte) error {
 				if left--; left < 0 {
-					_, err := p.router.Call(p.ctx, p.BucketOf(p.id), router.CallRW, fnTake, takeArgs(p.id.Hash(), 1, p.id.Key()))
+					_, err := fence.Take(p.ctx, p.Router, p.id)
 					require.NoError(t, err)
 				}
 				return write(args)
@@ -259,7 +260,7 @@ func TestRepair_putsAPartitionBackInServiceOnItsOwner(t *testing.T) {
 	await.True(t, "it is out of service", func() bool {
 		_, err := other.PollTasks(p.ctx, pollRequest("q", 1, 0))
 		require.ErrorContains(t, err, "switchyard queue repair q")
-		return p.away(p.id) != nil
+		return p.Suspended(p.id) != nil
 	})
 	report := other.repair("q", false)
 	require.True(t, report.OutOfService)

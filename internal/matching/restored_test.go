@@ -23,8 +23,8 @@ import (
 // memory, that is the same as a restore from a backup made before.
 func forgetWrites(f *fixture) (during func(fn func())) {
 	var forgetting atomic.Bool
-	write := f.write
-	f.write = func(bucket shard.BucketID, args []byte, done func([]byte, error)) {
+	write := f.Write
+	f.Write = func(bucket shard.BucketID, args []byte, done func([]byte, error)) {
 		if forgetting.Load() {
 			done(nil, nil)
 			return
@@ -68,9 +68,9 @@ func (f *fixture) restoreRow(queue string, backup *v1.StoredQueue) {
 	row, err := proto.MarshalOptions{}.MarshalAppend([]byte{rows.FormatV1}, backup)
 	require.NoError(f, err)
 	args := queues.QueueArgs(shard.MPCRC32String("default"), []byte("default\x00"+queue), row)
-	_, err = f.router.Call(f.ctx, f.NamespaceBucket("default"), router.CallRW, queues.FnQueueDelete, args)
+	_, err = f.Router.Call(f.ctx, f.NamespaceBucket("default"), router.CallRW, queues.FnQueueDelete, args)
 	if err == nil && backup != nil {
-		_, err = f.router.Call(f.ctx, f.NamespaceBucket("default"), router.CallRW, queues.FnQueueCreate, args)
+		_, err = f.Router.Call(f.ctx, f.NamespaceBucket("default"), router.CallRW, queues.FnQueueCreate, args)
 	}
 	require.NoError(f, err)
 }

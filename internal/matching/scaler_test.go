@@ -16,11 +16,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func quickScaling(o *Options) {
-	o.Scaling = Scaling{Interval: 50 * time.Millisecond, DrainBuffer: 20 * time.Millisecond, Cooldown: 10 * time.Millisecond}
+	o.Scaling = scaler.Scaling{Interval: 50 * time.Millisecond, DrainBuffer: 20 * time.Millisecond, Cooldown: 10 * time.Millisecond}
 }
 
 // setScaling changes a queue's settings of scaling.
@@ -182,10 +183,7 @@ func TestScaling_draining_partition_stays_until_it_is_empty(t *testing.T) {
 
 // asked is when the root was last seen to look.
 func (f *fixture) asked(queue string) int64 {
-	f.mu.Lock()
-	o := f.runners[routing.Partition{Namespace: "default", Queue: queue}]
-	f.mu.Unlock()
-	return o.scaler.Load().rounds.Load()
+	return scaler.Rounds(f.Present(routing.Partition{Namespace: "default", Queue: queue}))
 }
 
 // A draining partition that is not in memory, and one whose owner cannot be reached,

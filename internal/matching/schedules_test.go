@@ -156,7 +156,7 @@ func TestSchedules_goOnAfterTheClockWasFarAhead(t *testing.T) {
 		var ahead atomic.Int64
 		f := timelessFixture(t, Options{Router: newStore(t, "")})
 		synctest.Wait()
-		f.now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
+		f.Now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
 		require.NoError(t, f.putSchedule("q", "s", 0))
 		time.Sleep(schedulePeriod / 2)
 		ahead.Store(int64(1000 * time.Hour))
@@ -199,8 +199,8 @@ func newMortalNode(t *testing.T, store *router.Router, r *ring, i int, lastArriv
 	n.fixture = timelessFixture(t, Options{Router: store, Peers: peersOf{r, i}, Owns: func(id routing.Partition) bool {
 		return n.writesLeft.Load() > 0 && r.ownerOf(id) == i
 	}})
-	write, killed := n.write, errors.New("the node was killed")
-	n.write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
+	write, killed := n.Write, errors.New("the node was killed")
+	n.Write = func(b shard.BucketID, args []byte, done func([]byte, error)) {
 		switch left := n.writesLeft.Add(-1); {
 		case left > 0:
 			write(b, args, done)

@@ -36,7 +36,7 @@ func BenchmarkScrape(b *testing.B) {
 	g.SetLimit(64)
 	for i := range all {
 		// For the cost of a scrape, this is as good as a partition in memory.
-		e.metrics.queues.Enter(activity.Name{Namespace: "default", Queue: name(i)})
+		e.Activity.Enter(activity.Name{Namespace: "default", Queue: name(i)})
 		g.Go(func() error { return f.storeQueue(name(i), 1, min(max(waiting-i, 0), 1)) })
 	}
 	require.NoError(b, g.Wait())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -28,7 +29,7 @@ func TestSticky_an_add_fails_at_once_when_the_worker_is_not_there_and_loads_noth
 	f := newFixture(t, newStore(t, ""), nil)
 	f.makeQueue("q", 4)
 	require.Equal(t, reason.StickyWorkerUnavailable, reason.Of(f.addSticky("q", "host:1", spec("x"))))
-	require.Empty(t, f.inMemory())
+	require.Empty(t, f.All())
 }
 
 func TestSticky_tasks_go_to_their_worker_only(t *testing.T) {
@@ -54,9 +55,9 @@ func TestSticky_an_add_is_refused_when_the_worker_has_not_polled_for_ten_seconds
 	f.makeQueue("q", 1)
 	_, err := f.PollTasks(f.ctx, stickyPoll("q", "w", 0))
 	require.NoError(t, err)
-	o := f.present(routing.Partition{Namespace: "default", Queue: "q", Sticky: "w"})
+	o := f.Present(routing.Partition{Namespace: "default", Queue: "q", Sticky: "w"})
 	require.NoError(t, f.addSticky("q", "w", spec("x")))
-	o.polledAt.Store(f.monotonic() - int64(stickyAbsence) - 1)
+	o.Status.PolledAt.Store(f.Monotonic() - int64(owner.StickyAbsence) - 1)
 	require.Equal(t, reason.StickyWorkerUnavailable, reason.Of(f.addSticky("q", "w", spec("x"))))
 }
 
@@ -68,11 +69,11 @@ func TestSticky_a_queue_is_forgotten_a_day_after_its_last_use(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, f.addSticky("q", "w", spec("x")))
 	f.forgetSticky(f.ctx, id.Sibling(0))
-	require.NotNil(t, f.present(id), "it was used just now")
+	require.NotNil(t, f.Present(id), "it was used just now")
 
 	require.NoError(t, f.NoteSticky(f.ctx, id, time.Now().Add(-25*time.Hour).UnixNano()))
 	f.forgetSticky(f.ctx, id.Sibling(0))
-	require.Nil(t, f.present(id))
+	require.Nil(t, f.Present(id))
 	_, ok, err := f.StoredMeta(f.ctx, id)
 	require.NoError(t, err)
 	require.False(t, ok, "its rows are gone")

@@ -116,7 +116,7 @@ func TestHistory_goesOnWhenTheWorkersAreGoneAndNothingIsLoaded(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "q", list.GetQueues()[0].GetQueue(), "by name it would be the other one")
 		require.True(t, list.GetMore())
-		require.Empty(t, f.inMemory(), "none of these calls loads a partition")
+		require.Empty(t, f.All(), "none of these calls loads a partition")
 		require.Equal(t, 1.0, values(t, reg)["workers_wanted q"])
 		require.NotContains(t, values(t, reg), "workers_wanted idle")
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -253,21 +252,20 @@ func TestRedrive_intoAnotherQueueLeavesTasksWithTheirParentsAndDependents(t *tes
 
 func TestUpdateTasks_hasMetrics(t *testing.T) {
 	withUpdates(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
-		m := f.metrics.operations
 		f.createWith("small", &v1.QueueConfig{Partitions: 1, MaxLength: 3})
 		f.addSpecs(20, nil)
 		f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small", DryRun: true}))
 		id := f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small"})
 		time.Sleep(5 * time.Second)
-		require.EqualValues(f, 1, testutil.ToFloat64(m.running.WithLabelValues("move")))
-		require.Positive(f, testutil.ToFloat64(m.problems.WithLabelValues("move")))
+		require.EqualValues(f, 1, f.metric("operations_running", "move"))
+		require.Positive(f, f.metric("operation_problems_total", "move"))
 		_, err := f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "small", Force: true})
 		require.NoError(f, err)
 		f.endOf(id)
 		time.Sleep(time.Second)
-		require.Zero(f, testutil.ToFloat64(m.running.WithLabelValues("move")))
-		require.EqualValues(f, 20, testutil.ToFloat64(m.changed.WithLabelValues("move")))
-		require.EqualValues(f, 1, testutil.ToFloat64(m.ended.WithLabelValues("move", "failed")))
-		require.Zero(f, testutil.ToFloat64(m.ended.WithLabelValues("move", "done")))
+		require.Zero(f, f.metric("operations_running", "move"))
+		require.EqualValues(f, 20, f.metric("operation_tasks_total", "move"))
+		require.EqualValues(f, 1, f.metric("operations_ended_total", "move", "failed"))
+		require.Zero(f, f.metric("operations_ended_total", "move", "done"))
 	})
 }

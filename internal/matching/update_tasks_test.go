@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -204,7 +205,7 @@ func (c *mortalCluster) kill(round int, rng *rand.Rand) {
 	require.NoError(c.t, c.nodes[i].Stop(c.t.Context()))
 	c.spread(i+1, 2)
 	time.Sleep(time.Second)
-	c.nodes[i] = newMortalNode(c.t, c.nodes[i].router, c.ring, i, rng.IntN(2) == 0)
+	c.nodes[i] = newMortalNode(c.t, c.nodes[i].Router, c.ring, i, rng.IntN(2) == 0)
 	c.spread(0, 3)
 }
 
@@ -351,7 +352,7 @@ func TestUpdateTasks_aLateStepOfAFormerRootChangesNothing(t *testing.T) {
 		root := routing.Root("default", "q")
 		stored, err := f.StoredOperation(f.ctx, root, id)
 		require.NoError(f, err)
-		row, err := viewStored(f.ctx, f.Engine, root, func(v *storage.View, uid uint64) (*rows.Operation, error) { return rows.GetOperation(v, uid, id) })
+		row, err := queues.ViewStored(f.ctx, f.Queues, root, func(v *storage.View, uid uint64) (*rows.Operation, error) { return rows.GetOperation(v, uid, id) })
 		require.NoError(f, err)
 		late := &v1.StepOperationRequest{Operation: stored.GetOperation(), Number: row.Number, Part: stored.GetParts()[0], Limit: 10}
 		f.endOf(id)

@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -28,7 +29,7 @@ type backlogOnTwo struct {
 func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration, done int) {
 	const partitions, pollers = 32, 64
 	f := newFixture(tb, newStore(tb, ""), func(o *Options) {
-		o.Scaling = Scaling{BacklogInterval: 500 * time.Millisecond}
+		o.Scaling = scaler.Scaling{BacklogInterval: 500 * time.Millisecond}
 		// The backlog is old, as one is that needs to be drained: a test does not wait for
 		// 5 s until it is.
 		o.Forwarding.BacklogAge = 100 * time.Millisecond
@@ -51,7 +52,7 @@ func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration
 	require.NoError(tb, err)
 	if b.cap > 0 {
 		await.True(tb, "the backlogs are known", func() bool {
-			c := f.present(id).partitionCounts()
+			c := f.Present(id).Counts()
 			return len(c.GetBacklog()) == partitions && c.GetBacklog()[11] > 0 && c.GetBacklog()[20] > 0
 		})
 		f.newClient()
@@ -133,7 +134,7 @@ func BenchmarkWeighted(b *testing.B) {
 // before its wait is over.
 func TestWeighted_a_waiting_poll_finds_a_backlog_that_its_client_did_not_know(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), func(o *Options) {
-		o.Scaling = Scaling{BacklogInterval: 20 * time.Millisecond}
+		o.Scaling = scaler.Scaling{BacklogInterval: 20 * time.Millisecond}
 		o.Forwarding.Off = true
 	})
 	_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{
@@ -152,8 +153,8 @@ func TestWeighted_a_waiting_poll_finds_a_backlog_that_its_client_did_not_know(t 
 	}
 	for n := range int32(8) {
 		await.True(t, "the root has told of the backlog", func() bool {
-			o := f.present(routing.Partition{Namespace: "default", Queue: "q", Number: n})
-			return o != nil && queues.HasBacklog(o.partitionCounts())
+			o := f.Present(routing.Partition{Namespace: "default", Queue: "q", Number: n})
+			return o != nil && queues.HasBacklog(o.Counts())
 		})
 	}
 	// Fewer than 32 that are left cannot be told from none.

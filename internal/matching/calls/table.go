@@ -355,3 +355,18 @@ func (t *callTable) answer(id routing.Partition, call routing.CallID, a *v1.Answ
 	t.mu.Unlock()
 	return true
 }
+
+// Stats counts what a Service has in memory.
+type Stats struct{ Partitions, Calls, Polls, Taken int }
+
+// Stats returns the present counts.
+func (svc *Service) Stats() Stats {
+	t := &svc.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := Stats{Partitions: len(t.lines), Taken: len(t.taken)}
+	for _, l := range t.lines {
+		s.Calls, s.Polls = s.Calls+len(l.calls), s.Polls+len(l.polls)
+	}
+	return s
+}

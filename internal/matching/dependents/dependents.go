@@ -41,8 +41,8 @@ func (l *state) early(n depend.Note) bool {
 	return ok && n.Verb == depend.Report
 }
 
-// plan makes a plan from the partition's rows, and has it carried out. fn may run several times.
-func (svc *Service) plan(ctx context.Context, p job.Partition, fn func(depend.Site) (depend.Plan, error)) error {
+// Plan makes a plan from the partition's rows, and has it carried out. fn may run several times.
+func (svc *Service) Plan(ctx context.Context, p job.Partition, fn func(depend.Site) (depend.Plan, error)) error {
 	return job.State[state](p).planning.Do(ctx, func() error { return svc.planLocked(ctx, p, fn) })
 }
 
@@ -104,7 +104,7 @@ func (svc *Service) ReceiveNotes(ctx context.Context, p job.Partition, all []out
 			notes, receipts = append(notes, n), append(receipts, m.Receipt)
 		}
 	}
-	return svc.plan(ctx, p, func(s depend.Site) (depend.Plan, error) {
+	return svc.Plan(ctx, p, func(s depend.Site) (depend.Plan, error) {
 		plan, answers, err := depend.Receive(s, notes)
 		for i, a := range answers {
 			a.Effect.Receipts = append(a.Effect.Receipts, receipts[i])
@@ -182,7 +182,7 @@ func (svc *Service) answerNotes(ctx context.Context, p job.Partition, notes []de
 			}
 		}
 		var answers []depend.Answer
-		err := svc.plan(ctx, p, func(s depend.Site) (plan depend.Plan, err error) {
+		err := svc.Plan(ctx, p, func(s depend.Site) (plan depend.Plan, err error) {
 			plan, answers, err = depend.Receive(s, open)
 			return plan, err
 		})

@@ -39,7 +39,7 @@ func (svc *Service) Follow(p job.Partition) job.Round {
 
 func (f *follower) round(ctx context.Context, from *uint64) (idle bool, err error) {
 	var next uint64
-	err = f.svc.plan(ctx, f.Partition, func(s depend.Site) (plan depend.Plan, err error) {
+	err = f.svc.Plan(ctx, f.Partition, func(s depend.Site) (plan depend.Plan, err error) {
 		passed := false
 		s.Postpone = func(o *rows.Outcome) bool {
 			if f.ended[o.Operation] {

@@ -6,23 +6,24 @@ import (
 	"sync"
 )
 
-// groupMutex lets callers of one kind work at the same time, but never callers of different kinds. The kinds take turns. A
+// GroupMutex lets callers of one kind work at the same time, but never callers of different kinds. The kinds take turns. A
 // plain lock would allow only one call per write of the store. The zero value is ready for use.
-type groupMutex[K comparable] struct {
+type GroupMutex[K comparable] struct {
 	mu     sync.Mutex
-	groups []*mutexGroup[K] // The first one has its turn.
+	groups []*Turn[K] // The first one has its turn.
 }
 
-type mutexGroup[K comparable] struct {
+// Turn is the callers of one kind that work at the same time.
+type Turn[K comparable] struct {
 	kind    K
 	callers int
 	open    chan struct{}
 }
 
-// do calls fn when it is the turn of its kind.
-func (t *groupMutex[K]) do(ctx context.Context, kind K, fn func() error) error {
-	g := t.join(kind)
-	defer t.leave(g)
+// Do calls fn when it is the turn of its kind.
+func (t *GroupMutex[K]) Do(ctx context.Context, kind K, fn func() error) error {
+	g := t.Join(kind)
+	defer t.Leave(g)
 	select {
 	case <-g.open:
 		return fn()
@@ -31,7 +32,18 @@ func (t *groupMutex[K]) do(ctx context.Context, kind K, fn func() error) error {
 	}
 }
 
-func (t *groupMutex[K]) join(kind K) *mutexGroup[K] {
+// Kinds returns the kind that has its turn, and those that wait.
+func (t *GroupMutex[K]) Kinds() (kinds []K) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, g := range t.groups {
+		kinds = append(kinds, g.kind)
+	}
+	return kinds
+}
+
+// Join enters a turn without waiting for it.
+func (t *GroupMutex[K]) Join(kind K) *Turn[K] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i, g := range t.groups {
@@ -41,14 +53,15 @@ func (t *groupMutex[K]) join(kind K) *mutexGroup[K] {
 			return g
 		}
 	}
-	g := &mutexGroup[K]{kind, 1, make(chan struct{})}
+	g := &Turn[K]{kind, 1, make(chan struct{})}
 	if t.groups = append(t.groups, g); len(t.groups) == 1 {
 		close(g.open)
 	}
 	return g
 }
 
-func (t *groupMutex[K]) leave(g *mutexGroup[K]) {
+// Leave undoes Join.
+func (t *GroupMutex[K]) Leave(g *Turn[K]) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if g.callers--; g.callers > 0 {

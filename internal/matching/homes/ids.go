@@ -200,7 +200,11 @@ func (svc *Service) markAdded(ctx context.Context, r *runner.Runner, items []par
 	})
 }
 
-// whomToAsk returns the indices of the undecided items by the partitions, other than self, that may have them.
+// WhomToAsk returns the indices of the undecided items by the other partitions that may have them.
+func WhomToAsk(p job.Partition, items []partition.AddItem, now int64) map[int32][]int {
+	return current(p).Load().whomToAsk(p.ID().Number, items, now)
+}
+
 func (h *placement) whomToAsk(self int32, items []partition.AddItem, now int64) (ask map[int32][]int) {
 	for i := range items {
 		for _, p := range h.past {

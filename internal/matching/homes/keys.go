@@ -81,7 +81,7 @@ func (svc *Service) addKeys(ctx context.Context, r *runner.Runner, h *placement,
 	if len(route.open) == 0 {
 		return route.away, store()
 	}
-	err := job.State[strays](r).lock.do(ctx, accepting, func() error {
+	err := StrayLock(r).Do(ctx, Accepting, func() error {
 		keys := slices.Collect(maps.Keys(route.open))
 		held, err := job.View(ctx, r, func(v *storage.View) ([]string, error) { return heldKeys(v, r.UID(), keys) })
 		if err != nil {

@@ -21,23 +21,26 @@ import (
 // FindKeysResponse lists them in its field guests.
 
 const (
-	// maxStrayList is the longest list of strays. While a partition has more, homes ask it about each add.
-	maxStrayList = 4096
+	// MaxStrayList is the longest list of strays. While a partition has more, homes ask it about each add.
+	MaxStrayList = 4096
 	// strayListPause is the time between two attempts to list strays for homes. Each may have to read all keys.
 	strayListPause = int64(10 * time.Second)
 )
 
 type strays struct {
-	// lock keeps a partition from saying that it does not hold a key between finding the key and storing its next task.
-	lock groupMutex[strayWork]
+	lock GroupMutex[StrayWork]
 	list atomic.Pointer[strayList] // the latest attempt
 }
 
-type strayWork uint8
+// StrayLock keeps a partition from saying that it does not hold a key between finding the key and storing its next task.
+func StrayLock(p job.Partition) *GroupMutex[StrayWork] { return &job.State[strays](p).lock }
+
+// StrayWork is what a holder of the StrayLock does.
+type StrayWork uint8
 
 const (
-	accepting strayWork = iota
-	answering
+	Accepting StrayWork = iota
+	Answering
 )
 
 type strayList struct {
@@ -52,7 +55,7 @@ func (svc *Service) FindKeys(ctx context.Context, req *v1.FindKeysRequest) (*v1.
 	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
 	resp := &v1.FindKeysResponse{Listed: true} // A partition that nobody can write to has no strays.
 	err := svc.WithWriterRunner(ctx, id, func(r *runner.Runner) error {
-		return job.State[strays](r).lock.do(ctx, answering, func() error { return svc.findKeys(ctx, r, req, resp) })
+		return StrayLock(r).Do(ctx, Answering, func() error { return svc.findKeys(ctx, r, req, resp) })
 	})
 	if err == nil {
 		resp.HighestId, err = svc.highestID(ctx, id)
@@ -98,10 +101,10 @@ func (svc *Service) listStrays(ctx context.Context, r *runner.Runner, p keyhome.
 			if p.Home(key) != r.ID().Number {
 				keys[key] = true
 			}
-			return len(keys) <= maxStrayList
+			return len(keys) <= MaxStrayList
 		})
 	})
-	if err != nil || len(keys) > maxStrayList {
+	if err != nil || len(keys) > MaxStrayList {
 		return missing, err
 	}
 	list := &strayList{p.Version, now, true, slices.Collect(maps.Keys(keys))}

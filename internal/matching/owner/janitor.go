@@ -25,7 +25,7 @@ func (t *Table) janitor() {
 			return
 		case <-ticker.C:
 			_ = t.Guarded(func() error { // A panic is logged.
-				t.unloadIdle()
+				t.UnloadIdle()
 				t.unloadNotOwned() // in case a change was not reported
 				t.maintain()
 				t.refreshRows()
@@ -83,7 +83,8 @@ func (t *Table) confirmAll(ctx context.Context, all []*entry) {
 	})
 }
 
-func (t *Table) unloadIdle() {
+// UnloadIdle unloads the partitions that have not been used for Options.IdleTime.
+func (t *Table) UnloadIdle() {
 	before := t.Monotonic() - int64(t.options.IdleTime)
 	for _, e := range t.snapshot() {
 		if e.LastUsed() < before && !e.Needed() {

@@ -58,8 +58,13 @@ func (r *Runner) Follow(ctx context.Context, q *v1.StoredQueue) {
 			return
 		}
 	}
+	r.Configure(q)
+}
+
+// Configure takes over a row unless a newer one was first. Concurrent reads can overtake each other, and a queue that was
+// just paused must not resume.
+func (r *Runner) Configure(q *v1.StoredQueue) {
 	r.configuring.Lock()
-	// Concurrent reads can overtake each other, and a queue that was just paused must not resume.
 	if q.GetUpdatedAt().AsTime().UnixNano() >= r.configured {
 		r.Post(partition.Configure{Settings: r.takeRow(q)})
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// jobPause is the longest pause after a round of a background job has failed.
-	jobPause = 2 * time.Second
+	// JobPause is the longest pause after a round of a background job has failed.
+	JobPause = 2 * time.Second
 	// stuckAfter is how long a background job fails before operators are told. A change of owner takes less.
 	stuckAfter = 30 * time.Second
 )
@@ -29,7 +29,7 @@ func (r *Runner) startJob(j partition.Job) {
 // runJob runs rounds until there is nothing left to do, or the partition leaves memory.
 func (r *Runner) runJob(ctx context.Context, j partition.Job, next job.Round) {
 	env := r.env
-	pause := pace.Jittered(job.FirstRetry, jobPause)
+	pause := pace.Jittered(job.FirstRetry, JobPause)
 	from, idle := uint64(partition.NoNews), false
 	succeeded, stuck := env.Monotonic(), false
 	setStuck := func(now bool) {

@@ -107,6 +107,13 @@ func (r *Runner) LastUsed() int64 {
 	return r.lastUsed
 }
 
+// Pending returns how many calls wait for a turn.
+func (r *Runner) Pending() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.calls)
+}
+
 // Touch counts as use.
 func (r *Runner) Touch() {
 	r.mu.Lock()

@@ -106,6 +106,9 @@ func Status(p job.Partition) *v1.QueueScalingStatus {
 	return nil
 }
 
+// Rounds returns how often a managing root has asked its partitions.
+func Rounds(root job.Partition) int64 { return scalerOf(root).Load().rounds.Load() }
+
 func scalerOf(p job.Partition) *atomic.Pointer[scaler] { return job.State[atomic.Pointer[scaler]](p) }
 
 // Hide removes the gauges of a queue.

@@ -19,8 +19,8 @@ import (
 // store, which loads none of them.
 
 const (
-	// censusLife is how long adds go by one reading of the counts.
-	censusLife = 100 * time.Millisecond
+	// CensusLife is how long adds go by one reading of the counts.
+	CensusLife = 100 * time.Millisecond
 	// censusTime bounds that reading. If it misses a partition, adds are not held up again for partialLife.
 	censusTime, partialLife = 2 * time.Second, 10 * time.Second
 )
@@ -65,7 +65,7 @@ func (svc *Service) Reserve(ctx context.Context, p job.Partition, a *partition.A
 func (svc *Service) takeCensus(p job.Partition, limit int64, last *census) *census {
 	// The result is for all callers, so the deadline of one must not spoil it.
 	counts, err := svc.storedCounts(p.Alive(), p)
-	c := &census{counts: counts, limit: limit, expires: svc.Monotonic() + int64(censusLife)}
+	c := &census{counts: counts, limit: limit, expires: svc.Monotonic() + int64(CensusLife)}
 	for n := range p.Counts().GetRead() {
 		if _, ok := counts[n]; !ok && last != nil {
 			counts[n] = last.counts[n]

@@ -1,4 +1,4 @@
-package matching
+package fence
 
 import (
 	"context"
@@ -7,9 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -42,12 +45,12 @@ func (w *writes) write(number uint64) error {
 	b.Begin(w.id.Hash(), m.UID, m.RangeID, w.id.Key())
 	b.PutBody(rows.Location{Priority: 3, Pass: number}, m.UID, number, []byte("body"))
 	b.Seal(&m)
-	_, err := w.call(fnWrite, b.Args)
+	_, err := w.call(Write, b.Args)
 	return err
 }
 
 func TestWrite_that_does_not_follow_the_last_one_is_refused(t *testing.T) {
-	w := &writes{TB: t, r: newStore(t, ""), id: routing.Root("n", "q")}
+	w := &writes{TB: t, r: newStore(t, registry()), id: routing.Root("n", "q")}
 	w.take()
 	require.NoError(t, w.write(1))
 	require.Equal(t, reason.PartitionMoved, reason.Of(w.write(3)), "a gap")
@@ -63,7 +66,7 @@ func TestWrite_that_does_not_follow_the_last_one_is_refused(t *testing.T) {
 
 // A move finds a body that the same write has put.
 func TestMove_of_a_body_sees_the_writes_before_it(t *testing.T) {
-	w := &writes{TB: t, r: newStore(t, ""), id: routing.Root("n", "q")}
+	w := &writes{TB: t, r: newStore(t, registry()), id: routing.Root("n", "q")}
 	w.take()
 	at := rows.Location{Priority: 3, Pass: 5}
 	var b rows.Batch
@@ -72,7 +75,7 @@ func TestMove_of_a_body_sees_the_writes_before_it(t *testing.T) {
 	b.ParkBody(at, w.m.UID, 1)
 	w.m.Batch = 1
 	b.Seal(&w.m)
-	_, err := w.call(fnWrite, b.Args)
+	_, err := w.call(Write, b.Args)
 	require.NoError(t, err)
 	require.NoError(t, w.r.View(t.Context(), shard.BucketOf(w.id.Hash(), w.r.BucketCount()), router.CallRO, func(v *storage.View) error {
 		loc := at
@@ -82,4 +85,29 @@ func TestMove_of_a_body_sees_the_writes_before_it(t *testing.T) {
 		require.Equal(t, "one", string(body))
 		return nil
 	}))
+}
+
+func registry() *storage.Registry {
+	reg := storage.NewRegistry()
+	Register(reg)
+	queues.RegisterFunctions(reg)
+	return reg
+}
+
+// newStore opens a real store in memory.
+func newStore(t *testing.T, reg *storage.Registry) *router.Router {
+	t.Helper()
+	const buckets = 16
+	s, err := storage.Open(t.Context(), storage.Options{
+		Registry: reg, BucketCount: buckets, ReplicaSet: "main",
+		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
+			return raftengine.Open(ctx, raftengine.Options{Memory: true, Machine: m, BucketCount: buckets})
+		},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Close(context.Background())) })
+	require.NoError(t, s.Bootstrap(t.Context()))
+	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{s}})
+	require.NoError(t, err)
+	return r
 }
