@@ -232,6 +232,7 @@ check-bench: ## Build and vet the comparison with others (a module of its own, m
 .PHONY: proto
 proto: ## Generate api/ from proto/
 	$(TOOL) buf generate
+	$(GO) generate ./internal/matching/peers
 
 # Every package with a directory testdata/baseline has tests that record into it.
 BASELINE_PACKAGES = $(patsubst %/testdata/baseline,%,$(shell find . -type d -path '*/testdata/baseline'))

@@ -31,6 +31,8 @@ while read -r file; do
 		stale=1
 	}
 done < <(generated "$fresh")
+go run ./internal/matching/peers/gen "$fresh/client_methods.go"
+diff "$fresh/client_methods.go" internal/matching/peers/client_methods.go >&2 || stale=1
 if [ "$stale" = 1 ]; then
 	echo "generated code does not match proto/ (run: make proto)" >&2
 	exit 1

@@ -11,8 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
-// ConfigurePartition serves the rpc of that name. a partition in memory takes
-// over what its queue's row says now, and so do the sticky queues beside a root.
+// ConfigurePartition has a partition in memory follow its queue's row, and with a root its sticky queues.
 func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartitionRequest) (*v1.ConfigurePartitionResponse, error) {
 	id, err := job.Addressed(req)
 	if err != nil {

@@ -1,48 +1,39 @@
-// Package matching brings tasks and workers together. Its Engine owns partitions of task queues on a
-// node; it has nothing to do with the storage engines of internal/shard/engine. Package queues, which
-// runs in every frontend, distributes the calls of clients over the partitions.
+// Package matching brings tasks and workers together. Its Engine serves the calls that are aimed at one partition of a
+// queue; it has nothing to do with the storage engines of internal/shard/engine. Package queues, which runs in every
+// frontend, distributes the calls of clients over the partitions.
 //
-// Each partition has one owner at a time, and all its rows are in one bucket of the store. The
-// owner makes all decisions in memory and writes the results. The store only fences: each write has
-// the range ID that the owner took when it loaded the partition, and the store rejects writes with
-// an older one. If a write or read is rejected, the owner unloads the partition. ownership.go lists all
-// ways in which a node takes and loses a partition.
+// Each partition has one owner at a time, and all its rows are in one bucket of the store. The owner makes all decisions
+// in memory and writes the results. The store only fences: it rejects the writes of a former owner.
 //
-// An added task passes through these parts:
+// An added task passes through these packages:
 //
-//	queues.Queues        queues/           splits a request by partition and finds the owners
-//	Engine               tasks.go          accepts the add, and looks up IDs that are not in memory
-//	                     homes.go          passes on IDs whose home is another partition, and asks former homes
-//	                     convert.go        converts tasks to rows, and a queue's settings to a partition's (settingsOf)
-//	runner               runner.go         one goroutine per partition, which passes events in and takes work out
-//	partition.Partition  partition/        decides; its package comment lists the events
-//	rows.Batch           rows/             the contents of a write
-//	write                functions.go      runs in the store on every member: checks the range ID and writes the rows
+//	queues      splits a request by partition, and finds the owners
+//	matching    add.go accepts it; homes passes on the tasks that belong elsewhere, and convert encodes the others
+//	owner       has the partition in memory, or loads it
+//	runner      one goroutine per partition, which passes events in and takes work out
+//	partition   decides, and collects a rows.Batch
+//	fence       runs in the store on every member: checks the range ID and writes the rows
 //
-// A feature that connects tasks has its rules in a pure package. Its files here do the reads and the calls between
-// nodes; the files with the same prefix in partition and rows have its changes of state and its formats:
+// This package has the paths of producers and workers (add.go, poll.go, forward.go, settle.go), and connects the other
+// features: engine.go creates them, and host.go starts the work that a partition asks for. Each feature has its rules
+// in a pure package, and its reads, calls and background jobs in another. The files with its name in partition and rows
+// have its changes of state and its formats.
 //
-//	feature                               rules       files
-//	concurrency per key, ordered groups   keygate     key_concurrency.go
-//	which partition has a key             keyhome     key_homes.go, key_strays.go
-//	concurrency of a whole queue          slots       queue_concurrency.go
-//	unique values                         unique      unique.go
-//	dependencies and batches              depend      dependencies*.go
-//	schedules                             schedules   schedules.go
-//	max_length, retention of dead tasks   bound       bounds_*.go
-//	error groups                          errorgroup  none; queues/error_groups.go reads the rows itself
-//	why a task waits                      forecast    survey.go; queues/forecast.go
-//	messages between partitions           delivery    outbox_*.go; move*.go for dead-letter queues and redrives
-//	operations on many tasks              bulk        update_*.go
+//	feature                               rules              I/O
+//	which partition has an ID or a key    routing, keyhome   homes
+//	concurrency per key, ordered groups   keygate
+//	unique values                         unique
+//	rate and concurrency of a queue       allowance, slots   limits
+//	dependencies and batches              depend             dependents
+//	max_length, retention of dead tasks   bound              trim
+//	messages between partitions           delivery           outbox
+//	changes of many tasks                 bulk               operation
+//	managed partition counts              scaling            scaler
+//	calls that wait for a worker                             calls
+//	schedules                             schedules          schedules.go
 //
-// Searches bypass the Engine: queues/scan.go runs package search in the store, next to the rows.
+// Background jobs see a partition only as a job.Partition. Searches bypass the Engine: queues/scan.go runs package search
+// in the store. The packages of internal/diagnose observe the queues; metrics.go, survey.go and trends.go feed them.
 //
-// background_jobs.go runs the work that no caller waits for, and package alarm loads a partition when such work is due.
-//
-// Metrics have three places: events of the partitions in memory are counted in metrics.go, for each queue by
-// package activity; how many tasks a queue has is read from the store by package depth; and requests are
-// counted in package frontend. Package trend keeps the last hour of every queue, to which trends.go contributes.
-//
-// Many callers share a turn of the runner, a batch and a sync. docs/how-a-task-survives.md follows
-// a task through all these steps, and docs/one-owner.md follows its lease.
+// docs/how-a-task-survives.md follows a task through all these steps, and docs/one-owner.md follows its lease.
 package matching

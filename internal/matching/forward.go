@@ -136,7 +136,7 @@ func (e *Engine) offer(r *runner.Runner, f partition.OfferTasks) partition.Event
 // maxOfferHold bounds what a child may ask for.
 const maxOfferHold = 10 * time.Minute
 
-// OfferTasks serves the rpc of that name. An offer does not load a root: one
+// OfferTasks waits until a poll can be sent to a child that has tasks. An offer does not load a root: one
 // that is not in memory has no pollers, and it tells its partitions when it is
 // loaded.
 func (e *Engine) OfferTasks(ctx context.Context, req *v1.OfferTasksRequest) (*v1.OfferTasksResponse, error) {

@@ -63,7 +63,7 @@ func TestPanic_ofAPartition_isToldToAllWhoWaitAndToNobodyElse(t *testing.T) {
 	require.Equal(t, polled{1, nil}, <-polls)
 	f.add("q", spec("y"))
 	require.Len(t, f.poll("q", 5, 10*time.Second, 0), 1, "the partition is loaded anew")
-	require.Contains(t, f.describe("q").GetPartitions()[0].GetFailure(), "unknown event")
+	require.Contains(t, f.describe("q").GetPartitions()[0].GetFailure(), "bomb")
 	require.Empty(t, f.describe("other").GetPartitions()[0].GetFailure())
 }
 

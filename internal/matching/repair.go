@@ -17,7 +17,7 @@ import (
 // repairRows is how many rows a repair checks in one view.
 const repairRows = 5000
 
-// RepairPartition serves the rpc of that name. It runs on the owner, because only that knows of panics and can
+// RepairPartition checks or fixes the rows of a partition. It runs on the owner, because only that knows of panics and can
 // keep the partition from being loaded.
 func (e *Engine) RepairPartition(ctx context.Context, req *v1.RepairPartitionRequest) (*v1.RepairPartitionResponse, error) {
 	id, err := job.PartitionOf(&v1.PartitionHeader{Partition: req.GetPartition(), StickyWorker: req.GetStickyWorker()}, req.GetNamespace(), req.GetQueue())

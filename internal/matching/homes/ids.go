@@ -269,7 +269,7 @@ func (svc *Service) askFormerHome(ctx context.Context, id routing.Partition, ite
 	})
 }
 
-// ConfirmPlacement serves the rpc of that name. Later owners are bound by the answer too, because they read the
+// ConfirmPlacement promises to refuse adds under older placements. Later owners are bound by the answer too, because they read the
 // queue's row after they have taken the partition.
 func (svc *Service) ConfirmPlacement(ctx context.Context, req *v1.ConfirmPlacementRequest) (*v1.ConfirmPlacementResponse, error) {
 	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}

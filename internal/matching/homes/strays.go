@@ -50,7 +50,7 @@ type strayList struct {
 	keys     []string
 }
 
-// FindKeys serves the rpc of that name. The answer binds later owners too, like that of ConfirmPlacement.
+// FindKeys says which keys a former home still holds. The answer binds later owners too, like that of ConfirmPlacement.
 func (svc *Service) FindKeys(ctx context.Context, req *v1.FindKeysRequest) (*v1.FindKeysResponse, error) {
 	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Number: req.GetPartition()}
 	resp := &v1.FindKeysResponse{Listed: true} // A partition that nobody can write to has no strays.

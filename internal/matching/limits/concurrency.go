@@ -47,7 +47,7 @@ func (svc *Service) CallForSlots(r *runner.Runner, call partition.ShareSlots) pa
 	return call
 }
 
-// ShareSlots serves the rpc of that name. Only polls load the root, as in TakeAllowance.
+// ShareSlots runs a round for a partition that lacks slots. Only polls load the root, as in TakeAllowance.
 func (svc *Service) ShareSlots(ctx context.Context, req *v1.ShareSlotsRequest) (*v1.ShareSlotsResponse, error) {
 	if err := job.CheckNumber(req.GetSource()); err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ func (svc *Service) AskAllowance(r *runner.Runner, q allowance.Ask) partition.Ev
 // maxWant is the most that a partition asks for at once.
 const maxWant = 1 << 20
 
-// TakeAllowance serves the rpc of that name. A partition without polls does not load the root, like an offer:
+// TakeAllowance grants a part of the queue's rate limit. A partition without polls does not load the root, like an offer:
 // otherwise the two would keep each other in memory.
 func (svc *Service) TakeAllowance(ctx context.Context, req *v1.TakeAllowanceRequest) (*v1.TakeAllowanceResponse, error) {
 	id := routing.Root(req.GetNamespace(), req.GetQueue())
@@ -123,7 +123,7 @@ func (svc *Service) RecallAllowance(r *runner.Runner, recall partition.RecallAll
 	return returned
 }
 
-// ReturnAllowance serves the rpc of that name. It loads the partition, which fences its earlier owners.
+// ReturnAllowance gives back what a partition does not use. It loads the partition, which fences its earlier owners.
 func (svc *Service) ReturnAllowance(ctx context.Context, req *v1.ReturnAllowanceRequest) (*v1.ReturnAllowanceResponse, error) {
 	id, err := job.Addressed(req)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// ListPartitionDeadTasks serves the rpc of that name. Tasks come in the order
+// ListPartitionDeadTasks returns a page of dead tasks. Tasks come in the order
 // in which they were added.
 func (svc *Service) ListPartitionDeadTasks(ctx context.Context, preq *v1.ListPartitionDeadTasksRequest) (*v1.ListPartitionDeadTasksResponse, error) {
 	req := preq.GetRequest()
@@ -52,7 +52,7 @@ func (svc *Service) ListPartitionDeadTasks(ctx context.Context, preq *v1.ListPar
 	return &v1.ListPartitionDeadTasksResponse{Response: resp}, nil
 }
 
-// RedrivePartition serves the rpc of that name. Without ids it takes those
+// RedrivePartition makes dead tasks ready, or moves them. Without ids it takes those
 // that are dead when it begins, in chunks.
 func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartitionRequest) (*v1.RedrivePartitionResponse, error) {
 	req := preq.GetRequest()

@@ -39,7 +39,7 @@ func New(n *job.Node, d *dependents.Service, ensureQueue func(context.Context, r
 	return &Service{Node: n, dependents: d, ensureQueue: ensureQueue, metrics: newOperationMetrics(n)}
 }
 
-// ChangeOperation serves the rpc of that name. Repeating a request is safe.
+// ChangeOperation starts or stops an operation. Repeating a request is safe.
 func (svc *Service) ChangeOperation(ctx context.Context, req *v1.ChangeOperationRequest) (*v1.ChangeOperationResponse, error) {
 	var stored *v1.StoredOperation
 	var err error

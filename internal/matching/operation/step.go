@@ -33,7 +33,7 @@ type moveOrders struct{ sync.Map }
 
 var errOperationEnded = reason.New(codes.NotFound, reason.OperationNotFound, nil, "the operation has ended")
 
-// StepOperation serves the rpc of that name. Repeating a request takes another step, and never the same one again.
+// StepOperation applies the next page of an operation. Repeating a request takes another step, and never the same one again.
 func (svc *Service) StepOperation(ctx context.Context, req *v1.StepOperationRequest) (*v1.StepOperationResponse, error) {
 	op, known := req.GetOperation(), req.GetPart()
 	id, err := job.PartitionOf(&v1.PartitionHeader{Partition: known.GetPartition(), StickyWorker: known.GetStickyWorker()}, op.GetNamespace(), op.GetQueue())
