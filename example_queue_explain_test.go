@@ -28,7 +28,7 @@ func ExampleQueues_Explain() {
 	if e.Cause == switchyard.QueueHasNoWorkers {
 		fmt.Printf("%s; start %d\n", e.Summary, e.Workers.Wanted)
 	}
-	// Output: no worker polls; start 1
+	// Output: no workers are polling; start 1
 }
 
 func ExampleQueues_Top() {
@@ -57,6 +57,6 @@ func ExampleQueues_Top() {
 		}
 	}
 	// Output:
-	// emails: no worker polls
+	// emails: no workers are polling
 	// archive: idle
 }

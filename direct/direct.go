@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/explain"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -67,6 +68,7 @@ type Conn struct {
 
 type backend struct {
 	*queues.Queues
+	*explain.Explainer
 	frontend.Services
 }
 
@@ -91,7 +93,7 @@ func New(o Options) (*Conn, error) {
 	c.follower.start(c.nodes)
 	queues, err := queues.New(queues.Options{Peers: c.nodes, Logger: o.Logger})
 	if err == nil {
-		c.front, err = frontend.New(frontend.Options{Backend: backend{Queues: queues}, Limits: o.Limits, Logger: o.Logger, Registerer: o.Registerer})
+		c.front, err = frontend.New(frontend.Options{Backend: backend{Queues: queues, Explainer: explain.New(queues.Inspector())}, Limits: o.Limits, Logger: o.Logger, Registerer: o.Registerer})
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("direct: %w", err), c.Close())

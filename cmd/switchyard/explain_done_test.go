@@ -15,10 +15,21 @@ func TestExplain_leavesTheTimeUntilDoneToAForecast(t *testing.T) {
 	resp := &v1.ExplainQueueResponse{Explanation: &v1.QueueExplanation{DoneIn: durationpb.New(time.Minute), Workers: &v1.WorkerDemand{}}}
 	shown := func() string {
 		var out strings.Builder
-		require.NoError(t, (&app{stdout: &out}).printQueueExplanation("q", resp, nil, nil, time.Time{}))
+		require.NoError(t, (&app{stdout: &out}).printQueueExplanation("q", resp, nil, time.Time{}))
 		return out.String()
 	}
 	require.Contains(t, shown(), "\nDone")
 	resp.Forecast = &v1.QueueForecast{}
 	require.NotContains(t, shown(), "\nDone")
+}
+
+func TestExplain_showsTheCommandsOfAServerWithoutFindings(t *testing.T) {
+	a, out := appWithFlags(t, nil), &strings.Builder{}
+	a.stdout = out
+	require.NoError(t, a.printQueueExplanation("q", &v1.ExplainQueueResponse{Explanation: &v1.QueueExplanation{
+		Cause: v1.QueueExplanation_CAUSE_PAUSED, Summary: "paused", NextStep: "switchyard queue resume q",
+		Silent:  &v1.SilentLeases{ReleaseCommand: "switchyard task update q --release --silent"},
+		Workers: &v1.WorkerDemand{CappedBy: v1.QueueExplanation_CAUSE_PAUSED},
+	}}, nil, time.Time{}))
+	require.Regexp(t, `(?s)^q: paused\.\n.*capped: paused\nNext +switchyard queue resume q\nAlso +switchyard task update q --release --silent\n$`, out.String())
 }

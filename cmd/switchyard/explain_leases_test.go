@@ -13,5 +13,5 @@ import (
 func TestExplain_promisesNoDeliveryAfterTheLastAttempt(t *testing.T) {
 	now := time.Now()
 	_, lease := leaseTexts(&v1.Task{State: v1.TaskState_TASK_STATE_LEASED, Attempt: 3, MaxAttempts: 3, LeaseDeadline: timestamppb.New(now.Add(time.Minute))}, now)
-	require.Contains(t, lease, "(in 1m0s) unless the worker extends it; the task is then dead")
+	require.Contains(t, lease, "(in 1m0s) unless the worker extends it; the task then dies")
 }

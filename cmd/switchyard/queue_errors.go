@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // errorsFlags are those of "queue errors".
@@ -28,15 +29,15 @@ func newQueueErrorsCommand(a *app) *cobra.Command {
 	var f errorsFlags
 	c := &cobra.Command{
 		Use:   "errors QUEUE [GROUP]",
-		Short: "Group the retrying and dead tasks of a queue by their errors",
+		Short: "Group a queue's retrying and dead tasks by error",
 		Long: `Show why tasks fail. Retrying and dead tasks are grouped by their last error,
-without its numbers, IDs, addresses and quoted names. With GROUP, the command
-shows the values that varied and the newest error in full.
+ignoring numbers, IDs, addresses and quoted names. With GROUP, show the values
+that varied and the latest error in full.
 
-A group is quiet when no failure has come for ten times the usual gap, and for
-at least an hour. --resolve hides a group until a task fails like this again,
-and --ignore until it is reopened. Neither changes any task: for that, give
---error-group GROUP to "task update".`,
+A group is quiet once it has had no failures for ten times its usual gap, and
+for at least an hour. --resolve hides a group until the error recurs, and
+--ignore hides it until it is reopened. Neither changes any task; to do that,
+pass --error-group GROUP to "task update".`,
 		Example: `  switchyard queue errors webhooks
   switchyard queue errors webhooks --state dead --kind deliver
   switchyard queue errors webhooks c032b4fe99ea
@@ -64,10 +65,10 @@ and --ignore until it is reopened. Neither changes any task: for that, give
 	}
 	f.filter.add(c)
 	fs := c.Flags()
-	fs.BoolVar(&f.all, "all", false, "show resolved and ignored groups too")
+	fs.BoolVar(&f.all, "all", false, "include resolved and ignored groups")
 	fs.Int32Var(&f.limit, "limit", api.DefaultErrorGroups, fmt.Sprintf("maximum number of groups to show, up to %d", api.MaxErrorGroups))
-	fs.Int64Var(&f.maxTasks, "max-tasks", api.DefaultGroupedTasks, "stop after about so many failed tasks; 0 for as many as --timeout allows")
-	fs.BoolVar(&f.resolve, "resolve", false, "hide GROUP until a task fails like this again")
+	fs.Int64Var(&f.maxTasks, "max-tasks", api.DefaultGroupedTasks, "stop after about this many failed tasks; 0 reads until --timeout")
+	fs.BoolVar(&f.resolve, "resolve", false, "hide GROUP until the error recurs")
 	fs.BoolVar(&f.ignore, "ignore", false, "hide GROUP until it is reopened")
 	fs.BoolVar(&f.reopen, "reopen", false, "undo --resolve or --ignore")
 	return c
@@ -86,7 +87,7 @@ func (f *errorsFlags) action(hasGroup bool) (action v1.UpdateErrorGroupRequest_A
 		action, done = v1.UpdateErrorGroupRequest_ACTION_REOPEN, "reopened"
 	}
 	if done != "" && (!hasGroup || f.filter.given()) {
-		err = errors.New("--resolve, --ignore and --reopen apply to a whole group: give GROUP, and no conditions")
+		err = errors.New("--resolve, --ignore and --reopen apply to a whole group: pass GROUP and no filters")
 	}
 	return action, done, err
 }
@@ -105,7 +106,7 @@ func (f *errorsFlags) request(namespace string, args []string) (*v1.ListErrorGro
 	case len(args) == 2:
 		filter.ErrorGroup = args[1]
 	}
-	// Whoever names a group wants to see it, even if it is hidden.
+	// A group that is named is shown even if it is hidden.
 	return &v1.ListErrorGroupsRequest{Namespace: namespace, Queue: args[0], Filter: filter, IncludeHidden: f.all || filter.ErrorGroup != "",
 		MaxGroups: f.limit, MaxTasks: cmp.Or(f.maxTasks, math.MaxInt64)}, nil
 }
@@ -137,7 +138,7 @@ func (a *app) markErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupReques
 }
 
 func noErrorGroup(queue, id string) error {
-	return &exitError{code: exitNotFound, err: fmt.Errorf("no task of queue %q is in error group %s", queue, id)}
+	return &exitError{code: exitNotFound, err: fmt.Errorf("queue %q has no tasks in error group %s", queue, id)}
 }
 
 func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest, words []string, one bool) error {
@@ -169,7 +170,7 @@ func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReques
 		defer a.hintRunNow(req.GetQueue(), view.Groups, words, time.Now())
 	}
 	if view.StoppedEarly {
-		defer fmt.Fprintf(a.stderr, "The count stopped after %s, so the numbers are lower bounds; --max-tasks 0 and a longer --timeout count more.\n", plural(view.Tasks, "failed task"))
+		defer fmt.Fprintf(a.stderr, "Stopped after %s, so the counts are lower bounds. Use --max-tasks 0 and a longer --timeout to count more.\n", text.Plural(view.Tasks, "failed task"))
 	}
 	switch {
 	case one && len(view.Groups) == 0 && !view.StoppedEarly:
@@ -182,14 +183,14 @@ func (a *app) listErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReques
 	return a.printErrorGroups(req.GetQueue(), &view)
 }
 
-// calmAfter is the time without a failure after which the retrying tasks of a group may be waiting for nothing.
+// calmAfter is how long a group has to go without a failure before its backoff may be unnecessary.
 const calmAfter = 30 * time.Second
 
 // hintRunNow says how to end the backoff of the first group that has not failed lately.
 func (a *app) hintRunNow(queue string, groups []errorGroupView, words []string, now time.Time) {
 	for i := range groups {
 		if g := &groups[i]; g.Retrying > 0 && g.NewestAt != nil && now.Sub(*g.NewestAt) >= calmAfter {
-			fmt.Fprintf(a.stderr, "No task has failed like %s for %s. If the cause is mended, retry now: %s\n", g.ID, now.Sub(*g.NewestAt).Truncate(time.Second),
+			fmt.Fprintf(a.stderr, "Error %s has not occurred for %s. If it is fixed, retry its tasks now: %s\n", g.ID, now.Sub(*g.NewestAt).Truncate(time.Second),
 				a.command("task update", slices.Concat([]string{queue}, words, []string{"--error-group", g.ID, "--run-now"})...))
 			return
 		}
@@ -198,10 +199,10 @@ func (a *app) hintRunNow(queue string, groups []errorGroupView, words []string, 
 
 func (a *app) printErrorGroups(queue string, v *errorGroupsView) error {
 	if len(v.Groups) > 0 {
-		t := a.newTable("GROUP", "RETRYING", "DEAD", "STATUS", "FIRST", "NEWEST", "ERROR")
+		t := a.newTable("GROUP", "RETRYING", "DEAD", "STATUS", "FIRST SEEN", "LAST SEEN", "ERROR")
 		for i := range v.Groups {
 			g := &v.Groups[i]
-			t.row(g.ID, count(g.Retrying), count(g.Dead), g.statusText(), viewTimeText(g.FirstAt), viewTimeText(g.NewestAt), errorText(g.Text, 120))
+			t.row(g.ID, text.Count(g.Retrying), text.Count(g.Dead), g.statusText(), viewTimeText(g.FirstAt), viewTimeText(g.NewestAt), errorText(g.Text, 120))
 		}
 		if err := t.flush(); err != nil {
 			return err
@@ -209,13 +210,13 @@ func (a *app) printErrorGroups(queue string, v *errorGroupsView) error {
 		fmt.Fprintf(a.stderr, "For details: %s\n", a.command("queue errors", queue, v.Groups[0].ID))
 	}
 	if v.Tasks == 0 && !v.StoppedEarly {
-		fmt.Fprintf(a.stderr, "No failed tasks were found in queue %s.\n", queue)
+		fmt.Fprintf(a.stderr, "No failed tasks in queue %s.\n", queue)
 	}
 	if v.HiddenGroups > 0 {
-		fmt.Fprintf(a.stderr, "Resolved or ignored: %s with %s; --all shows them.\n", plural(v.HiddenGroups, "group"), plural(v.HiddenTasks, "task"))
+		fmt.Fprintf(a.stderr, "Hidden as resolved or ignored: %s with %s. Use --all to show them.\n", text.Plural(v.HiddenGroups, "group"), text.Plural(v.HiddenTasks, "task"))
 	}
 	if v.OtherTasks > 0 {
-		fmt.Fprintf(a.stderr, "In further groups: %s; raise --limit or add a condition.\n", plural(v.OtherTasks, "task"))
+		fmt.Fprintf(a.stderr, "Not shown: %s in other groups. Raise --limit or add a filter.\n", text.Plural(v.OtherTasks, "task"))
 	}
 	return nil
 }
@@ -226,16 +227,16 @@ func (a *app) printErrorGroup(queue string, g *errorGroupView) error {
 	t.field("Error", errorText(g.Text, unlimited))
 	t.field("Status", g.statusText())
 	t.field("Marked", viewTimeText(g.MarkedAt))
-	t.field("Tasks", fmt.Sprintf("%s retrying, %s dead", count(g.Retrying), count(g.Dead)))
-	t.field("First", viewTimeText(g.FirstAt))
-	t.field("Newest", viewTimeText(g.NewestAt))
+	t.field("Tasks", fmt.Sprintf("%s retrying, %s dead", text.Count(g.Retrying), text.Count(g.Dead)))
+	t.field("First seen", viewTimeText(g.FirstAt))
+	t.field("Last seen", viewTimeText(g.NewestAt))
 	g.Kinds.print(t, "Kinds")
 	for _, v := range g.Varied {
 		v.print(t, "<"+v.Type+">")
 	}
-	sample := fmt.Sprintf("task %s, %s", g.Sample.TaskID, plural(g.Sample.Attempts, "failed attempt"))
+	sample := fmt.Sprintf("task %s, %s", g.Sample.TaskID, text.Plural(g.Sample.Attempts, "failed attempt"))
 	if g.Sample.Worker != "" {
-		sample += ", the last on " + printable(g.Sample.Worker, 80)
+		sample += ", most recently on " + printable(g.Sample.Worker, 80)
 	}
 	t.field("Sample", sample)
 	// A stack trace is of little use on one line.
@@ -245,8 +246,8 @@ func (a *app) printErrorGroup(queue string, g *errorGroupView) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.stderr, "Its tasks: %s\n", a.command("task list", queue, "--error-group", g.ID))
+	fmt.Fprintf(a.stderr, "To list its tasks: %s\n", a.command("task list", queue, "--error-group", g.ID))
 	return nil
 }
 
-func errorText(text string, limit int) string { return cmp.Or(printable(text, limit), "(no text)") }
+func errorText(s string, limit int) string { return cmp.Or(printable(s, limit), "(no message)") }

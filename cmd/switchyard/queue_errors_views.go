@@ -6,6 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 type errorGroupsView struct {
@@ -97,7 +98,7 @@ func (g *errorGroupView) statusText() string {
 	case g.CameBack && g.Status == "failing":
 		return "failing again"
 	case g.CameBack:
-		return "came back, " + g.Status
+		return "recurred, " + g.Status
 	case g.Status == "failing":
 		return "still failing"
 	}
@@ -113,10 +114,10 @@ func (v *valuesView) print(t *table, name string) {
 			others += n.Tasks
 			continue
 		}
-		t.row(name, fmt.Sprintf("%s (%s)", printable(n.Value, 100), count(n.Tasks)))
+		t.row(name, fmt.Sprintf("%s (%s)", printable(n.Value, 100), text.Count(n.Tasks)))
 		name = ""
 	}
 	if others > 0 {
-		t.row(name, fmt.Sprintf("others (%s)", count(others)))
+		t.row(name, fmt.Sprintf("others (%s)", text.Count(others)))
 	}
 }

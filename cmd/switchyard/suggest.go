@@ -1,11 +1,10 @@
 package main
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // Commands that the output suggests. People paste them without reading, so each must reach the server and the namespace
@@ -19,7 +18,7 @@ func (a *app) command(name string, args ...string) string {
 	return a.program(true) + " " + name + shellWords(args)
 }
 
-// serverCommand is command for those to which the namespace means nothing.
+// serverCommand is like command, for commands that ignore the namespace.
 func (a *app) serverCommand(name string, args ...string) string {
 	return a.program(false) + " " + name + shellWords(args)
 }
@@ -33,32 +32,29 @@ func (a *app) adoptCommand(line string) string {
 }
 
 // program returns the name of the program with the global flags to repeat. The environment and the current profile will
-// apply again by themselves, but another namespace is always named, since a mistake there acts on another queue.
+// apply again automatically, but a non-default namespace is always named, since a mistake there acts on another queue.
 func (a *app) program(inNamespace bool) string {
 	line := "switchyard"
 	for _, name := range connectionFlags {
 		if f := a.globals.Lookup(name); f.Changed {
-			line += " --" + name + " " + forecast.ShellWord(f.Value.String())
+			line += " --" + name + " " + text.ShellWord(f.Value.String())
 		}
 	}
 	if inNamespace && (a.namespace != switchyard.DefaultNamespace || a.globals.Changed("namespace")) {
-		line += " -n " + forecast.ShellWord(a.namespace)
+		line += " -n " + text.ShellWord(a.namespace)
 	}
 	return line
 }
 
 // shellWords quotes arguments and flags, each after a space.
-func shellWords(args []string) (text string) {
-	// The name of a queue can look like a flag. Then the real flags go first, and -- ends them.
-	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
-		n := 1
-		for n < len(args) && !strings.HasPrefix(args[n], "--") {
-			n++
-		}
-		args = slices.Concat(args[n:], []string{"--"}, args[:n])
+func shellWords(words []string) string {
+	// The first word is an argument even if it looks like a flag, as the name of a queue can.
+	n := min(len(words), 1)
+	if n == 0 || !strings.HasPrefix(words[0], "-") {
+		return text.ShellArgs(nil, words...)
 	}
-	for _, arg := range args {
-		text += " " + forecast.ShellWord(arg)
+	for n < len(words) && !strings.HasPrefix(words[n], "--") {
+		n++
 	}
-	return text
+	return text.ShellArgs(words[:n], words[n:]...)
 }

@@ -30,15 +30,14 @@ func newTopCommand(a *app) *cobra.Command {
 	t := &top{app: a}
 	c := &cobra.Command{
 		Use:   "top [PREFIX]",
-		Short: "Watch the queues, those that are behind first",
-		Long: `Show the queues of a namespace, or those whose names begin with PREFIX: how long
-the oldest ready task has waited, now and over the last hour, and why. Queues
-that are behind come first, then those that fail, then the busiest. WORKERS has
-the number that are present, and after ">" the number that an autoscaler would
-be told, if that differs.
+		Short: "Watch queues, with the ones that are behind on top",
+		Long: `Show the queues of a namespace, or those that begin with PREFIX: how long the
+oldest ready task has waited, now and over the last hour, and why. Queues that
+are behind come first, then failing ones, then the busiest. WORKERS includes the
+autoscaling target if it differs from the current number.
 
-In a terminal the list is kept up to date until you press q. Otherwise it is
-printed once, unless you give --follow.`,
+In a terminal, the list refreshes until you press q. Otherwise it is printed
+once, unless you pass --follow.`,
 		Example: `  switchyard top
   switchyard top mail- --late-after 10s
   switchyard top --follow --interval 1m -o json`,
@@ -55,7 +54,7 @@ printed once, unless you give --follow.`,
 			case t.limit < 0 || t.limit > api.ListedHistories:
 				return usagef("--limit must be between 1 and %d, not %d", api.ListedHistories, t.limit)
 			case t.once && t.follow:
-				return usagef("--once and --follow exclude each other")
+				return usagef("--once and --follow cannot be combined")
 			}
 			if len(args) > 0 {
 				t.prefix = args[0]
@@ -71,10 +70,10 @@ printed once, unless you give --follow.`,
 			})
 		},
 	}
-	c.Flags().DurationVar(&t.interval, "interval", 2*time.Second, "time between two updates")
+	c.Flags().DurationVar(&t.interval, "interval", 2*time.Second, "refresh interval")
 	c.Flags().IntVar(&t.limit, "limit", 0, "show at most `N` queues, up to 100; by default as many as fit in the terminal, or 20")
 	c.Flags().BoolVar(&t.once, "once", false, "print the list once, even in a terminal")
-	c.Flags().BoolVar(&t.follow, "follow", false, "print the list again and again; as JSON, each on one line")
+	c.Flags().BoolVar(&t.follow, "follow", false, "print the list at every interval; with -o json, one list per line")
 	addLateAfter(c, &t.lateAfter)
 	return c
 }
@@ -104,9 +103,9 @@ func (t *top) print(ctx context.Context) error {
 			err = t.printList(list, first)
 		case ctx.Err() != nil && t.follow:
 			return nil
-		case !first && t.passing(err):
-			_, text := t.explain(err)
-			_, err = fmt.Fprintln(t.stderr, text)
+		case !first && t.transient(err):
+			_, why := t.explain(err)
+			_, err = fmt.Fprintln(t.stderr, why)
 		}
 		if err != nil || !t.follow {
 			return err
@@ -119,8 +118,8 @@ func (t *top) print(ctx context.Context) error {
 	}
 }
 
-// passing reports whether an error may go away by itself. Whoever watches wants to see the server come back.
-func (t *top) passing(err error) bool {
+// transient reports whether an error may go away, in which case top keeps trying.
+func (t *top) transient(err error) bool {
 	code, _ := t.explain(err)
 	return code == exitUnavailable
 }
@@ -158,7 +157,7 @@ const (
 
 // live keeps the list on the screen until the user quits.
 func (t *top) live(ctx context.Context, out *os.File) error {
-	b := board{namespace: t.namespace, colour: t.getenv("NO_COLOR") == "", hint: "Ctrl-C quits"}
+	b := board{namespace: t.namespace, colour: t.getenv("NO_COLOR") == "", hint: "press Ctrl-C to quit"}
 	measure := func() (limit int) {
 		if b.width, b.height, _ = term.GetSize(int(out.Fd())); b.width <= 0 || b.height <= 0 {
 			b.width, b.height = 80, 24
@@ -178,7 +177,7 @@ func (t *top) live(ctx context.Context, out *os.File) error {
 	if in, ok := t.stdin.(*os.File); ok && isTerminal(in) {
 		if before, err := term.MakeRaw(int(in.Fd())); err == nil {
 			defer term.Restore(int(in.Fd()), before)
-			b.hint = "q quits"
+			b.hint = "press q to quit"
 			go awaitQuit(in, quit)
 		}
 	}
@@ -202,7 +201,7 @@ func (t *top) live(ctx context.Context, out *os.File) error {
 			return nil
 		case err == nil:
 			list, b.now, b.problem = next, time.Now(), ""
-		case t.passing(err):
+		case t.transient(err):
 			_, b.problem = t.explain(err)
 		default:
 			return err

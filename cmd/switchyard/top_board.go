@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 const (
@@ -60,7 +61,7 @@ func (b board) lines(list *v1.ListQueueHistoriesResponse) []string {
 	queues := list.GetQueues()
 	out := []string{b.paint(bold, fmt.Sprintf("%s  (namespace %s, %s)", headline(list), b.namespace, b.now.Format(time.TimeOnly)))}
 	if b.problem != "" {
-		out = append(out, b.paint(red, "not up to date: "+b.problem))
+		out = append(out, b.paint(red, "cannot refresh: "+b.problem))
 	} else if len(queues) > 0 {
 		out = append(out, "")
 	}
@@ -105,7 +106,7 @@ func (b board) lines(list *v1.ListQueueHistoriesResponse) []string {
 	}
 	foot := b.hint
 	if more {
-		foot = strings.TrimSuffix("there are more queues (see --limit, or name a PREFIX); "+foot, "; ")
+		foot = strings.TrimSuffix("more queues not shown (use --limit or a PREFIX); "+foot, "; ")
 	}
 	if foot != "" {
 		out = append(out, b.paint(faint, foot))
@@ -115,38 +116,36 @@ func (b board) lines(list *v1.ListQueueHistoriesResponse) []string {
 
 // headline is the verdict on all queues of a list.
 func headline(list *v1.ListQueueHistoriesResponse) string {
-	behind, silent, troubled := 0, 0, map[string]int{}
+	behind, unreachable, troubled := 0, 0, map[string]int{}
 	for _, q := range list.GetQueues() {
 		switch e := q.GetExplanation(); {
 		case e == nil:
-			silent++
+			unreachable++
 		case e.GetBehind():
 			behind++
 		default:
 			troubled[trouble(e)]++
 		}
 	}
-	text := plural(behind, "queue") + " are behind"
-	switch n := len(list.GetQueues()); {
-	case n == 0:
+	line := text.Counted(behind, "queue is behind", "queues are behind")
+	switch {
+	case len(list.GetQueues()) == 0:
 		return "No queues"
 	case behind == 0:
-		text = "No queue is behind"
-	case behind == 1:
-		text = "1 queue is behind"
+		line = "No queues are behind"
 	}
-	if behind+silent == len(list.GetQueues()) && behind > 0 && list.GetMore() {
-		text = "At least " + text
+	if behind+unreachable == len(list.GetQueues()) && behind > 0 && list.GetMore() {
+		line = "At least " + line
 	}
 	for _, word := range []string{"failing", "stalled", "blocked", "losing tasks"} {
 		if n := troubled[word]; n > 0 {
-			text += fmt.Sprintf(", %d %s", n, word)
+			line += fmt.Sprintf(", %d %s", n, word)
 		}
 	}
-	if silent > 0 {
-		text += fmt.Sprintf(", %d out of reach", silent)
+	if unreachable > 0 {
+		line += fmt.Sprintf(", %d unreachable", unreachable)
 	}
-	return text
+	return line
 }
 
 // numbers returns the heading and the rows up to the sparklines, all of the same width.
@@ -162,23 +161,23 @@ func (b board) numbers(queues []*v1.ListQueueHistoriesResponse_Entry) []string {
 			cells = append(cells, []string{"? " + name, "?", "?", "?", "?", "?", "?", "?", "?", "?"})
 			continue
 		}
-		mark, age, workers := "  ", "-", count(e.GetWorkers().GetPresent())
+		mark, age, workers := "  ", "-", text.Count(e.GetWorkers().GetPresent())
 		if e.GetBehind() {
 			mark = "! "
 		}
 		if e.GetReady() > 0 {
 			age = spanText(e.GetBacklogAge())
 		}
-		// Most stores of dead letters are not meant to have workers.
+		// Most dead-letter queues are not meant to have workers.
 		if w := e.GetWorkers(); w.GetWanted() != w.GetPresent() && e.GetCause() != v1.QueueExplanation_CAUSE_DEAD_LETTERS {
-			workers += ">" + count(w.GetWanted())
+			workers += " (needs " + text.Count(w.GetWanted()) + ")"
 		}
 		cells = append(cells, []string{
-			mark + name, age, count(e.GetReady()), count(e.GetHeld()), count(e.GetDelayed()), count(e.GetRetrying()), count(e.GetDead()),
+			mark + name, age, text.Count(e.GetReady()), text.Count(e.GetHeld()), text.Count(e.GetDelayed()), text.Count(e.GetRetrying()), text.Count(e.GetDead()),
 			shortRate(e.GetAddRate()), shortRate(e.GetCompleteRate()), workers,
 		})
 	}
-	// Where the workers and the last hour would be cut off, other columns give way, the least telling first.
+	// Where the workers and the last hour would be cut off, other columns are dropped, least useful first.
 	spare := []string{"DELAYED", "ADDED/S", "RETRYING", "HELD", "DEAD"}
 	for n := 0; ; n++ {
 		rows := columns(cells, spare[:n])
@@ -216,7 +215,7 @@ func shortRate(rate float64) string {
 	if rate > 0 && rate < 10 {
 		return fmt.Sprintf("%.1f", rate)
 	}
-	return count(int64(rate + 0.5))
+	return text.Count(int64(rate + 0.5))
 }
 
 // ages draws the age of a queue's oldest task. All queues have the same scale, a square root, so that both seconds and

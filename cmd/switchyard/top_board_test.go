@@ -26,18 +26,18 @@ func troubledList() (*v1.ListQueueHistoriesResponse, time.Time) {
 		})
 	}
 	return &v1.ListQueueHistoriesResponse{Queues: []*v1.ListQueueHistoriesResponse_Entry{late, {Queue: "far", Error: "silent\x1b[2J"}, {
-		Queue: "pdf", Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Summary: "keeps up", AddRate: 0.5, CompleteRate: 0.5, Workers: &v1.WorkerDemand{Present: 1, Wanted: 1}},
+		Queue: "pdf", Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Summary: "keeping up", AddRate: 0.5, CompleteRate: 0.5, Workers: &v1.WorkerDemand{Present: 1, Wanted: 1}},
 	}}}, now
 }
 
 func TestBoard_showsWhatSinceWhenAndWhyInOneRow(t *testing.T) {
 	list, now := troubledList()
-	require.Equal(t, `1 queue is behind, 1 out of reach  (namespace shop, 12:20:30)
+	require.Equal(t, `1 queue is behind, 1 unreachable  (namespace shop, 12:20:30)
 
-  QUEUE  OLDEST    READY  ADDED/S  DONE/S  WORKERS  LAST HOUR             WHY
-! mails  20m00s  120,000      200     100    10>65        ▁▁▁▁▁▁▁▃▄▅▆▆▇▇  15 of 25 workers are gone, since 12:00
-? far         ?        ?        ?       ?        ?                        silent\u001b[2J
-  pdf         -        0      0.5     0.5        1                     ▁  keeps up`, strings.Join(board{namespace: "shop", now: now}.lines(list), "\n"))
+  QUEUE  OLDEST    READY  ADDED/S  DONE/S        WORKERS  LAST HOUR             WHY
+! mails  20m00s  120,000      200     100  10 (needs 65)        ▁▁▁▁▁▁▁▃▄▅▆▆▇▇  15 of 25 workers are gone, since 12:00
+? far         ?        ?        ?       ?              ?                        silent\u001b[2J
+  pdf         -        0      0.5     0.5              1                     ▁  keeping up`, strings.Join(board{namespace: "shop", now: now}.lines(list), "\n"))
 }
 
 func TestBoard_fitsAnyTerminal(t *testing.T) {

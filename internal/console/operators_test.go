@@ -105,7 +105,7 @@ func TestWorkers_showWhatTheyHold(t *testing.T) {
 	require.NoError(t, err)
 	b := n.Browser()
 	p := b.Get("workers")
-	require.Contains(t, p.Text(), "1 worker polls, and holds 1 task.")
+	require.Contains(t, p.Text(), "1 worker is polling and holds 1 task.")
 	require.Contains(t, b.Get(p.Find(`class="tog" href="/console/([^"]*)"`)).Text(), polled.GetTasks()[0].GetId())
 	require.Contains(t, b.Get("workers?name=render&skip=-5").Text(), "No worker matches.")
 

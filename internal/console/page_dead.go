@@ -45,8 +45,6 @@ type errorList struct {
 	Unreached unreached
 	// Newest is the latest failure of the errors that are shown.
 	Newest time.Time
-	// Succeeded says that the queue of the Quietened error has completed tasks since. An error is also quiet if nothing is tried.
-	Succeeded bool
 	// View has the page's filter, for the changes that lead back to it.
 	View string
 	// Axis has the labels of the time axis.
@@ -117,9 +115,6 @@ func deadPage(r *request) (*view, error) {
 	if next := r.pressedFor(list); next != "" {
 		return redirect(next), nil
 	}
-	if g := list.Quietened(); g != nil {
-		list.Succeeded = r.succeededSince(g.Queue, g.GetNewestAt().AsTime())
-	}
 	return page("dead", title, list), nil
 }
 
@@ -141,17 +136,6 @@ func (r *request) pressedFor(l *errorList) string {
 	}
 	// No task of the error matches, which the filtered list shows.
 	return r.Here("change", "", "try", "", "see", "")
-}
-
-// succeededSince reports whether a queue is known to have completed a task after a time.
-func (r *request) succeededSince(queue string, t time.Time) bool {
-	ctx, cancel := r.briefly()
-	defer cancel()
-	// Without the history, the page promises nothing.
-	history, _ := r.queues.GetQueueHistory(ctx, &v1.GetQueueHistoryRequest{Namespace: r.Namespace, Queue: queue}, r.seldom())
-	return slices.ContainsFunc(history.GetMinutes(), func(m *v1.QueueMinute) bool {
-		return m.GetCompleted() > 0 && m.GetStart().AsTime().After(t)
-	})
 }
 
 // askWithinBudget makes the calls, several at once. Each reserves much memory, so the node may refuse some only because of
@@ -332,14 +316,6 @@ func (r *request) struggleOf(g *errorRow) time.Duration {
 	return all[n-1].GetEndedAt().AsTime().Sub(all[0].GetStartedAt().AsTime())
 }
 
-// Quietened returns the largest error that has become quiet, or nil.
-func (l *errorList) Quietened() *errorRow {
-	if i := slices.IndexFunc(l.Groups, (*errorRow).Quiet); i >= 0 && !l.Retrying {
-		return l.Groups[i]
-	}
-	return nil
-}
-
 // Day writes a time.Time or a Timestamp like show.Day, and a dash for none.
 func (r *request) Day(t any) template.HTML { return r.writeTime(t, show.Day) }
 
@@ -351,7 +327,7 @@ func (l *errorList) Heading() string {
 	}
 	switch {
 	case l.Tasks.N == 0 && l.Tasks.AtLeast:
-		return "No " + state + " task was found"
+		return "No " + state + " tasks found"
 	case l.Tasks.N == 0:
 		return "No " + state + " tasks"
 	}
@@ -371,7 +347,7 @@ func (g *errorRow) Ignored() bool  { return g.GetStatus() == v1.ErrorStatus_ERRO
 
 // Pieces returns the text with its placeholders marked.
 func (g *errorRow) Pieces() []taskview.Piece {
-	return taskview.Placeholders(cmp.Or(g.GetText(), "(no text)"))
+	return taskview.Placeholders(cmp.Or(g.GetText(), "(no message)"))
 }
 
 // Kind names the kinds of the tasks.
@@ -393,7 +369,7 @@ var errorMarks = map[string]struct {
 	action v1.UpdateErrorGroupRequest_Action
 	notice string
 }{
-	"resolve": {v1.UpdateErrorGroupRequest_ACTION_RESOLVE, "The error is hidden until a task of %s fails like this again."},
+	"resolve": {v1.UpdateErrorGroupRequest_ACTION_RESOLVE, "The error is hidden in %s until it recurs."},
 	"ignore":  {v1.UpdateErrorGroupRequest_ACTION_IGNORE, "The error is hidden in %s until you reopen it."},
 	"reopen":  {v1.UpdateErrorGroupRequest_ACTION_REOPEN, "The error is shown in %s again."},
 }

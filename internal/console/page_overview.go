@@ -14,7 +14,7 @@ import (
 
 const (
 	// boardQueues is the number of queues on the overview, namedQueues that in its verdict, and failingQueues that
-	// under "What fails".
+	// under "Failures".
 	boardQueues   = 20
 	namedQueues   = 3
 	failingQueues = 4
@@ -31,7 +31,7 @@ type overview struct {
 	// Named are the queues that the verdict is about, and Rest what it says about the others.
 	Named []queueRow
 	Rest  string
-	// Unreached says that some queues are out of reach, so that sums are too low.
+	// Unreached says that some queues are unreachable, so totals are too low.
 	Unreached    bool
 	Rows         []queueRow
 	More         bool
@@ -89,7 +89,7 @@ func overviewPage(r *request) (*view, error) {
 	return page("overview", o.Heading, o), nil
 }
 
-// judge writes the verdict, which is about the worst that is the case.
+// judge writes the verdict, which leads with the worst problem.
 func (o *overview) judge() {
 	having := func(has func(queueRow) bool) []queueRow {
 		return slices.DeleteFunc(slices.Clone(o.Rows), func(q queueRow) bool { return !has(q) })
@@ -113,10 +113,10 @@ func (o *overview) judge() {
 	}
 	switch {
 	case all == 0:
-		o.Heading, o.Rest = "Overview", "There is no queue in this namespace that you may see."
+		o.Heading, o.Rest = "Overview", "You have no queues in this namespace."
 		return
 	case n == 0:
-		o.Heading, o.Rest = "Overview", "No queue is behind."
+		o.Heading, o.Rest = "Overview", "No queues are behind."
 		return
 	case all == 1:
 		o.Heading = "The queue " + one
@@ -134,7 +134,7 @@ func (o *overview) judge() {
 		o.Heading = fmt.Sprintf("%s of %s queues %s", word(n), word(all), many)
 	}
 	o.Heading = capital(o.Heading)
-	// A lesser trouble must not vanish behind a greater one.
+	// Smaller problems are mentioned too.
 	if !o.Unreached {
 		for _, state := range []string{"Stuck", "Failing", "Losing tasks"} {
 			if also := having(func(q queueRow) bool { return q.State() == state }); len(also) > 0 && found[0].State() != state {
@@ -148,7 +148,7 @@ func (o *overview) judge() {
 	others := having(func(q queueRow) bool { return q.Level() == "" && !q.Paused() })
 	switch {
 	case n > len(o.Named):
-		o.Rest = "More are below."
+		o.Rest = "See the list for more."
 	case o.More || len(others) == 0:
 	case len(others) == all-n && len(others) > 1:
 		o.Rest = "The other " + word(len(others)) + " are on time."
@@ -188,7 +188,7 @@ func (r *request) failing(rows []queueRow) (fails []failingQueue) {
 				bars[i] = show.Bar{Height: float64(m.GetFailed()) / float64(most), Class: class}
 			}
 		}
-		f.Strip = show.Strip("Failed attempts a minute over the last hour, at most "+show.Count(most), bars[:])
+		f.Strip = show.Strip("Failed attempts per minute over the last hour, at most "+show.Count(most), bars[:])
 		fails = append(fails, f)
 	}
 	slices.SortStableFunc(fails, func(a, b failingQueue) int { return cmp.Compare(b.Share, a.Share) })
@@ -203,7 +203,7 @@ func (r *request) failing(rows []queueRow) (fails []failingQueue) {
 		case list.GetHiddenGroups() > 0:
 			f.Instead = "Its errors are resolved or ignored."
 		case !list.GetStoppedEarly():
-			f.Instead = "None of the tasks that failed is still there."
+			f.Instead = "No failed tasks remain."
 		}
 		for _, g := range list.GetGroups() {
 			if f.Error = g.GetText(); len(g.GetKinds().GetTop()) > 0 {

@@ -127,14 +127,9 @@ func (q *oneQueue) ClassOf(age any) string {
 	return ageClass(duration(age))
 }
 
-// Capped returns what is said in the place of the workers that are needed, or "" if more of them would help.
+// Capped returns the note that replaces the number of workers needed, or "" if more of them may help.
 func (q *oneQueue) Capped() string {
-	switch by := q.Explanation.GetWorkers().GetCappedBy(); {
-	case by == v1.QueueExplanation_CAUSE_STALLED:
-		return "none completes a task"
-	case by == v1.QueueExplanation_CAUSE_FAILURES && q.Explanation.GetCompleteRate() > 0:
-		return "" // The number that would keep up allows for the failures.
-	case by > v1.QueueExplanation_CAUSE_NONE:
+	if q.Explanation.GetWorkers().GetMoreWouldNotHelp() {
 		return "more would not help"
 	}
 	return ""

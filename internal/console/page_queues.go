@@ -68,7 +68,7 @@ var queueColumns = []struct {
 }{
 	{"name", "Name", "", nil},
 	{"", "State", "state", nil},
-	{"age", "Oldest waits", "num", func(q queueRow) float64 { return q.Age().Seconds() }},
+	{"age", "Oldest", "num", func(q queueRow) float64 { return q.Age().Seconds() }},
 	{"-", "Last hour", "sp c2", nil},
 	{"ready", "Ready", "num c1", func(q queueRow) float64 { return float64(q.Counts.GetReady()) }},
 	{"delayed", "Delayed", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetDelayed()) }},

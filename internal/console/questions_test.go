@@ -29,7 +29,7 @@ func TestDead_buttonsActOnWhatTheFieldShows(t *testing.T) {
 	b := n.Browser()
 	trial := linkTo(t, awaitText(t, b, "dead", "45 dead tasks"), "Redrive ten")
 	require.Equal(t, "refused", awaitText(t, b, trial+"error=refused", "Redrive 10 tasks").Request.URL.Query().Get("error"))
-	awaitText(t, b, trial+"error=acme", "None that is shown has this text")
+	awaitText(t, b, trial+"error=acme", "No errors contain this text")
 }
 
 func TestMove_outOfAnOrderedQueueAsksForAPauseBeforehand(t *testing.T) {

@@ -2,14 +2,15 @@ package console
 
 import (
 	"html/template"
-	"strings"
+	"slices"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
+	diagnosis "github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
-// failingShare is the share of failed attempts from which a number is marked.
+// failingShare is the share of failed attempts at which a number is highlighted.
 const failingShare = 0.05
 
 // hour has the minutes of a queue at their places on the time axis. Those without a record are nil.
@@ -27,7 +28,7 @@ func hourOf(minutes []*v1.QueueMinute, now time.Time) (h hour) {
 // queueRow is what lists know about a queue.
 type queueRow struct {
 	Name string
-	// Explanation is nil if the queue is out of reach, and Error then says why.
+	// Explanation is nil if the queue is unreachable, and Error then says why.
 	Explanation *v1.QueueExplanation
 	Error       string
 	// Counts is nil if they are not known.
@@ -37,10 +38,11 @@ type queueRow struct {
 	hour   hour
 }
 
-// AwaitsMove reports whether the queue is paused, and should stay so until a move out of it has ended.
+// AwaitsMove reports whether the queue should stay paused until a move out of it has finished.
 func (q queueRow) AwaitsMove() bool {
-	next := q.Explanation.GetNextStep()
-	return q.Paused() && strings.HasPrefix(next, "switchyard operation get ") && strings.Contains(next, " --wait")
+	return slices.ContainsFunc(q.Explanation.GetFindings(), func(f *v1.Finding) bool {
+		return slices.ContainsFunc(f.GetRemedies(), func(m *v1.WaitReason_Remedy) bool { return m.GetAction() == string(diagnosis.AwaitMove) })
+	})
 }
 
 func (r *request) rowsOf(list *v1.ListQueueHistoriesResponse) []queueRow {
@@ -97,7 +99,7 @@ func (q queueRow) Level() string {
 func (q queueRow) State() string {
 	switch {
 	case q.Unreached():
-		return "Out of reach"
+		return "Unreachable"
 	case q.Paused():
 		return "Paused"
 	case q.Behind() && q.because(v1.QueueExplanation_CAUSE_RATE_LIMIT):
@@ -121,17 +123,8 @@ func (q queueRow) State() string {
 // Cause returns why tasks wait, to begin a sentence with.
 func (q queueRow) Cause() string { return capital(q.Summary()) }
 
-// Summary is that of the explanation, which says nothing of failures as long as they make no task wait.
-func (q queueRow) Summary() string {
-	if !q.Failing() || q.because(v1.QueueExplanation_CAUSE_FAILURES) {
-		return show.Spans(q.Explanation.GetSummary())
-	}
-	fail := show.WholePercent(q.FailShare()) + " of its attempts fail"
-	if q.because(v1.QueueExplanation_CAUSE_NONE) {
-		return fail
-	}
-	return show.Spans(q.Explanation.GetSummary()) + "; " + fail
-}
+// Summary is the server's summary, with durations in the console's format.
+func (q queueRow) Summary() string { return show.Spans(q.Explanation.GetSummary()) }
 
 // onset says what happened when the queue fell behind, for the mark on a plot.
 func (q queueRow) onset() string {
@@ -139,9 +132,9 @@ func (q queueRow) onset() string {
 	case v1.QueueExplanation_CAUSE_WORKERS_GONE:
 		return "workers leave"
 	case v1.QueueExplanation_CAUSE_SLOWER_TASKS:
-		return "tasks take longer"
+		return "tasks slow down"
 	case v1.QueueExplanation_CAUSE_MORE_ADDED:
-		return "more is added"
+		return "add rate rises"
 	case v1.QueueExplanation_CAUSE_FAILURES:
 		return "attempts fail"
 	}
@@ -184,9 +177,10 @@ func (q queueRow) FailShare() float64 {
 // FailsOften reports whether that share deserves a look.
 func (q queueRow) FailsOften() bool { return q.FailShare() >= failingShare }
 
-// Failing reports whether all pages call it failing. That takes fewer failures than being the cause of a wait.
+// Failing reports whether the server has found failing attempts, even if no task waits because of them.
 func (q queueRow) Failing() bool {
-	return q.because(v1.QueueExplanation_CAUSE_FAILURES) || q.FailsOften() && !q.Paused()
+	return q.because(v1.QueueExplanation_CAUSE_FAILURES) ||
+		slices.ContainsFunc(q.Explanation.GetFindings(), func(f *v1.Finding) bool { return f.GetCause() == string(diagnosis.AttemptsFailing) })
 }
 
 // Strip draws the age over the last hour.

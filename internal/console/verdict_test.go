@@ -16,10 +16,10 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 	failing := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_FAILURES}}
 	behind := queueRow{Explanation: &v1.QueueExplanation{Behind: true, Cause: v1.QueueExplanation_CAUSE_NO_WORKERS}}
 	blocked := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_BLOCKED}}
-	flaky := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Summary: "keeps up", FailRate: 8, CompleteRate: 92}}
-	require.Equal(t, "Failing: 8 % of its attempts fail", flaky.State()+": "+flaky.Cause())
+	flaky := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Summary: "keeping up; 8% of attempts are failing", Findings: []*v1.Finding{{Cause: "keeping_up"}, {Cause: "attempts_failing"}}}}
+	require.Equal(t, "Failing: Keeping up; 8% of attempts are failing", flaky.State()+": "+flaky.Cause())
 	for want, o := range map[string]overview{
-		"Overview: No queue is behind.":                                  {Rows: []queueRow{fine, paused}},
+		"Overview: No queues are behind.":                                {Rows: []queueRow{fine, paused}},
 		"Both queues are behind: ":                                       {Rows: []queueRow{behind, behind}},
 		"The queue is behind: ":                                          {Rows: []queueRow{behind}},
 		"Two of six queues are behind, one is failing: Two are on time.": {Rows: []queueRow{behind, behind, failing, fine, fine, paused}},
@@ -29,7 +29,7 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 		"One of two queues is stuck: One is on time.":                    {Rows: []queueRow{blocked, fine}},
 		"One of two queues cannot be reached: ":                          {Rows: []queueRow{{}, behind}},
 		"One queue is behind: ":                                          {Rows: []queueRow{behind, fine}, More: true},
-		"At least 4 queues are behind: More are below.":                  {Rows: []queueRow{behind, behind, behind, behind}, More: true},
+		"At least 4 queues are behind: See the list for more.":           {Rows: []queueRow{behind, behind, behind, behind}, More: true},
 	} {
 		o.judge()
 		require.Equal(t, want, o.Heading+": "+o.Rest)

@@ -84,7 +84,7 @@ func (v *view) Theme() string {
 func (c *Console) parseTemplates() (map[string]*template.Template, error) {
 	frame, err := template.New("").Funcs(template.FuncMap{
 		"text": show.Text, "lines": show.Lines, "plain": show.Plain, "icon": show.Icon, "signal": show.Signal,
-		"rate": show.Rate, "percent": show.Percent, "sentence": sentence, "spans": show.Spans, "contains": strings.Contains,
+		"rate": show.Rate, "percent": show.Percent, "sentence": sentence, "spans": show.Spans,
 		"count":        func(n any) string { return show.Count(integer(n)) },
 		"plural":       func(n any, noun string) string { return show.Plural(integer(n), noun) },
 		"duration":     func(d any) string { return show.Duration(duration(d)) },

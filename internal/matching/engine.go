@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/explain"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/trend"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/calls"
@@ -124,6 +125,7 @@ type (
 type Engine struct {
 	*job.Node
 	*owner.Table
+	*explain.Explainer
 	*callService
 	*dependentService
 	*homeService
@@ -159,6 +161,7 @@ func New(o Options) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
+	e.Explainer = explain.New(e.Inspector())
 	e.wire()
 	depths := e.observe()
 	for _, c := range e.Collectors {

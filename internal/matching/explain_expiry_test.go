@@ -13,12 +13,12 @@ import (
 func TestExplainQueue_foreseesAndCountsExpiredTasks(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 1, TimeToLive: durationpb.New(41 * time.Second)}, func(f *fixture) {
 		f.addSpecs(100, nil)
-		require.Contains(f, f.explainQueue("q").GetSummary(), "tasks expire unless they start within its time to live of 41s")
+		require.Contains(f, f.explainQueue("q").GetSummary(), "tasks expire unless they start within 41s")
 		for i := range 21 {
 			task := f.poll("q", 1, time.Second, time.Minute)[0]
 			time.Sleep(2 * time.Second)
 			if i == 10 {
-				require.Contains(f, f.explainQueue("q").GetSummary(), "the backlog takes longer than its time to live of 41s")
+				require.Contains(f, f.explainQueue("q").GetSummary(), "the backlog takes longer than their time to live of 41s")
 			}
 			_, err := f.CompleteTasks(f.ctx, &v1.CompleteTasksRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{task.GetLeaseToken()}})
 			require.NoError(f, err)
@@ -32,7 +32,7 @@ func TestExplainQueue_foreseesAndCountsExpiredTasks(t *testing.T) {
 		wait(1)
 		e := f.explainQueue("q")
 		require.Equal(f, v1.QueueExplanation_CAUSE_EXPIRED, e.GetCause())
-		require.Equal(f, "79 tasks have lately expired unstarted", e.GetSummary())
+		require.Equal(f, "79 tasks recently expired before starting", e.GetSummary())
 		require.EqualValues(f, 79, f.describe("q").GetStats().GetRecentlyExpired())
 		wait(5)
 		require.Equal(f, "idle", f.explainQueue("q").GetSummary())
@@ -48,14 +48,15 @@ func TestExplainQueue_foreseesTheTimeToLiveOfSingleTasks(t *testing.T) {
 		f.addSpecs(40, nil)
 		mortal := f.addSpecs(50, live(65*time.Second+time.Second/2))
 		f.addSpecs(40, live(24*time.Hour))
-		require.Contains(f, f.explainQueue("q").GetSummary(), "a time to live runs for 90 of its ready tasks, and the first ends in 1m5s")
+		require.Contains(f, f.explainQueue("q").GetSummary(), "90 ready tasks have a time to live, and the first expires in 1m5s")
 		for range 35 {
 			tasks := f.poll("q", 1, time.Second, time.Minute)
 			time.Sleep(time.Second)
 			f.complete("q", tasks...)
 		}
 		e := f.explainQueue("q")
-		require.Regexp(f, `up to 2\d of its tasks will expire before their turn, the first in 30s; 2 workers, started now`, e.GetSummary())
+		require.Regexp(f, `up to 2\d tasks will expire before starting, the first in 30s`, e.GetSummary())
+		require.Contains(f, e.String(), "scale to 2 workers")
 		require.Nil(f, e.GetDoneIn())
 		require.EqualValues(f, 2, e.GetWorkers().GetToFinishInHour())
 
@@ -65,6 +66,6 @@ func TestExplainQueue_foreseesTheTimeToLiveOfSingleTasks(t *testing.T) {
 		}
 		reason := f.explain(mortal[49].Id, nil).GetReasons()[0]
 		require.Equal(f, v1.WaitCause_WAIT_CAUSE_EXPIRES, reason.GetCause())
-		require.Regexp(f, `within its time to live; it was dropped \d.*s ago, 1m\ds after it was added`, reason.GetText())
+		require.Regexp(f, `it expired \d.*s ago, 1m\ds after it was added`, reason.GetText())
 	})
 }

@@ -36,7 +36,7 @@ func TestExplain_namesFirstWhatSetsThePaceOfALine(t *testing.T) {
 	}
 }
 
-func TestExplain_offersOnceToTakeBackLeasesAndSaysToWait(t *testing.T) {
+func TestExplain_offersOnceToTakeBackLeasesThatTheCommandSelects(t *testing.T) {
 	toExplain(t, &v1.QueueConfig{Concurrency: new(int32(2)), LeaseTime: durationpb.New(time.Hour)}, func(f *fixture) {
 		for range 50 {
 			f.complete("q", f.workFor(2, 100*time.Millisecond)...)
@@ -44,8 +44,11 @@ func TestExplain_offersOnceToTakeBackLeasesAndSaysToWait(t *testing.T) {
 		f.workFor(2, 100*time.Millisecond)
 		id := f.add("q", spec(""))[0].GetId()
 		time.Sleep(20 * time.Second)
+		require.NotContains(f, f.explain(id, nil).String(), "--release", "the leases are too young to doubt")
+		time.Sleep(20 * time.Second)
 		e := f.explain(id, nil).String()
-		require.Equal(f, 1, strings.Count(e, "--release --silent-for"), e)
-		require.Contains(f, e, "wait until they have been silent")
+		require.Equal(f, 1, strings.Count(e, "--release --silent-for 40s"), e)
+		filter := &v1.TaskFilter{SilentFor: durationpb.New(40 * time.Second)}
+		require.EqualValues(f, 2, f.endOf(f.startUpdate(&taskUpdate{Action: doRelease, Filter: filter})).GetChanged())
 	})
 }

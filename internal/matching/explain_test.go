@@ -211,7 +211,7 @@ func TestExplain_saysNeverIfAParentInAnotherQueueIsDead(t *testing.T) {
 		}
 		f.add("q", child)
 		f.poll("q", 1, 0, 0)
-		require.Contains(f, f.explain(child.Id, nil).GetReasons()[0].GetText(), `of queue "other", which will not start`)
+		require.Contains(f, f.explain(child.Id, nil).GetReasons()[0].GetText(), `in queue "other", which is held up because no workers are polling queue "other"`)
 
 		// Each of the five has its turn, since not all are surveyed.
 		for _, parent := range f.poll("other", 5, 0, time.Hour) {
@@ -224,11 +224,11 @@ func TestExplain_saysNeverIfAParentInAnotherQueueIsDead(t *testing.T) {
 			f.poll("q", 1, 0, 0)
 			e := f.explain(child.Id, nil)
 			require.Equal(f, v1.WaitCause_WAIT_CAUSE_DEPENDENCY, e.GetStart().GetNeverBecause())
-			require.Equal(f, "it depends on task "+parent.GetId()+` of queue "other", which is dead`, e.GetReasons()[0].GetText())
+			require.Equal(f, "it depends on task "+parent.GetId()+` in queue "other", which is dead`, e.GetReasons()[0].GetText())
 			require.Equal(f, "switchyard queue redrive other "+parent.GetId(), e.GetReasons()[0].GetRemedies()[0].GetCommand())
 
-			stranger := access.WithViewer(f.ctx, &access.Identity{})
-			e, err = f.ExplainTask(stranger, &v1.ExplainTaskRequest{Namespace: "default", Queue: "q", Id: child.Id})
+			outsider := access.WithViewer(f.ctx, &access.Identity{})
+			e, err = f.ExplainTask(outsider, &v1.ExplainTaskRequest{Namespace: "default", Queue: "q", Id: child.Id})
 			require.NoError(f, err)
 			require.True(f, e.GetStart().GetAtLeast())
 			require.NotContains(f, e.String(), parent.GetId(), "the caller may not read the other queue")

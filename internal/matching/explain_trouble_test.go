@@ -45,10 +45,10 @@ func TestExplain_offersNoWorkersForAnOutage(t *testing.T) {
 		passing int64 // every so many attempts succeed all the same
 		summary string
 	}{
-		"snoozed":        {10 * time.Second, 0, `^workers put their tasks back \(.*\), and have completed none for`},
-		"released":       {0, 0, `^workers put their tasks back`},
-		"mostly snoozed": {10 * time.Second, 15, `^workers put back 9\d % of the tasks`},
-		"failed":         {-1, 0, `^100 % of the attempts fail`},
+		"snoozed":        {10 * time.Second, 0, `^workers keep releasing tasks \(.*\) and have completed none in`},
+		"released":       {0, 0, `^workers keep releasing tasks`},
+		"mostly snoozed": {10 * time.Second, 15, `^9\d% of attempts are released`},
+		"failed":         {-1, 0, `^100% of attempts are failing`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -207,7 +207,7 @@ func TestExplainQueue_countsTheTasksThatAFullQueueDoesNotLetIn(t *testing.T) {
 		f.addSpecs(20, nil)
 		f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "small"})
 		time.Sleep(time.Second)
-		require.Equal(f, `17 tasks are waiting to be let into another queue; an operation moves tasks to queue "small"`, f.explainQueue("q").GetSummary())
+		require.Equal(f, `17 tasks are waiting to enter another queue; an operation is moving tasks to queue "small"`, f.explainQueue("q").GetSummary())
 		list, err := f.ListQueues(f.ctx, &v1.ListQueuesRequest{Namespace: "default", PageSize: 10})
 		require.NoError(f, err)
 		outgoing := map[string]int64{}
@@ -230,7 +230,7 @@ func TestExplain_saysThatWorkersWhichPromisedNothingMayHaveDied(t *testing.T) {
 		id := f.add("q", spec(""))[0].GetId()
 		time.Sleep(87 * time.Second)
 		e := f.explain(id, nil)
-		require.Regexp(f, `their tasks are long or hang, or they have died; check ".*" \(last poll 1m27s ago\)$`, e.GetReasons()[0].GetText())
+		require.Regexp(f, `^2 tasks are running, but none has finished in 1m27s; 2 leased tasks have had no heartbeat for 1m27s$`, e.GetReasons()[0].GetText())
 		require.True(f, e.GetStart().GetAtLeast())
 		require.Zero(f, e.GetStart().GetWait().AsDuration())
 	})

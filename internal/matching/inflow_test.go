@@ -22,10 +22,10 @@ func TestExplainQueue_neverCallsAGrowingBacklogCatchingUp(t *testing.T) {
 		summary string
 	}{
 		"redrive": {func(f *fixture) { f.addSpecs(900, nil); f.killReady(map[string]int{}) },
-			&taskUpdate{Action: v1.TaskAction_TASK_ACTION_REDRIVE, RateLimit: 5}, "; an operation redrives tasks at 5/s$"},
+			&taskUpdate{Action: v1.TaskAction_TASK_ACTION_REDRIVE, RateLimit: 5}, "; an operation is redriving tasks at 5/s$"},
 		"run now": {func(f *fixture) { f.addSpecs(900, later(time.Hour, 0)) },
-			&taskUpdate{Action: v1.TaskAction_TASK_ACTION_RUN_NOW, RateLimit: 5}, "; an operation brings tasks forward at 5/s$"},
-		"delays that end": {func(f *fixture) { f.addSpecs(900, later(6*time.Minute, time.Second/5)) }, nil, "^more becomes ready"},
+			&taskUpdate{Action: v1.TaskAction_TASK_ACTION_RUN_NOW, RateLimit: 5}, "; an operation is running delayed tasks early at 5/s$"},
+		"delays that end": {func(f *fixture) { f.addSpecs(900, later(6*time.Minute, time.Second/5)) }, nil, "^tasks become ready faster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			toExplain(t, &v1.QueueConfig{}, func(f *fixture) {
@@ -45,7 +45,7 @@ func TestExplainQueue_neverCallsAGrowingBacklogCatchingUp(t *testing.T) {
 					require.InDelta(f, 5, e.GetWorkers().GetToKeepUp(), 2, "%v", e)
 				}
 				time.Sleep(3 * time.Minute)
-				require.Equal(f, "working off a backlog at 1/s", f.explainQueue("q").GetSummary())
+				require.Equal(f, "draining a backlog at 1/s", f.explainQueue("q").GetSummary())
 			})
 		})
 	}
@@ -85,7 +85,7 @@ func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
 			id := page.GetTasks()[0].GetId()
 			why, err := f.ExplainTask(f.ctx, &v1.ExplainTaskRequest{Namespace: "default", Queue: "letters", Id: id})
 			require.NoError(t, err)
-			require.Equal(t, `it is a dead letter: it has died in queue "q"`, why.GetReasons()[0].GetText())
+			require.Equal(t, `it is a dead letter from queue "q"`, why.GetReasons()[0].GetText())
 			require.Len(t, why.GetReasons()[0].GetRemedies(), 1)
 			require.Equal(t, "switchyard task update letters "+id+" --move-to q", why.GetReasons()[0].GetRemedies()[0].GetCommand())
 			f.unloadAll("letters", 1)
@@ -167,7 +167,7 @@ func TestStopOperation_saysWhatAFullQueueHasNotAccepted(t *testing.T) {
 		id := f.startUpdate(&taskUpdate{Action: v1.TaskAction_TASK_ACTION_MOVE, ToQueue: "full"})
 		time.Sleep(20 * time.Second)
 		require.Contains(f, f.stopUpdate(id).GetProblem(), `queue "full" had not accepted 90 of the tasks`)
-		require.Equal(f, "no worker polls; it is full at 10 and refuses new tasks", f.explainQueue("full").GetSummary())
+		require.Equal(f, "no workers are polling; the queue is full (10 tasks) and rejecting new tasks", f.explainQueue("full").GetSummary())
 	})
 }
 
@@ -177,8 +177,8 @@ func TestExplainQueue_namesAMoveAtBothOfItsEnds(t *testing.T) {
 		f.addSpecs(100, nil)
 		id := f.startUpdate(&taskUpdate{Action: v1.TaskAction_TASK_ACTION_MOVE, ToQueue: "to", RateLimit: 0.5})
 		time.Sleep(90 * time.Second)
-		require.Contains(f, f.explainQueue("q").GetSummary(), `; an operation moves tasks to queue "to" at 0.5/s`)
-		require.Contains(f, f.explainQueue("to").GetSummary(), `; an operation moves tasks here from queue "q" at 0.5/s`)
+		require.Contains(f, f.explainQueue("q").GetSummary(), `; an operation is moving tasks to queue "to" at 0.5/s`)
+		require.Contains(f, f.explainQueue("to").GetSummary(), `; an operation is moving tasks here from queue "q" at 0.5/s`)
 		f.stopUpdate(id)
 		require.NotContains(f, f.explainQueue("q").GetSummary()+f.explainQueue("to").GetSummary(), "operation")
 	})

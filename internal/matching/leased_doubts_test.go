@@ -8,19 +8,19 @@ import (
 )
 
 func TestExplain_admitsThatWorkersWithoutAHeartbeatMayAllHaveDied(t *testing.T) {
-	const doubt = "nothing has been heard of 2 leased tasks for 40s"
+	const doubt = "2 leased tasks have had no heartbeat for 40s"
 	toExplain(t, nil, func(f *fixture) {
 		f.addSome("q", 3)
 		dead, promised := f.takeFor("dead", 2, 0), f.takeFor("slow", 1, 120)[0]
 		time.Sleep(20 * time.Second)
-		require.NotContains(f, f.explainQueue("q").GetSummary(), "heard")
+		require.NotContains(f, f.explainQueue("q").GetSummary(), "heartbeat")
 		time.Sleep(20 * time.Second)
 		e := f.explainQueue("q")
 		require.Nil(f, e.GetSilent(), "--silent asks for no confirmation, so it must not select a guess")
 		require.Contains(f, e.GetSummary(), doubt)
-		require.NotContains(f, e.GetSummary(), "keeps up")
+		require.NotContains(f, e.GetSummary(), "keeping up")
 		require.Equal(f, "switchyard task list q --silent-for 40s", e.GetNextStep())
-		require.Contains(f, f.explain(dead[0].GetId(), nil).GetReasons()[0].GetText(), "cannot tell whether it is at work, hangs or has died")
+		require.Contains(f, f.explain(dead[0].GetId(), nil).GetReasons()[0].GetText(), "its worker has sent no heartbeat for 40s")
 		require.Empty(f, f.explain(promised.GetId(), nil).GetReasons())
 
 		id := f.addSpecs(1, nil)[0].Id
@@ -31,7 +31,7 @@ func TestExplain_admitsThatWorkersWithoutAHeartbeatMayAllHaveDied(t *testing.T) 
 		for _, task := range dead {
 			f.showLife(task)
 		}
-		require.NotContains(f, f.explainQueue("q").GetSummary(), "heard")
+		require.NotContains(f, f.explainQueue("q").GetSummary(), "heartbeat")
 	})
 }
 
@@ -50,7 +50,7 @@ func TestExplainTask_saysThatAHandlerMayHang(t *testing.T) {
 		}
 		reasons := f.explain(task.GetId(), nil).GetReasons()
 		require.Len(f, reasons, 1)
-		require.Equal(f, "it has run for 48s, while a task of its queue usually takes 10s, so its handler may hang", reasons[0].GetText())
+		require.Equal(f, "it has been running for 48s, while tasks in its queue usually take 10s", reasons[0].GetText())
 		require.Equal(f, "switchyard task update q "+task.GetId()+" --release", reasons[0].GetRemedies()[0].GetCommand())
 	})
 }

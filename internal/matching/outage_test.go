@@ -100,7 +100,7 @@ func TestWorkersWanted_doNotRiseInAnOutageNorOvershootAfterIt(t *testing.T) {
 	}
 }
 
-var stalledFor = regexp.MustCompile(`^no task has (?:ended|been completed) for (\w+)`)
+var stalledFor = regexp.MustCompile(`^(?:no tasks have completed|.* running, but none has finished) in (\w+)`)
 
 func playOutage(t *testing.T, o outage, before, during int, follow bool) {
 	reg := prometheus.NewRegistry()

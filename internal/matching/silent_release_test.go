@@ -20,7 +20,7 @@ func TestFilter_silentSelectsWhatTheExplanationCallsSilent(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		e := f.explainQueue("q")
 		require.EqualValues(f, 6, e.GetSilent().GetTasks())
-		require.NotContains(f, e.GetSummary(), "keeps up")
+		require.NotContains(f, e.GetSummary(), "keeping up")
 
 		filter := &v1.TaskFilter{Silent: true}
 		listed, _, _ := f.listAll(&v1.ListTasksRequest{PageSize: 4, Filter: filter})

@@ -57,7 +57,7 @@ func TestWorkersWanted_leaveOutKilledWorkersWhoseLeasesAreLong(t *testing.T) {
 				require.EqualValues(t, 2, e.GetWorkers().GetPresent())
 				require.InDelta(t, 1, e.GetWorkers().GetRatePerWorker(), 0.15)
 				require.EqualValues(t, 12, more.GetWorkers())
-				require.Contains(t, e.GetSummary(), "; 3 tasks are held by 3 silent workers for up to 56m")
+				require.Contains(t, e.GetSummary(), "; 3 silent workers hold 3 tasks for up to 56m")
 				require.Equal(t, "switchyard task update q --release --silent", e.GetSilent().GetReleaseCommand())
 				require.EqualValues(t, 3, values(t, reg)["silent_tasks q"])
 				f.endOf(f.startUpdate(&taskUpdate{Action: doRelease, Filter: &v1.TaskFilter{Silent: true}}))
@@ -230,7 +230,7 @@ func TestExplain_offersToCancelTheHeadOfAGroupOnlyIfNoReleaseWouldDo(t *testing.
 	toExplain(t, &v1.QueueConfig{Ordered: true}, func(f *fixture) {
 		specs := f.addSpecs(2, func(_ int, s *v1.TaskSpec) { s.Key = "k" })
 		f.takeFor("w", 1, 15)
-		require.Contains(f, f.explain(specs[1].Id, nil).String(), "deletes that task for good")
+		require.Contains(f, f.explain(specs[1].Id, nil).String(), "deletes the task permanently")
 		time.Sleep(time.Minute)
 		e := f.explain(specs[1].Id, nil).String()
 		require.Contains(f, e, "--release")

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/explain"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/forecast"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -29,13 +30,13 @@ func (e *Engine) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionReq
 	if !e.Owns(id) {
 		return nil, job.ErrNotOwned
 	}
-	src := forecast.Source{Rows: int(min(max(req.GetRows(), 0), queues.SurveyRows))}
+	src := forecast.Source{Rows: int(min(max(req.GetRows(), 0), explain.SurveyRows))}
 	if src.Rows > 0 {
 		row, err := e.GetRow(ctx, id.Namespace, id.Queue)
 		if err != nil {
 			return nil, err
 		}
-		forecastLimits := queues.ForecastLimits(row)
+		forecastLimits := explain.Limits(row)
 		src.Limits = &forecastLimits
 	}
 	var survey *forecast.Survey

@@ -21,8 +21,8 @@ func TestExplainQueue_asksForNoMoreWorkersWhileTasksHang(t *testing.T) {
 		summary string
 		next    string
 	}{
-		"with a timeout": {20 * time.Second, "^100 % of the attempts fail$", "switchyard queue errors q"},
-		"without":        {time.Hour, `^no task has ended for \dm\d+s, although workers hold 2; their tasks are long or hang, or they have died; nothing has been heard of 2 `, "switchyard task list q --state leased"},
+		"with a timeout": {20 * time.Second, "^100% of attempts are failing$", "switchyard queue errors q"},
+		"without":        {time.Hour, `^2 tasks are running, but none has finished in \dm\d+s; 2 leased tasks have had no heartbeat`, "switchyard task list q --state leased"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -123,20 +123,19 @@ func TestExplainQueue_callsNoQueueIdleOrCaughtUpWhoseTasksCannotStart(t *testing
 		next   string
 		never  v1.WaitCause
 	}{
-		"9 tasks are held and none runs; 1 task is dead": {
+		"9 tasks are held and none are running; 1 task is dead": {
 			&v1.QueueConfig{Ordered: true, MaxAttempts: 1}, "k", func(f *fixture) { fail(f, 1) },
 			[]int64{9, 0, 1}, "switchyard task list q --state dead", v1.WaitCause_WAIT_CAUSE_GROUP,
 		},
-		"10 tasks are held, and the concurrency of keys is 0": {
+		"10 tasks are held because key concurrency is 0": {
 			&v1.QueueConfig{KeyConcurrency: new(int32(0))}, "k", func(*fixture) {},
 			[]int64{10, 0, 0}, "switchyard queue update q --key-concurrency 1", v1.WaitCause_WAIT_CAUSE_KEY_CONCURRENCY,
 		},
-		"9 tasks are held by keys or by other tasks; nothing has been heard of 1 leased task for 2m0s, " +
-			"and workers that promise no heartbeat count as working even if they have died": {
+		"9 tasks are held by keys or dependencies; 1 leased task has had no heartbeat for 2m0s": {
 			&v1.QueueConfig{KeyConcurrency: new(int32(1))}, "k", func(f *fixture) { f.poll("q", 1, time.Second, time.Hour) },
 			[]int64{9, 0, 0}, "switchyard task list q --state held", 0,
 		},
-		"100 % of the attempts fail": {
+		"100% of attempts are failing": {
 			&v1.QueueConfig{Retry: &v1.RetryPolicy{InitialBackoff: durationpb.New(time.Hour)}}, "", func(f *fixture) { fail(f, 10) },
 			[]int64{0, 10, 0}, "switchyard queue errors q", 0,
 		},
@@ -173,7 +172,7 @@ func TestExplain_blamesBusyWorkersThatHaveNeverEndedATask(t *testing.T) {
 		require.Equal(f, v1.WaitCause_WAIT_CAUSE_WORKERS_BUSY, reasons[0].GetCause())
 
 		e := f.explainQueue("q")
-		require.Regexp(f, "^no task has ended for 3m0s, although workers hold 2; nothing has been heard of ", e.GetSummary())
+		require.Regexp(f, "^2 tasks are running, but none has finished in 3m0s; 2 leased tasks have had no heartbeat", e.GetSummary())
 		require.Zero(f, e.GetAddRate())
 		require.EqualValues(f, 1, e.GetWorkers().GetWanted())
 	})

@@ -18,6 +18,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/explain"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
@@ -47,6 +48,7 @@ const leaveTime = time.Second
 // on which other nodes reach them.
 type Member struct {
 	*queues.Queues
+	*explain.Explainer
 	frontend.Services
 	config Options
 	logger *slog.Logger
@@ -316,7 +318,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 			Router: o.Router, Peers: o.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions, Quota: o.Quota,
 		})
 		if err == nil {
-			n.Queues = q
+			n.Queues, n.Explainer = q, explain.New(q.Inspector())
 			n.quotas.Start(n.Router, q)
 		}
 		return err
@@ -324,7 +326,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 	if n.engine, err = matching.New(o); err != nil {
 		return err
 	}
-	n.Queues = n.engine.Queues
+	n.Queues, n.Explainer = n.engine.Queues, n.engine.Explainer
 	n.quotas.Start(n.Router, n.engine.Queues)
 	n.peers.Attach(n.engine)
 	gateway.RegisterPartitions(n.grpc, n.engine, n.config.MemoryBytes, n.logger)

@@ -21,6 +21,8 @@ func TestNumbers(t *testing.T) {
 		{Plural(1200, "more worker"), "1,200 more workers"},
 		{Counted(1, "task is", "tasks are"), "1 task is"},
 		{Counted(2, "task is", "tasks are"), "2 tasks are"},
+		{Capital(""), ""},
+		{Capital("élan vital"), "Élan vital"},
 		{PerSecond(0), "0/s"},
 		{PerSecond(0.55249), "0.552/s"},
 		{PerSecond(99.99), "100/s"},

@@ -50,8 +50,8 @@ const (
 	WaitCause_WAIT_CAUSE_WORKERS_BUSY WaitCause = 11
 	// No worker waits for a task, holds one, or has polled within the last 5 s.
 	WaitCause_WAIT_CAUSE_NO_WORKER WaitCause = 12
-	// All workers have named their kinds, and none has named that of the task. It is delivered all
-	// the same, and its attempts can be expected to fail.
+	// All workers have named their kinds, and none has named that of the task. It is still
+	// delivered, and its attempts will probably fail.
 	WaitCause_WAIT_CAUSE_NO_WORKER_OF_KIND WaitCause = 13
 	WaitCause_WAIT_CAUSE_DEAD              WaitCause = 14
 	// Its time to live ends before its turn comes.
@@ -133,13 +133,13 @@ func (WaitCause) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_forecast_proto_rawDescGZIP(), []int{0}
 }
 
-// WhatIf is a change that a forecast assumes. Nothing is really changed.
+// WhatIf is a change that a forecast assumes. Nothing is changed.
 type WhatIf struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of workers, 0 to 1,000,000. They are assumed to be like the present ones, or to run
 	// one task at a time if there are none.
 	Workers *int32 `protobuf:"varint,1,opt,name=workers,proto3,oneof" json:"workers,omitempty"`
-	// So many workers more, or fewer if it is negative. Cannot be combined with workers.
+	// Workers to add, or to remove if it is negative. Cannot be combined with workers.
 	MoreWorkers int32 `protobuf:"varint,2,opt,name=more_workers,json=moreWorkers,proto3" json:"more_workers,omitempty"`
 	// The queue's rate_limit, in tasks per second.
 	RateLimit *float64 `protobuf:"fixed64,3,opt,name=rate_limit,json=rateLimit,proto3,oneof" json:"rate_limit,omitempty"`
@@ -279,7 +279,9 @@ type WaitReason struct {
 	Text     string               `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	Remedies []*WaitReason_Remedy `protobuf:"bytes,3,rep,name=remedies,proto3" json:"remedies,omitempty"`
 	// The task in the same queue to look at next: the first one of the group, or a dependency.
-	TaskId        string `protobuf:"bytes,4,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	TaskId string `protobuf:"bytes,4,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// The facts that text is made of. Their remedies are in the field above.
+	Findings      []*Finding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -342,7 +344,112 @@ func (x *WaitReason) GetTaskId() string {
 	return ""
 }
 
-// ForecastBasis has the measurements that a forecast rests on.
+func (x *WaitReason) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+// Finding is one fact about a queue or a task.
+type Finding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What was found, for programs: "workers_gone", "tasks_will_expire". Values never change; new
+	// ones may be added.
+	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The finding as a clause, for people. The wording may change.
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// The main numbers in text. Those that it does not mention are unset. rate is per second.
+	Tasks    int64                `protobuf:"varint,3,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	Workers  int32                `protobuf:"varint,4,opt,name=workers,proto3" json:"workers,omitempty"`
+	Rate     float64              `protobuf:"fixed64,5,opt,name=rate,proto3" json:"rate,omitempty"`
+	Duration *durationpb.Duration `protobuf:"bytes,6,opt,name=duration,proto3" json:"duration,omitempty"`
+	// What to do about a finding of a queue, best first. Their start is unset.
+	Remedies      []*WaitReason_Remedy `protobuf:"bytes,7,rep,name=remedies,proto3" json:"remedies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Finding) Reset() {
+	*x = Finding{}
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Finding) ProtoMessage() {}
+
+func (x *Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Finding.ProtoReflect.Descriptor instead.
+func (*Finding) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_forecast_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Finding) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Finding) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Finding) GetTasks() int64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *Finding) GetWorkers() int32 {
+	if x != nil {
+		return x.Workers
+	}
+	return 0
+}
+
+func (x *Finding) GetRate() float64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *Finding) GetDuration() *durationpb.Duration {
+	if x != nil {
+		return x.Duration
+	}
+	return nil
+}
+
+func (x *Finding) GetRemedies() []*WaitReason_Remedy {
+	if x != nil {
+		return x.Remedies
+	}
+	return nil
+}
+
+// ForecastBasis has the measurements behind a forecast.
 type ForecastBasis struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Workers that wait for a task, hold one, or have polled within the last 5 s.
@@ -360,7 +467,7 @@ type ForecastBasis struct {
 
 func (x *ForecastBasis) Reset() {
 	*x = ForecastBasis{}
-	mi := &file_switchyard_v1_forecast_proto_msgTypes[3]
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -372,7 +479,7 @@ func (x *ForecastBasis) String() string {
 func (*ForecastBasis) ProtoMessage() {}
 
 func (x *ForecastBasis) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_forecast_proto_msgTypes[3]
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -385,7 +492,7 @@ func (x *ForecastBasis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForecastBasis.ProtoReflect.Descriptor instead.
 func (*ForecastBasis) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_forecast_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_forecast_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ForecastBasis) GetWorkers() int32 {
@@ -420,7 +527,7 @@ func (x *ForecastBasis) GetAddRate() float64 {
 // including those that arrive until then.
 type QueueForecast struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As things are, and after the change.
+	// Without and with the change.
 	Present       *QueueForecast_Outcome `protobuf:"bytes,1,opt,name=present,proto3" json:"present,omitempty"`
 	Changed       *QueueForecast_Outcome `protobuf:"bytes,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	Basis         *ForecastBasis         `protobuf:"bytes,3,opt,name=basis,proto3" json:"basis,omitempty"`
@@ -430,7 +537,7 @@ type QueueForecast struct {
 
 func (x *QueueForecast) Reset() {
 	*x = QueueForecast{}
-	mi := &file_switchyard_v1_forecast_proto_msgTypes[4]
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -442,7 +549,7 @@ func (x *QueueForecast) String() string {
 func (*QueueForecast) ProtoMessage() {}
 
 func (x *QueueForecast) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_forecast_proto_msgTypes[4]
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -455,7 +562,7 @@ func (x *QueueForecast) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueForecast.ProtoReflect.Descriptor instead.
 func (*QueueForecast) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_forecast_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_forecast_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QueueForecast) GetPresent() *QueueForecast_Outcome {
@@ -487,14 +594,18 @@ type WaitReason_Remedy struct {
 	// The command that does it, quoted for a POSIX shell. Empty if there is none.
 	Command string `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
 	// When the task would start after this change alone.
-	Start         *Estimate `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
+	Start *Estimate `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
+	// What it does, for programs: "resume", "await_move". Values never change; new ones may be added.
+	Action string `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
+	// A sentence to show with the command, if running it carries a risk.
+	Caution       string `protobuf:"bytes,5,opt,name=caution,proto3" json:"caution,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WaitReason_Remedy) Reset() {
 	*x = WaitReason_Remedy{}
-	mi := &file_switchyard_v1_forecast_proto_msgTypes[5]
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +617,7 @@ func (x *WaitReason_Remedy) String() string {
 func (*WaitReason_Remedy) ProtoMessage() {}
 
 func (x *WaitReason_Remedy) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_forecast_proto_msgTypes[5]
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -543,6 +654,20 @@ func (x *WaitReason_Remedy) GetStart() *Estimate {
 	return nil
 }
 
+func (x *WaitReason_Remedy) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *WaitReason_Remedy) GetCaution() string {
+	if x != nil {
+		return x.Caution
+	}
+	return ""
+}
+
 // Outcome is the result of one simulation.
 type QueueForecast_Outcome struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -556,7 +681,7 @@ type QueueForecast_Outcome struct {
 
 func (x *QueueForecast_Outcome) Reset() {
 	*x = QueueForecast_Outcome{}
-	mi := &file_switchyard_v1_forecast_proto_msgTypes[6]
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +693,7 @@ func (x *QueueForecast_Outcome) String() string {
 func (*QueueForecast_Outcome) ProtoMessage() {}
 
 func (x *QueueForecast_Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_forecast_proto_msgTypes[6]
+	mi := &file_switchyard_v1_forecast_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +706,7 @@ func (x *QueueForecast_Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueForecast_Outcome.ProtoReflect.Descriptor instead.
 func (*QueueForecast_Outcome) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_forecast_proto_rawDescGZIP(), []int{4, 0}
+	return file_switchyard_v1_forecast_proto_rawDescGZIP(), []int{5, 0}
 }
 
 func (x *QueueForecast_Outcome) GetCaughtUp() *Estimate {
@@ -622,17 +747,28 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\bEstimate\x12-\n" +
 	"\x04wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12\x19\n" +
 	"\bat_least\x18\x02 \x01(\bR\aatLeast\x12=\n" +
-	"\rnever_because\x18\x03 \x01(\x0e2\x18.switchyard.v1.WaitCauseR\fneverBecause\"\x8e\x02\n" +
+	"\rnever_because\x18\x03 \x01(\x0e2\x18.switchyard.v1.WaitCauseR\fneverBecause\"\xf5\x02\n" +
 	"\n" +
 	"WaitReason\x12.\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x18.switchyard.v1.WaitCauseR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12<\n" +
 	"\bremedies\x18\x03 \x03(\v2 .switchyard.v1.WaitReason.RemedyR\bremedies\x12\x17\n" +
-	"\atask_id\x18\x04 \x01(\tR\x06taskId\x1ae\n" +
+	"\atask_id\x18\x04 \x01(\tR\x06taskId\x122\n" +
+	"\bfindings\x18\x05 \x03(\v2\x16.switchyard.v1.FindingR\bfindings\x1a\x97\x01\n" +
 	"\x06Remedy\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x18\n" +
 	"\acommand\x18\x02 \x01(\tR\acommand\x12-\n" +
-	"\x05start\x18\x03 \x01(\v2\x17.switchyard.v1.EstimateR\x05start\"\x96\x01\n" +
+	"\x05start\x18\x03 \x01(\v2\x17.switchyard.v1.EstimateR\x05start\x12\x16\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action\x12\x18\n" +
+	"\acaution\x18\x05 \x01(\tR\acaution\"\xec\x01\n" +
+	"\aFinding\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
+	"\x05tasks\x18\x03 \x01(\x03R\x05tasks\x12\x18\n" +
+	"\aworkers\x18\x04 \x01(\x05R\aworkers\x12\x12\n" +
+	"\x04rate\x18\x05 \x01(\x01R\x04rate\x125\n" +
+	"\bduration\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\bduration\x12<\n" +
+	"\bremedies\x18\a \x03(\v2 .switchyard.v1.WaitReason.RemedyR\bremedies\"\x96\x01\n" +
 	"\rForecastBasis\x12\x18\n" +
 	"\aworkers\x18\x01 \x01(\x05R\aworkers\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x03R\bcapacity\x124\n" +
@@ -681,35 +817,39 @@ func file_switchyard_v1_forecast_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_forecast_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_forecast_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_switchyard_v1_forecast_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_switchyard_v1_forecast_proto_goTypes = []any{
 	(WaitCause)(0),                // 0: switchyard.v1.WaitCause
 	(*WhatIf)(nil),                // 1: switchyard.v1.WhatIf
 	(*Estimate)(nil),              // 2: switchyard.v1.Estimate
 	(*WaitReason)(nil),            // 3: switchyard.v1.WaitReason
-	(*ForecastBasis)(nil),         // 4: switchyard.v1.ForecastBasis
-	(*QueueForecast)(nil),         // 5: switchyard.v1.QueueForecast
-	(*WaitReason_Remedy)(nil),     // 6: switchyard.v1.WaitReason.Remedy
-	(*QueueForecast_Outcome)(nil), // 7: switchyard.v1.QueueForecast.Outcome
-	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
+	(*Finding)(nil),               // 4: switchyard.v1.Finding
+	(*ForecastBasis)(nil),         // 5: switchyard.v1.ForecastBasis
+	(*QueueForecast)(nil),         // 6: switchyard.v1.QueueForecast
+	(*WaitReason_Remedy)(nil),     // 7: switchyard.v1.WaitReason.Remedy
+	(*QueueForecast_Outcome)(nil), // 8: switchyard.v1.QueueForecast.Outcome
+	(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
 }
 var file_switchyard_v1_forecast_proto_depIdxs = []int32{
-	8,  // 0: switchyard.v1.Estimate.wait:type_name -> google.protobuf.Duration
+	9,  // 0: switchyard.v1.Estimate.wait:type_name -> google.protobuf.Duration
 	0,  // 1: switchyard.v1.Estimate.never_because:type_name -> switchyard.v1.WaitCause
 	0,  // 2: switchyard.v1.WaitReason.cause:type_name -> switchyard.v1.WaitCause
-	6,  // 3: switchyard.v1.WaitReason.remedies:type_name -> switchyard.v1.WaitReason.Remedy
-	8,  // 4: switchyard.v1.ForecastBasis.run_time:type_name -> google.protobuf.Duration
-	7,  // 5: switchyard.v1.QueueForecast.present:type_name -> switchyard.v1.QueueForecast.Outcome
-	7,  // 6: switchyard.v1.QueueForecast.changed:type_name -> switchyard.v1.QueueForecast.Outcome
-	4,  // 7: switchyard.v1.QueueForecast.basis:type_name -> switchyard.v1.ForecastBasis
-	2,  // 8: switchyard.v1.WaitReason.Remedy.start:type_name -> switchyard.v1.Estimate
-	2,  // 9: switchyard.v1.QueueForecast.Outcome.caught_up:type_name -> switchyard.v1.Estimate
-	0,  // 10: switchyard.v1.QueueForecast.Outcome.limited_by:type_name -> switchyard.v1.WaitCause
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	7,  // 3: switchyard.v1.WaitReason.remedies:type_name -> switchyard.v1.WaitReason.Remedy
+	4,  // 4: switchyard.v1.WaitReason.findings:type_name -> switchyard.v1.Finding
+	9,  // 5: switchyard.v1.Finding.duration:type_name -> google.protobuf.Duration
+	7,  // 6: switchyard.v1.Finding.remedies:type_name -> switchyard.v1.WaitReason.Remedy
+	9,  // 7: switchyard.v1.ForecastBasis.run_time:type_name -> google.protobuf.Duration
+	8,  // 8: switchyard.v1.QueueForecast.present:type_name -> switchyard.v1.QueueForecast.Outcome
+	8,  // 9: switchyard.v1.QueueForecast.changed:type_name -> switchyard.v1.QueueForecast.Outcome
+	5,  // 10: switchyard.v1.QueueForecast.basis:type_name -> switchyard.v1.ForecastBasis
+	2,  // 11: switchyard.v1.WaitReason.Remedy.start:type_name -> switchyard.v1.Estimate
+	2,  // 12: switchyard.v1.QueueForecast.Outcome.caught_up:type_name -> switchyard.v1.Estimate
+	0,  // 13: switchyard.v1.QueueForecast.Outcome.limited_by:type_name -> switchyard.v1.WaitCause
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_forecast_proto_init() }
@@ -724,7 +864,7 @@ func file_switchyard_v1_forecast_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_forecast_proto_rawDesc), len(file_switchyard_v1_forecast_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

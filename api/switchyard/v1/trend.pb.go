@@ -304,7 +304,10 @@ type QueueExplanation struct {
 	// Tasks that have left for other queues and not yet arrived, as when those are full.
 	Outgoing int64 `protobuf:"varint,22,opt,name=outgoing,proto3" json:"outgoing,omitempty"`
 	// Set if silent workers hold some of the leased tasks.
-	Silent        *SilentLeases `protobuf:"bytes,23,opt,name=silent,proto3" json:"silent,omitempty"`
+	Silent *SilentLeases `protobuf:"bytes,23,opt,name=silent,proto3" json:"silent,omitempty"`
+	// The facts that summary is made of, most important first. next_step is the command of their
+	// first remedy.
+	Findings      []*Finding `protobuf:"bytes,24,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -486,6 +489,13 @@ func (x *QueueExplanation) GetSilent() *SilentLeases {
 	return nil
 }
 
+func (x *QueueExplanation) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 // SilentLeases are leases whose workers have probably died: they have missed two of the heartbeats
 // that their polls promised, or have promised none and done nothing for far longer than tasks take.
 // The leases are valid until they expire, but do not count as work or as places of workers.
@@ -595,9 +605,12 @@ type WorkerDemand struct {
 	ToFinishInHour *int32 `protobuf:"varint,5,opt,name=to_finish_in_hour,json=toFinishInHour,proto3,oneof" json:"to_finish_in_hour,omitempty"`
 	// Why no more workers are wanted: CAUSE_PAUSED, CAUSE_RATE_LIMIT, CAUSE_CONCURRENCY_LIMIT,
 	// CAUSE_FAILURES or CAUSE_STALLED. Otherwise CAUSE_NONE.
-	CappedBy      QueueExplanation_Cause `protobuf:"varint,6,opt,name=capped_by,json=cappedBy,proto3,enum=switchyard.v1.QueueExplanation_Cause" json:"capped_by,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CappedBy QueueExplanation_Cause `protobuf:"varint,6,opt,name=capped_by,json=cappedBy,proto3,enum=switchyard.v1.QueueExplanation_Cause" json:"capped_by,omitempty"`
+	// More workers would not help: the queue is paused or limited, or nearly all attempts fail or are
+	// released.
+	MoreWouldNotHelp bool `protobuf:"varint,7,opt,name=more_would_not_help,json=moreWouldNotHelp,proto3" json:"more_would_not_help,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *WorkerDemand) Reset() {
@@ -670,6 +683,13 @@ func (x *WorkerDemand) GetCappedBy() QueueExplanation_Cause {
 		return x.CappedBy
 	}
 	return QueueExplanation_CAUSE_UNSPECIFIED
+}
+
+func (x *WorkerDemand) GetMoreWouldNotHelp() bool {
+	if x != nil {
+		return x.MoreWouldNotHelp
+	}
+	return false
 }
 
 // QueueMinute is one minute in the history of a queue. Numbers above 8 million are rounded.
@@ -1100,7 +1120,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x14ExplainQueueResponse\x12A\n" +
 	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
 	"\bforecast\x18\n" +
-	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xf3\b\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xa7\t\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -1124,7 +1144,8 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\tnext_step\x18\x11 \x01(\tR\bnextStep\x12!\n" +
 	"\frelease_rate\x18\x15 \x01(\x01R\vreleaseRate\x12\x1a\n" +
 	"\boutgoing\x18\x16 \x01(\x03R\boutgoing\x123\n" +
-	"\x06silent\x18\x17 \x01(\v2\x1b.switchyard.v1.SilentLeasesR\x06silent\"\xf2\x02\n" +
+	"\x06silent\x18\x17 \x01(\v2\x1b.switchyard.v1.SilentLeasesR\x06silent\x122\n" +
+	"\bfindings\x18\x18 \x03(\v2\x16.switchyard.v1.FindingR\bfindings\"\xf2\x02\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -1153,7 +1174,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\n" +
 	"silent_for\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\tsilentFor\x120\n" +
 	"\x05until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12'\n" +
-	"\x0frelease_command\x18\x06 \x01(\tR\x0ereleaseCommand\"\xa4\x02\n" +
+	"\x0frelease_command\x18\x06 \x01(\tR\x0ereleaseCommand\"\xd3\x02\n" +
 	"\fWorkerDemand\x12\x18\n" +
 	"\apresent\x18\x01 \x01(\x05R\apresent\x12\x16\n" +
 	"\x06wanted\x18\x02 \x01(\x05R\x06wanted\x12&\n" +
@@ -1161,7 +1182,8 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\n" +
 	"to_keep_up\x18\x04 \x01(\x05H\x00R\btoKeepUp\x88\x01\x01\x12.\n" +
 	"\x11to_finish_in_hour\x18\x05 \x01(\x05H\x01R\x0etoFinishInHour\x88\x01\x01\x12B\n" +
-	"\tcapped_by\x18\x06 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\bcappedByB\r\n" +
+	"\tcapped_by\x18\x06 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\bcappedBy\x12-\n" +
+	"\x13more_would_not_help\x18\a \x01(\bR\x10moreWouldNotHelpB\r\n" +
 	"\v_to_keep_upB\x14\n" +
 	"\x12_to_finish_in_hour\"\xae\x02\n" +
 	"\vQueueMinute\x120\n" +
@@ -1226,6 +1248,7 @@ var file_switchyard_v1_trend_proto_goTypes = []any{
 	(*WhatIf)(nil),                           // 13: switchyard.v1.WhatIf
 	(*QueueForecast)(nil),                    // 14: switchyard.v1.QueueForecast
 	(*timestamppb.Timestamp)(nil),            // 15: google.protobuf.Timestamp
+	(*Finding)(nil),                          // 16: switchyard.v1.Finding
 }
 var file_switchyard_v1_trend_proto_depIdxs = []int32{
 	12, // 0: switchyard.v1.ExplainQueueRequest.late_after:type_name -> google.protobuf.Duration
@@ -1239,22 +1262,23 @@ var file_switchyard_v1_trend_proto_depIdxs = []int32{
 	12, // 8: switchyard.v1.QueueExplanation.done_in:type_name -> google.protobuf.Duration
 	5,  // 9: switchyard.v1.QueueExplanation.workers:type_name -> switchyard.v1.WorkerDemand
 	4,  // 10: switchyard.v1.QueueExplanation.silent:type_name -> switchyard.v1.SilentLeases
-	12, // 11: switchyard.v1.SilentLeases.silent_for:type_name -> google.protobuf.Duration
-	15, // 12: switchyard.v1.SilentLeases.until:type_name -> google.protobuf.Timestamp
-	0,  // 13: switchyard.v1.WorkerDemand.capped_by:type_name -> switchyard.v1.QueueExplanation.Cause
-	15, // 14: switchyard.v1.QueueMinute.start:type_name -> google.protobuf.Timestamp
-	12, // 15: switchyard.v1.QueueMinute.backlog_age:type_name -> google.protobuf.Duration
-	12, // 16: switchyard.v1.QueueMinute.recorded:type_name -> google.protobuf.Duration
-	6,  // 17: switchyard.v1.GetQueueHistoryResponse.minutes:type_name -> switchyard.v1.QueueMinute
-	12, // 18: switchyard.v1.ListQueueHistoriesRequest.late_after:type_name -> google.protobuf.Duration
-	11, // 19: switchyard.v1.ListQueueHistoriesResponse.queues:type_name -> switchyard.v1.ListQueueHistoriesResponse.Entry
-	3,  // 20: switchyard.v1.ListQueueHistoriesResponse.Entry.explanation:type_name -> switchyard.v1.QueueExplanation
-	6,  // 21: switchyard.v1.ListQueueHistoriesResponse.Entry.minutes:type_name -> switchyard.v1.QueueMinute
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	16, // 11: switchyard.v1.QueueExplanation.findings:type_name -> switchyard.v1.Finding
+	12, // 12: switchyard.v1.SilentLeases.silent_for:type_name -> google.protobuf.Duration
+	15, // 13: switchyard.v1.SilentLeases.until:type_name -> google.protobuf.Timestamp
+	0,  // 14: switchyard.v1.WorkerDemand.capped_by:type_name -> switchyard.v1.QueueExplanation.Cause
+	15, // 15: switchyard.v1.QueueMinute.start:type_name -> google.protobuf.Timestamp
+	12, // 16: switchyard.v1.QueueMinute.backlog_age:type_name -> google.protobuf.Duration
+	12, // 17: switchyard.v1.QueueMinute.recorded:type_name -> google.protobuf.Duration
+	6,  // 18: switchyard.v1.GetQueueHistoryResponse.minutes:type_name -> switchyard.v1.QueueMinute
+	12, // 19: switchyard.v1.ListQueueHistoriesRequest.late_after:type_name -> google.protobuf.Duration
+	11, // 20: switchyard.v1.ListQueueHistoriesResponse.queues:type_name -> switchyard.v1.ListQueueHistoriesResponse.Entry
+	3,  // 21: switchyard.v1.ListQueueHistoriesResponse.Entry.explanation:type_name -> switchyard.v1.QueueExplanation
+	6,  // 22: switchyard.v1.ListQueueHistoriesResponse.Entry.minutes:type_name -> switchyard.v1.QueueMinute
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_trend_proto_init() }

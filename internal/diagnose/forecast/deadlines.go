@@ -44,12 +44,3 @@ func (sc *Scene) Deadlines() (all []Deadline) {
 	}
 	return all
 }
-
-// ExpiredTask returns the reason of a task that has expired. It needs no surveys.
-func (sc *Scene) ExpiredTask() Reason {
-	r := Reason{Cause: Expires, Text: "no worker started it within its time to live"}
-	if sc.Lifetime > 0 {
-		r.Text += "; it was dropped " + span(sc.ExpiredFor) + " ago, " + span(sc.Lifetime) + " after it was added"
-	}
-	return r
-}

@@ -3,7 +3,7 @@
 //
 // A forecast takes three steps:
 //
-//	Meter, Activity    the owner of a partition measures run times and arrivals, and knows its workers    meter.go
+//	meter.Activity     the owner of a partition measures run times and arrivals, and knows its workers    package meter
 //	Read, Survey       a bounded number of rows become a summary of a few kilobytes                       read*.go
 //	Scene              the summaries of a queue are simulated, as they are and with changes               simulation*.go
 //
@@ -13,7 +13,7 @@
 // they are followed one by one (*_few.go). Short simulations are repeated with varying run times, and the median counts.
 //
 // Reasons are found by experiment (reasons.go). The simulation is repeated without each thing that may hold the task,
-// and the one whose absence gains the most comes first.
+// and the one whose absence gains the most comes first. findings.go and dependencies.go turn each into findings and remedies.
 //
 // All times in this package are seconds, from the moment of the survey on.
 package forecast

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
@@ -89,7 +91,7 @@ func TestStart_isNeverIfUrgentTasksArriveFasterThanTheyStart(t *testing.T) {
 	sc := busy(10, Limits{}, &Task{Ready: true}, stream(3, "", behind(1)...), stream(1, "", Run{Count: 100}).arriving(11))
 	e := sc.Explain()
 	require.Equal(t, Backlog, e.Start.Never)
-	require.Contains(t, e.Reasons[0].Text, "arrive faster")
+	require.True(t, finding.Has(e.Reasons[0].Findings, finding.Starved))
 	require.InEpsilon(t, 100/9.0, sc.Start(WhatIf{MoreWorkers: 2}).Wait, 0.2, "twice the workers gain 9 tasks a second")
 }
 
@@ -105,8 +107,8 @@ func TestExplain_offersOnlyWhatBringsTheStartForward(t *testing.T) {
 	commands := func(sc *Scene) (all []string) {
 		for _, r := range sc.Explain().Reasons {
 			for _, m := range r.Remedies {
-				if m.Command != "" {
-					all = append(all, strings.TrimPrefix(m.Command, "switchyard "))
+				if command := m.Advice("", "q").Command; command != "" {
+					all = append(all, strings.TrimPrefix(command, "switchyard "))
 				}
 			}
 		}
@@ -125,7 +127,7 @@ func TestExplain_offersOnlyWhatBringsTheStartForward(t *testing.T) {
 
 	full := Limits{KeyOverrides: map[string]int32{}}
 	for i := range api.MaxKeyOverrides {
-		full.KeyOverrides[number(float64(i))] = 1
+		full.KeyOverrides[strconv.Itoa(i)] = 1
 	}
 	require.Empty(t, commands(keyed(full, Line{Slots: 1, Before: 100}, 0)), "the server would refuse another override")
 
@@ -143,7 +145,7 @@ func TestExplain_aTaskThatExpiresFirstNeverStarts(t *testing.T) {
 	e := busy(10, Limits{}, &Task{Ready: true, Ahead: 1000, Expires: new(60.0)}, stream(3, "", behind(1000)...)).Explain()
 	require.Equal(t, Expires, e.Start.Never)
 	require.Equal(t, Backlog, e.Reasons[0].Cause)
-	require.Equal(t, "switchyard task update q '' --priority 1", e.Reasons[0].Remedies[0].Command)
+	require.Equal(t, finding.Prioritize, e.Reasons[0].Remedies[0].Action)
 }
 
 func TestStart_isALowerBoundUntilATaskHasEnded(t *testing.T) {
@@ -202,12 +204,6 @@ func TestExplain_endsWithFiniteNumbersWhateverTheScene(t *testing.T) {
 		e := busy(int(odd()), limits, task, streams...).Start(WhatIf{MoreWorkers: r.IntN(3)})
 		require.True(t, e.Wait >= 0 && !math.IsInf(e.Wait, 0), "%+v", e)
 	}
-}
-
-func TestCommand_isSafeToPaste(t *testing.T) {
-	sc := busy(10, Limits{}, &Task{Key: "a'; rm -rf $HOME", Line: &Line{Slots: 0}}, stream(3, ""))
-	sc.Queue, sc.Namespace = "-q", "shop"
-	require.Equal(t, `switchyard queue update --key-override 'a'\''; rm -rf $HOME=1' --namespace shop -- -q`, sc.Explain().Reasons[0].Remedies[0].Command)
 }
 
 func TestCause_hasTheNumbersOfTheAPI(t *testing.T) {

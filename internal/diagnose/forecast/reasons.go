@@ -3,6 +3,8 @@ package forecast
 import (
 	"cmp"
 	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
 // Explanation says why a task waits.
@@ -14,8 +16,8 @@ type Explanation struct {
 
 // Reason is one of the things that hold a task.
 type Reason struct {
-	Cause Cause
-	Text  string
+	Cause    Cause
+	Findings []finding.Finding
 	// TaskID is the task of the same queue to look at next, if there is one.
 	TaskID   string
 	Remedies []Remedy
@@ -23,8 +25,8 @@ type Reason struct {
 
 // Remedy is a change, with the start that it alone would lead to.
 type Remedy struct {
-	Text, Command string
-	Start         Estimate
+	finding.Remedy
+	Start Estimate
 }
 
 const (
@@ -91,13 +93,9 @@ func (sc *Scene) Explain() Explanation {
 		causes = append(causes, Expires)
 	}
 	for _, c := range causes {
-		r := sc.reason(c, e.Start)
-		// Workers that may have died can be behind several causes, but one remedy ends them all.
-		if sc.offersTakeBack(e.Reasons) {
-			r.Remedies = slices.DeleteFunc(r.Remedies, sc.isTakeBack)
-		}
-		e.Reasons = append(e.Reasons, r)
+		e.Reasons = append(e.Reasons, sc.reason(c, e.Start))
 	}
+	sc.doubtWorkers(e.Reasons)
 	return e
 }
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
@@ -53,6 +55,12 @@ type Estimate struct {
 	Never Cause
 }
 
+// Duration converts seconds to a duration of at most a century.
+func Duration(seconds float64) time.Duration {
+	const century = 100 * 365 * 24 * 60 * 60
+	return time.Duration(min(max(seconds, 0), century) * float64(time.Second))
+}
+
 // before reports whether e is noticeably sooner than another estimate, or no later than its lower bound.
 func (e Estimate) before(other Estimate) bool {
 	return e.Never == NoCause && (other.Never != NoCause || e.Wait < other.Wait*(1-noticeable) || other.AtLeast && !e.AtLeast && e.Wait <= other.Wait)
@@ -80,8 +88,8 @@ type Basis struct {
 // is not safe for concurrent use while it is being filled.
 type Scene struct {
 	Limits Limits
-	// Namespace, Queue and Kind are for texts and commands. Namespace is empty for the default one.
-	Namespace, Queue, Kind string
+	// Queue is the name of the queue, and Kind that of the task's handler.
+	Queue, Kind string
 	// Parents are scenes for some of the tasks that the task depends on. Blocked is one that is dead.
 	Parents []*Scene
 	Blocked *Parent
@@ -92,17 +100,12 @@ type Scene struct {
 	// Trouble is set if attempts come to nothing. Growing says that more is added than completed.
 	Trouble *Trouble
 	Growing bool
-	// Silence is set if the task waits and silent workers hold others.
-	Silence *Silence
-	// TakeBack is set if no task ends, and it is not known whether the workers that hold them are alive. It is a command.
-	TakeBack string
+	// Silence is set if the task waits and silent workers hold other tasks.
+	Silence *finding.Finding
 	// Letter is set if the task is a dead letter.
 	Letter *Letter
 	// Move is the ID of an operation that moves tasks out of the queue. It is needed only for a pause or a dead letter.
 	Move string
-	// Lifetime and ExpiredFor are for a task that has expired: after how long it did, and how long ago. Both are 0 if that
-	// is not known.
-	Lifetime, ExpiredFor float64
 
 	surveys []*Survey
 	task    *Task // of the first survey

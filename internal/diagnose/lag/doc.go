@@ -8,6 +8,10 @@
 //	inflow.go    tasks that become ready without an add, and dead letters
 //	outage.go    stalls, and what a worker achieves outside of outages
 //	explain.go   behind or not, since when, and the cause
+//	expiry.go    tasks that have expired, or will
+//	advice.go    the other findings, and the remedies
+//	rank.go      the order of queues in a list
+//	throttle.go  tasks behind the rate limits of fairness keys
 //	workers.go   the number of workers that are needed, and that for an autoscaler
 //
 // docs/explain.md and docs/autoscaling.md state the rules for users.

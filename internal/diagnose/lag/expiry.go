@@ -1,28 +1,26 @@
 package lag
 
 import (
-	"fmt"
 	"math"
-	"strings"
+	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
 // timeToAct is the least time in which somebody could start more workers.
 const timeToAct = 10 * time.Second
 
-// judgeExpiry adds to the summary that tasks have been lost to their time to live, or are about to be.
+// judgeExpiry reports tasks that have expired, or are about to.
 func (q *queue) judgeExpiry() {
 	if q.Expired > 0 {
-		lost := fmt.Sprintf("%d tasks have lately expired unstarted", q.Expired)
-		if q.Expired == 1 {
-			lost = "1 task has lately expired unstarted"
-		}
+		lost := finding.Finding{Cause: finding.TasksExpired, Tasks: q.Expired}
 		if q.Cause != None {
-			q.Summary += "; " + lost
+			q.report(lost)
 		} else {
-			// A queue that has got rid of its backlog in this way has not kept up.
-			rest := strings.TrimPrefix(strings.TrimPrefix(strings.TrimPrefix(q.Summary, "idle"), "keeps up"), "; ")
-			q.Cause, q.Summary = Expired, strings.TrimSuffix(lost+"; "+rest, "; ")
+			// A queue that lost its backlog to expiry has not kept up.
+			rest := slices.DeleteFunc(q.Findings, func(f finding.Finding) bool { return f.Cause == finding.Idle || f.Cause == finding.KeepingUp })
+			q.Cause, q.Findings = Expired, slices.Insert(rest, 0, lost)
 		}
 	}
 	if q.Ready+q.Held == 0 {
@@ -36,53 +34,44 @@ func (q *queue) judgeExpiry() {
 	ttl, still := q.TimeToLive, q.stopped() || q.Ready > 0 && q.Workers == 0
 	switch {
 	case ttl > 0 && (still || q.Ready > 0 && pace == 0 && q.Age > ttl/2):
-		q.Summary += fmt.Sprintf("; tasks expire unless they start within its time to live of %v", ttl)
+		q.report(finding.Finding{Cause: finding.TasksMayExpire, Time: ttl})
 	case ttl > 0 && q.Keyed && q.Held > q.Ready && q.Recent.Completed >= few && q.backlog()/q.CompleteRate > ttl.Seconds():
-		// Keys decide how many run at once, so what the workers could do does not matter.
-		q.Summary += fmt.Sprintf("; at this rate the backlog takes longer than its time to live of %v, so tasks %s", ttl, willExpire)
-		q.DoneIn = 0
+		// Keys limit how many tasks run at once, so more workers would not save any.
+		q.willExpire(0, ttl, 0)
 	case ttl > 0 && q.waiting && pace > 0 && float64(q.Ready)/pace > ttl.Seconds():
-		q.warnOfExpiry(fmt.Sprintf("the backlog takes longer than its time to live of %v, so tasks %s", ttl, willExpire), (ttl - q.Age).Seconds())
+		q.willExpire(0, ttl, ttl-q.Age)
 	case still || pace == 0:
-		// Without a pace, only those are worth a word that have less time left than they may well have to wait.
+		// Without a pace, mention only tasks that have less time left than the oldest has already waited.
 		if n, first := q.deadlines(func(d Deadline) bool { return still || d.In < q.Age.Seconds() }); n > 0 {
-			q.Summary += fmt.Sprintf("; a time to live runs for %d of its ready tasks, and the first ends in %s", n, secondsText(first))
+			q.report(finding.Finding{Cause: finding.TasksMayExpire, Tasks: n, Time: first})
 		}
 	default:
 		if n, first := q.deadlines(func(d Deadline) bool { return d.Place/pace > d.In }); n > 0 {
-			q.warnOfExpiry(fmt.Sprintf("up to %d of its tasks %s before their turn, the first in %s", n, willExpire, secondsText(first)), first)
+			q.willExpire(n, first, first)
 		}
 	}
 }
 
-const willExpire = "will expire"
-
-// ForeseesExpiry reports whether a summary says that tasks will expire at the present pace.
-func ForeseesExpiry(summary string) bool { return strings.Contains(summary, willExpire) }
-
-func secondsText(s float64) string {
-	return spanText(time.Duration(min(max(s, 1), maxSeconds)) * time.Second)
-}
-
-// deadlines counts the tasks with some of the deadlines, and returns in how many seconds the first of these is.
-func (q *queue) deadlines(which func(Deadline) bool) (n int64, first float64) {
-	count, first := 0.0, math.Inf(1)
+// deadlines counts the tasks whose deadlines match, and returns the time until the first of them.
+func (q *queue) deadlines(match func(Deadline) bool) (n int64, first time.Duration) {
+	count, seconds := 0.0, float64(maxSeconds)
 	for _, d := range q.Deadlines {
-		if which(d) {
-			count, first = count+d.Count, min(first, d.In)
+		if match(d) {
+			count, seconds = count+d.Count, min(seconds, d.In)
 		}
 	}
-	return min(int64(math.Round(count)), q.Ready), first
+	return min(int64(math.Round(count)), q.Ready), time.Duration(max(seconds, 1)) * time.Second
 }
 
-// warnOfExpiry says that ready tasks will expire, of which the first has so many seconds left.
-func (q *queue) warnOfExpiry(text string, left float64) {
-	q.Summary += "; " + text
-	// A backlog that expires is never done, and a time for that would read as if all were well.
-	q.Expiring, q.DoneIn = true, 0
-	if left >= timeToAct.Seconds() && q.Pace > 0 && q.CappedBy == None && q.inTime() > q.Workers {
-		q.Summary += fmt.Sprintf("; %d workers, started now, would get to the ready tasks in time", q.inTime())
+// willExpire reports that tasks will expire. left is the time in which more workers could still save them.
+func (q *queue) willExpire(tasks int64, d, left time.Duration) {
+	f := finding.Finding{Cause: finding.TasksWillExpire, Tasks: tasks, Time: d}
+	if left >= timeToAct && q.Pace > 0 && q.CappedBy == None && q.inTime() > q.Workers {
+		f.Remedies = []finding.Remedy{{Action: finding.ScaleWorkers, Value: float64(q.inTime())}}
 	}
+	q.report(f)
+	// A time until done would suggest that all is well.
+	q.DoneIn = 0
 }
 
 // inTime returns how many workers would start all tasks that can still be saved before they expire. Pace must be known.

@@ -2,11 +2,10 @@ package lag
 
 import (
 	"cmp"
-	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
 // Cause is why the tasks of a queue wait. The numbers are those of the API.
@@ -50,8 +49,8 @@ type Options struct {
 type Explanation struct {
 	Behind bool
 	Cause  Cause
-	// Summary is the cause with its numbers, for people.
-	Summary string
+	// Findings has at least one entry, and the first describes Cause.
+	Findings []finding.Finding
 	// Since is when a queue that is behind last kept up. OrEarlier says that it was already behind in its first minute.
 	Since     time.Time
 	OrEarlier bool
@@ -59,17 +58,14 @@ type Explanation struct {
 	AddRate, CompleteRate, FailRate, ReleaseRate float64
 	// Inflow is the rate that the queue has to keep up with. Unlike AddRate, it leaves out a single burst.
 	Inflow float64
-	// Trouble says for people that attempts fail, hang or are put back, whatever the Cause is; otherwise it is empty.
-	// Standstill says that none succeeds, and PutBack that workers release or snooze their tasks.
-	Trouble             string
+	// Trouble is set if attempts fail, hang or are released, whatever the Cause is.
+	Trouble *finding.Finding
+	// Standstill is set if no attempt succeeds, and PutBack if workers release or snooze their tasks.
 	Standstill, PutBack bool
-	// Futile says that nearly all attempts fail or are put back, so that more workers would not help. Mute says that
-	// workers hold tasks and report nothing. They may hang or have died, which look alike until their leases expire.
-	Futile, Mute bool
+	// Mute is set if workers hold tasks and report nothing. Hung and dead workers look alike until their leases expire.
+	Mute bool
 	// DoneIn is when no task will be ready any more at these rates; 0 if there is none, or if that will never be.
 	DoneIn time.Duration
-	// Expiring says that ready tasks will reach the end of their time to live before their turn. DoneIn is 0 then.
-	Expiring bool
 	Demand
 }
 
@@ -118,13 +114,11 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	}
 	q.findSince()
 	q.findDemand()
-	q.Cause, q.Summary = q.findCause()
+	cause, first := q.findCause()
+	q.Cause, q.Findings = cause, []finding.Finding{first}
 	q.findTrouble()
 	q.judgeKeys()
-	q.judgeExpiry()
-	if s.Silent.Tasks > 0 && !q.stranded() {
-		q.Summary += "; " + s.Silent.String()
-	}
+	q.advise()
 	return q.Explanation
 }
 
@@ -144,46 +138,37 @@ func (q *queue) stranded() bool {
 	return q.Silent.Tasks > 0 && q.Ready+q.Leased == 0 && attempts(q.Recent)+q.Released == 0 && !q.Paused
 }
 
-// nearlyAll is the share of attempts that have to come to nothing before more workers are said not to help.
+// nearlyAll is the share of wasted attempts above which more workers do not help.
 const nearlyAll = 0.9
 
-// Futile reports whether more workers would not help a queue whose attempts succeed and come to nothing at these rates.
-func Futile(completed, lost float64) bool { return lost >= nearlyAll*(completed+lost) }
-
-// findTrouble says what a forecast has to know about attempts that come to nothing.
+// findTrouble records what a forecast needs to know about wasted attempts.
 func (q *queue) findTrouble() {
 	switch {
 	case q.failing:
-		q.Trouble, q.Standstill = q.failureText(), q.failShare == 1
-		q.Futile = q.failShare >= nearlyAll
+		q.Trouble, q.Standstill = new(q.failures()), q.failShare == 1
 	case q.stalled && (q.runTime > 0 || q.PutBack || q.vain): // The first tasks of a queue may just be long ones.
-		q.Trouble, q.Standstill = q.stallText(), true
-		q.Futile, q.Mute = q.PutBack, !q.PutBack
+		q.Trouble, q.Standstill, q.Mute = new(q.stall()), true, !q.PutBack
+	default:
+		return
 	}
+	q.Trouble.Remedies = []finding.Remedy{q.showAttempts()}
 }
 
-func (q *queue) failureText() string {
-	switch {
-	case q.PutBack && q.Recent.Failed == 0:
-		return fmt.Sprintf("workers put back %.0f %% of the tasks that they take", 100*q.failShare)
-	case q.PutBack:
-		return fmt.Sprintf("%.0f %% of the attempts fail or are put back", 100*q.failShare)
+func (q *queue) failures() finding.Finding {
+	if q.PutBack {
+		return finding.Finding{Cause: finding.AttemptsReleased, Share: q.failShare}
 	}
-	return fmt.Sprintf("%.0f %% of the attempts fail", 100*q.failShare)
+	return finding.Finding{Cause: finding.AttemptsFailing, Share: q.failShare}
 }
 
-func (q *queue) stallText() string {
+func (q *queue) stall() finding.Finding {
 	switch {
 	case q.PutBack:
-		return fmt.Sprintf("workers put their tasks back (%s), and have completed none for %s", rate(q.ReleaseRate), spanText(q.silence))
+		return finding.Finding{Cause: finding.OnlyReleases, Rate: q.ReleaseRate, Time: q.silence.Truncate(time.Second)}
 	case q.vain || q.Recent.Failed > 0:
-		return "no task has been completed for " + spanText(q.quiet())
+		return finding.Finding{Cause: finding.NoCompletions, Time: q.quiet().Truncate(time.Second)}
 	}
-	text := fmt.Sprintf("no task has ended for %s, although workers hold %d", spanText(q.silence), q.Leased)
-	if q.runTime > 0 { // The first tasks of a queue may just be long ones.
-		text += "; their tasks are long or hang, or they have died"
-	}
-	return text
+	return finding.Finding{Cause: finding.NoneFinished, Tasks: q.Leased, Time: q.silence.Truncate(time.Second)}
 }
 
 // judgeKeys finds a queue behind whose keys get more than they complete. The tasks of such a key are held and not ready,
@@ -192,7 +177,7 @@ func (q *queue) judgeKeys() {
 	if q.Cause != Held || !q.Keyed || q.Ready+q.Leased == 0 || q.AddRate <= 1.1*q.CompleteRate || q.Held < enough {
 		return
 	}
-	q.Summary = fmt.Sprintf("more is added (%s) than completed (%s), and %s", rate(q.AddRate), rate(q.CompleteRate), q.Summary)
+	q.report(finding.Finding{Cause: finding.AddsOutpace, Rate: q.AddRate, Baseline: q.CompleteRate})
 	if float64(q.Held) > q.addedWithin(q.LateAfter) {
 		q.Behind, q.Since, q.OrEarlier = true, q.Now.Add(-q.LateAfter), true
 	}
@@ -261,91 +246,69 @@ func (q *queue) atRateLimit() bool {
 	return q.RateLimit > 0 && q.CompleteRate+q.FailRate >= 0.9*q.RateLimit
 }
 
-func (q *queue) findCause() (Cause, string) {
+// findCause returns the first cause that applies, with the finding that describes it.
+func (q *queue) findCause() (Cause, finding.Finding) {
+	counted := func(c finding.Cause, tasks int64) finding.Finding { return finding.Finding{Cause: c, Tasks: tasks} }
+	outgoing := finding.Finding{Cause: finding.TasksOutgoing, Tasks: q.Outgoing, AtLeast: q.Outgoing >= api.CountedOutgoing}
 	switch limit := q.limit(); {
 	case q.stranded():
-		return Stalled, q.Silent.String()
+		return Stalled, q.Silent.Finding()
 	case limit == Paused:
-		return limit, "paused"
+		return limit, finding.Finding{Cause: finding.Paused}
 	case limit == RateLimit && q.RateLimit >= 0 && q.CompleteRate+q.FailRate >= q.RateLimit/2:
-		return limit, "held back by its rate limit of " + rate(q.RateLimit)
+		return limit, finding.Finding{Cause: finding.RateLimit, Rate: q.RateLimit}
 	case limit == RateLimit:
-		return limit, "held back by a rate limit"
+		return limit, finding.Finding{Cause: finding.Throttled}
 	case limit == ConcurrencyLimit:
-		return limit, fmt.Sprintf("held back by its concurrency limit of %d", q.Concurrency)
-	}
-	switch {
+		return limit, counted(finding.ConcurrencyLimit, q.Concurrency)
 	case q.stalled && !q.failing:
-		return Stalled, q.stallText()
+		return Stalled, q.stall()
 	case q.Outgoing > 0 && q.Ready+q.Leased+q.Held+q.Delayed == 0 && attempts(q.Recent) == 0:
-		return Blocked, q.outgoingText() + " waiting to be let into another queue" + q.andDead()
+		return Blocked, outgoing
 	case q.Held > 0 && q.Ready+q.Leased == 0 && q.KeysStopped:
-		return Blocked, tasks(q.Held) + " held, and the concurrency of keys is 0"
+		return Blocked, counted(finding.KeysStopped, q.Held)
 	case q.Held > 0 && q.Ready+q.Leased+q.Delayed == 0 && q.Dead > 0 && q.Recent.Completed == 0:
-		return Blocked, tasks(q.Held) + " held and none runs" + q.andDead()
+		return Blocked, counted(finding.TasksBlocked, q.Held)
 	}
-	// While most attempts fail, it does not matter how many workers are left to make them.
+	// While most attempts fail, the number of workers does not matter.
 	if q.waiting && (q.Workers == 0 || q.failShare <= 0.5) {
 		if q.Workers == 0 && q.mostWorkers(q.Now.Add(-memory)) == 0 {
-			return NoWorkers, "no worker polls"
+			return NoWorkers, finding.Finding{Cause: finding.NoWorkers}
 		}
 		var from time.Time
 		if q.keptUp >= 0 {
 			from = q.minutes[q.keptUp].Start.Add(-time.Minute)
 		}
-		switch most := q.mostWorkers(from); {
-		case q.Workers == 0 && q.lapsed() && most <= 1:
-			return WorkersGone, "its worker is gone, or hangs"
-		case q.Workers == 0 && q.lapsed():
-			return WorkersGone, allWorkers(most) + " are gone, or hang"
-		case q.Workers == 0 && most <= 1:
-			return WorkersGone, "its worker is gone"
-		case q.Workers == 0:
-			return WorkersGone, allWorkers(most) + " are gone"
-		case 4*q.Workers <= 3*most && most-q.Workers == 1:
-			return WorkersGone, fmt.Sprintf("1 of %d workers is gone", most)
-		case 4*q.Workers <= 3*most:
-			return WorkersGone, fmt.Sprintf("%d of %d workers are gone", most-q.Workers, most)
+		if most := q.mostWorkers(from); 4*q.Workers <= 3*most {
+			gone := finding.Finding{Cause: finding.WorkersGone, Workers: most - q.Workers, Total: most}
+			if q.Workers == 0 && q.lapsed() {
+				gone.Cause = finding.WorkersGoneOrHung
+			}
+			return WorkersGone, gone
 		}
 	}
 	switch {
 	case q.failing:
-		return Failures, q.failureText()
+		return Failures, q.failures()
 	case q.waiting:
 		return q.compareRates()
 	case q.Held > 0:
-		return Held, tasks(q.Held) + " held by keys or by other tasks" + q.andDead()
+		return Held, counted(finding.TasksHeld, q.Held)
 	case q.Silent.Tasks > 0 && q.Recent.Completed == 0:
-		return None, "no task has been completed lately" + q.andDead()
+		return None, finding.Finding{Cause: finding.NoCompletions}
 	case q.Leased+q.Ready > 0 && q.CompleteRate == 0 && q.seen.Completed == 0:
-		// A server that has just started has measured nothing, and neither has one whose queue is new.
-		return None, "no rates yet: no completed task has been seen" + q.andDead()
+		// Nothing has been measured yet, because the server or the queue is new.
+		return None, finding.Finding{Cause: finding.NoRatesYet}
 	case q.Leased > 0 || q.CompleteRate > 0 || q.Ready > 0:
-		return None, "keeps up" + q.andDead()
+		return None, finding.Finding{Cause: finding.KeepingUp}
 	case q.Delayed > 0:
-		return None, tasks(q.Delayed) + " delayed or retrying" + q.andDead()
+		return None, counted(finding.TasksDelayed, q.Delayed)
 	case q.Outgoing > 0:
-		return None, q.outgoingText() + " on the way to another queue" + q.andDead()
+		return None, outgoing
 	case q.Dead > 0:
-		return None, tasks(q.Dead) + " dead"
+		return None, counted(finding.TasksDead, q.Dead)
 	}
-	return None, "idle"
-}
-
-// allWorkers writes "both workers" and "all 3 workers".
-func allWorkers(n int) string {
-	if n == 2 {
-		return "both workers"
-	}
-	return fmt.Sprintf("all %d workers", n)
-}
-
-// outgoingText writes "2 tasks are". The partitions stop counting at some point.
-func (q *queue) outgoingText() string {
-	if q.Outgoing >= api.CountedOutgoing {
-		return "at least " + tasks(q.Outgoing)
-	}
-	return tasks(q.Outgoing)
+	return None, finding.Finding{Cause: finding.Idle}
 }
 
 // lapsed reports whether the workers may be alive although none is seen: they have lost their tasks, and not long ago.
@@ -353,26 +316,8 @@ func (q *queue) lapsed() bool {
 	return (q.vain || q.Recent.Failed > 0 && q.Quiet >= leastPatience) && q.mostWorkers(q.Now.Add(-memory)) > 0
 }
 
-// andDead returns the end of a summary that mentions the dead tasks, if there are any.
-func (q *queue) andDead() string {
-	if q.Dead == 0 {
-		return ""
-	}
-	return "; " + tasks(q.Dead) + " dead"
-}
-
-// tasks writes "1 task is" and "2 tasks are".
-func tasks(n int64) string {
-	if n == 1 {
-		return "1 task is"
-	}
-	return fmt.Sprintf("%d tasks are", n)
-}
-
-func spanText(d time.Duration) string { return d.Truncate(time.Second).String() }
-
 // compareRates finds the cause of a queue whose workers are there and succeed.
-func (q *queue) compareRates() (Cause, string) {
+func (q *queue) compareRates() (Cause, finding.Finding) {
 	var before, flow Work
 	workerSeconds := 0.0
 	for i := max(q.keptUp-4, 0); i <= q.keptUp; i++ {
@@ -392,20 +337,20 @@ func (q *queue) compareRates() (Cause, string) {
 		was := before.Completed / before.Busy
 		loaded := more && q.CompleteRate/float64(q.Workers) >= before.Completed/workerSeconds
 		if q.PerWorker <= was*2/3 && !loaded && q.slowMinutes(was*2/3) >= doubt {
-			return SlowerTasks, fmt.Sprintf("tasks take longer: a worker completes %s, down from %s", rate(q.PerWorker), rate(was))
+			return SlowerTasks, finding.Finding{Cause: finding.SlowerTasks, Rate: q.PerWorker, Baseline: was}
 		}
 	}
 	switch {
 	case more:
-		return MoreAdded, fmt.Sprintf("more is added: %s, up from %s", rate(q.AddRate), rate(addedBefore))
+		return MoreAdded, finding.Finding{Cause: finding.MoreAdded, Rate: q.AddRate, Baseline: addedBefore}
 	case q.AddRate > q.CompleteRate:
-		return TooFewWorkers, fmt.Sprintf("more is added (%s) than completed (%s)", rate(q.AddRate), rate(q.CompleteRate))
+		return TooFewWorkers, finding.Finding{Cause: finding.AddsOutpace, Rate: q.AddRate, Baseline: q.CompleteRate}
 	case q.growth > 0 && q.CompleteRate > 0:
-		return TooFewWorkers, fmt.Sprintf("more becomes ready (%s) than is completed (%s)", rate(q.inflow()), rate(q.CompleteRate))
+		return TooFewWorkers, finding.Finding{Cause: finding.ReadyOutpaces, Rate: q.inflow(), Baseline: q.CompleteRate}
 	case q.CompleteRate == 0:
-		return Backlog, "its workers have completed nothing lately"
+		return Backlog, finding.Finding{Cause: finding.NoCompletions}
 	}
-	return Backlog, "working off a backlog at " + rate(q.CompleteRate-q.AddRate)
+	return Backlog, finding.Finding{Cause: finding.Draining, Rate: q.CompleteRate - q.AddRate}
 }
 
 // slowMinutes counts the minutes since the queue kept up in which a busy worker completed tasks, but at no more than some
@@ -425,48 +370,4 @@ func (q *queue) mostWorkers(from time.Time) (most int) {
 		most = max(most, q.minutes[i].Workers)
 	}
 	return most
-}
-
-// rate writes a rate with the digits that matter.
-func rate(perSecond float64) string {
-	switch {
-	case perSecond >= 10 || perSecond == 0:
-		return strconv.FormatFloat(perSecond, 'f', 0, 64) + "/s"
-	case perSecond < 0.1:
-		return strconv.FormatFloat(perSecond*60, 'g', 2, 64) + "/min"
-	}
-	return strconv.FormatFloat(perSecond, 'g', 2, 64) + "/s"
-}
-
-// Rank is what decides the place of a queue on a list.
-type Rank struct {
-	Name   string
-	Behind bool
-	Cause  Cause
-	Age    time.Duration
-	// Rate is the sum of the tasks that are added and completed per second.
-	Rate float64
-}
-
-// Compare puts the queues that are behind first, the latest at the top; then those that fail or are stuck; then those whose tasks
-// wait; then the busiest.
-func Compare(a, b Rank) int {
-	class := func(r Rank) int {
-		switch {
-		case r.Behind:
-			return 0
-		case r.Cause == Failures, r.Cause == Stalled, r.Cause == Blocked, r.Cause == Expired:
-			return 1
-		case r.Cause > None:
-			return 2
-		}
-		return 3
-	}
-	if order := cmp.Compare(class(a), class(b)); order != 0 {
-		return order
-	}
-	if a.Behind && a.Age != b.Age {
-		return cmp.Compare(b.Age, a.Age)
-	}
-	return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Name, b.Name))
 }

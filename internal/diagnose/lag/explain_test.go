@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -51,33 +53,36 @@ func live(phases ...phase) (State, []Minute) {
 }
 
 func TestExplain_namesWhatChangedWhenTheQueueFellBehind(t *testing.T) {
-	for summary, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		then  func(*phase)
 		cause Cause
+		want  found
+		next  finding.Action
 	}{
-		"no worker polls":           {func(p *phase) { p.workers = 0 }, NoWorkers},
-		"all 25 workers are gone":   {func(p *phase) { p.workers, p.minutes = 0, 3 }, WorkersGone},
-		"15 of 25 workers are gone": {func(p *phase) { p.workers = 10 }, WorkersGone},
-		"50 % of the attempts fail": {func(p *phase) { p.failing = 0.5 }, Failures},
-		"tasks take longer: a worker completes 4/s, down from 10/s": {func(p *phase) { p.perWorker = 4 }, SlowerTasks},
-		"more is added: 500/s, up from 200/s":                       {func(p *phase) { p.add = 500 }, MoreAdded},
-		"more is added (240/s) than completed (180/s)":              {func(p *phase) { p.add, p.workers, p.perWorker = 240, 20, 9 }, TooFewWorkers},
+		"no workers": {func(p *phase) { p.workers = 0 }, NoWorkers, found{Cause: finding.NoWorkers}, finding.StartWorker},
+		"all gone":   {func(p *phase) { p.workers, p.minutes = 0, 3 }, WorkersGone, found{Cause: finding.WorkersGone, Workers: 25, Total: 25}, finding.ShowQueue},
+		"some gone":  {func(p *phase) { p.workers = 10 }, WorkersGone, found{Cause: finding.WorkersGone, Workers: 15, Total: 25}, finding.ShowQueue},
+		"failures":   {func(p *phase) { p.failing = 0.5 }, Failures, found{Cause: finding.AttemptsFailing, Share: 0.5}, finding.ShowErrors},
+		"slower":     {func(p *phase) { p.perWorker = 4 }, SlowerTasks, found{Cause: finding.SlowerTasks, Rate: 4, Baseline: 10}, ""},
+		"more added": {func(p *phase) { p.add = 500 }, MoreAdded, found{Cause: finding.MoreAdded, Rate: 500, Baseline: 200}, ""},
+		"too few":    {func(p *phase) { p.add, p.workers, p.perWorker = 240, 20, 9 }, TooFewWorkers, found{Cause: finding.AddsOutpace, Rate: 240, Baseline: 180}, ""},
 	} {
 		s, minutes := live(healthy, healthy.with(c.then))
 		e := Explain(s, minutes, Options{})
-		require.Equal(t, summary, e.Summary)
-		require.Equal(t, c.cause, e.Cause, summary)
-		require.True(t, e.Behind, summary)
-		require.Equal(t, noon, e.Since, summary)
-		require.False(t, e.OrEarlier, summary)
-		require.Zero(t, e.DoneIn, summary)
+		require.Equal(t, []found{c.want}, facts(e), name)
+		require.Equal(t, c.next, next(e).Action, name)
+		require.Equal(t, c.cause, e.Cause, name)
+		require.True(t, e.Behind, name)
+		require.Equal(t, noon, e.Since, name)
+		require.False(t, e.OrEarlier, name)
+		require.Zero(t, e.DoneIn, name)
 	}
 }
 
 func TestExplain_aBacklogIsBehindSinceItWasAddedAlthoughNothingIsAddedAnyMore(t *testing.T) {
 	s, minutes := live(healthy, healthy.with(func(p *phase) { p.minutes, p.add = 1, 5000 }), healthy.with(func(p *phase) { p.add = 0 }))
 	e := Explain(s, minutes, Options{})
-	require.Equal(t, "working off a backlog at 250/s", e.Summary)
+	require.Equal(t, []found{{Cause: finding.Draining, Rate: 250}}, facts(e))
 	require.Equal(t, noon, e.Since)
 	require.Equal(t, 9*time.Minute, e.DoneIn)
 	require.Equal(t, 45, e.Wanted, "135,000 tasks in five minutes take 45 workers")
@@ -174,7 +179,7 @@ func TestExplain_keepsItsPromisesInAnyState(t *testing.T) {
 			minutes = append(minutes, Minute{noon.Add(-time.Duration(ago) * time.Minute), work(), some(), time.Duration(some()) * time.Millisecond, r.IntN(3)})
 		}
 		e := Explain(s, minutes, Options{})
-		ok := e.Cause >= None && e.Cause <= Blocked && e.Summary != "" && e.DoneIn >= 0 && e.Wanted >= 0 && e.Wanted <= maxWorkers && e.InHour >= e.KeepUp &&
+		ok := e.Cause >= None && e.Cause <= Blocked && e.Findings[0].Cause != "" && e.DoneIn >= 0 && e.Wanted >= 0 && e.Wanted <= maxWorkers && e.InHour >= e.KeepUp &&
 			(s.Leased == 0 || e.Wanted > 0) && (e.CappedBy == None || e.Wanted <= max(s.Workers, 1)) && (!e.Behind || e.Cause != None && !e.Since.After(noon.Add(-s.Age)))
 		if !ok {
 			t.Fatalf("%+v\n%+v\n%+v", s, minutes, e)
@@ -213,12 +218,18 @@ func TestExplain_takesNeitherLongTasksNorRareOnesForAStall(t *testing.T) {
 }
 
 func TestExplain_callsOnlyAnEmptyQueueIdle(t *testing.T) {
-	for summary, s := range map[string]State{
-		"idle": {}, "410 tasks are delayed or retrying": {Delayed: 410}, "1 task is dead": {Dead: 1},
-		"no rates yet: no completed task has been seen; 2 tasks are dead": {Leased: 1, Workers: 1, Dead: 2}, "3 tasks are held by keys or by other tasks": {Held: 3},
+	for _, c := range []struct {
+		state State
+		want  []found
+	}{
+		{State{}, []found{{Cause: finding.Idle}}},
+		{State{Delayed: 410}, []found{{Cause: finding.TasksDelayed, Tasks: 410}}},
+		{State{Dead: 1}, []found{{Cause: finding.TasksDead, Tasks: 1}}},
+		{State{Held: 3}, []found{{Cause: finding.TasksHeld, Tasks: 3}}},
+		{State{Leased: 1, Workers: 1, Dead: 2}, []found{{Cause: finding.NoRatesYet}, {Cause: finding.TasksDead, Tasks: 2}}},
 	} {
-		s.RateLimit, s.Concurrency = NoLimit, NoLimit
-		require.Equal(t, summary, Explain(s, nil, Options{}).Summary)
+		c.state.RateLimit, c.state.Concurrency = NoLimit, NoLimit
+		require.Equal(t, c.want, facts(Explain(c.state, nil, Options{})))
 	}
 }
 
@@ -226,7 +237,7 @@ func TestWanted_doesNotGrowBetweenTwoAttemptsThatTimeOut(t *testing.T) {
 	s, minutes := live(healthy)
 	s.Now, s.Ready, s.Age, s.Leased, s.Free, s.Recent = noon.Add(40*time.Second), 80_000, 40*time.Second, 0, 0, Work{Seconds: 30, Added: 6000, Failed: 2}
 	e := Explain(s, minutes, Options{})
-	require.Equal(t, "no task has been completed for 40s", e.Summary)
+	require.Equal(t, found{Cause: finding.NoCompletions, Time: 40 * time.Second}, facts(e)[0])
 	require.Equal(t, 25, e.Wanted)
 }
 
@@ -270,7 +281,7 @@ func TestExplain_countsTasksBehindKeysAsBacklog(t *testing.T) {
 	require.Equal(t, 2, e.InHour)
 
 	s.TimeToLive = 3 * time.Hour
-	require.NotContains(t, Explain(s, minutes, Options{}).Summary, "expire")
+	require.Len(t, Explain(s, minutes, Options{}).Findings, 1)
 	s.TimeToLive, s.Ready = time.Hour, 0
-	require.Contains(t, Explain(s, minutes, Options{}).Summary, "so tasks will expire")
+	require.Contains(t, facts(Explain(s, minutes, Options{})), found{Cause: finding.TasksWillExpire, Time: time.Hour})
 }

@@ -5,13 +5,15 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
 func TestExplain_doesNotSayThatAQueueKeepsUpBeforeItHasRates(t *testing.T) {
 	s := State{Now: noon, Leased: 2, Workers: 1, RateLimit: NoLimit, Concurrency: NoLimit, Recent: Work{Seconds: 30}}
-	require.Equal(t, "no rates yet: no completed task has been seen", Explain(s, nil, Options{}).Summary)
+	require.Equal(t, []found{{Cause: finding.NoRatesYet}}, facts(Explain(s, nil, Options{})))
 	s.Recent.Completed = 3
-	require.Equal(t, "keeps up", Explain(s, nil, Options{}).Summary)
+	require.Equal(t, []found{{Cause: finding.KeepingUp}}, facts(Explain(s, nil, Options{})))
 }
 
 func TestExplain_anIdleQueueIsNotFailing(t *testing.T) {

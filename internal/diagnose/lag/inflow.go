@@ -1,8 +1,9 @@
 package lag
 
 import (
-	"fmt"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
 // growthTime is the least time from which the growth of a backlog is taken.
@@ -45,11 +46,7 @@ func (q *queue) explainLetters() Explanation {
 	q.findSince()
 	q.findDemand()
 	// In an ordered queue, only the first letter of each key is ready.
-	letters := q.Ready + q.Held + q.Delayed
-	q.Cause, q.Summary = DeadLetters, fmt.Sprintf("holds %d dead letters", letters)
-	if letters == 1 {
-		q.Summary = "holds 1 dead letter"
-	}
-	q.judgeExpiry()
+	q.Cause, q.Findings = DeadLetters, []finding.Finding{{Cause: finding.DeadLetters, Tasks: q.Ready + q.Held + q.Delayed}}
+	q.advise()
 	return q.Explanation
 }

@@ -1,9 +1,11 @@
 package lag
 
 import (
-	"fmt"
 	"math"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
+	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 )
 
 // NoLimit stands for a rate limit or a concurrency limit that is not set.
@@ -53,6 +55,20 @@ type State struct {
 	Recent Work
 	// In the same seconds, workers have put back Released tasks, and Burst of the adds were no part of a steady flow.
 	Released, Burst float64
+
+	// The remaining fields affect only the findings.
+
+	// MaxLength and DropOldest are the settings of the queue.
+	MaxLength  int64
+	DropOldest bool
+	// Unheard has the leases whose workers may have died without becoming silent.
+	Unheard meter.Unheard
+	// Operation is a running operation that feeds or drains the queue, or nil.
+	Operation *finding.Finding
+	// Move is the ID of a running operation that moves tasks out of the queue, or empty.
+	Move string
+	// Origins are queues that its dead letters came from. A name that the caller may not see is empty.
+	Origins []string
 }
 
 // Waiting reports whether tasks wait for more than the moment that any task takes to reach a poll.
@@ -61,9 +77,6 @@ func (s *State) Waiting() bool { return s.Ready > 0 && (s.Age >= time.Second || 
 // Deadline stands for Count ready tasks whose time to live ends In so many seconds. They have this Place in the order in
 // which tasks start, from 1 on.
 type Deadline struct{ Count, Place, In float64 }
-
-// SuspectAfter is the time without an extension after which a lease in a stalled queue may be that of a dead worker.
-const SuspectAfter = time.Minute
 
 // Silence sums up the leases of silent workers.
 type Silence struct {
@@ -75,13 +88,12 @@ type Silence struct {
 	For, Left time.Duration
 }
 
-// String says it for people.
-func (s Silence) String() string {
-	who := "1 silent worker"
-	if s.Workers != 1 {
-		who = fmt.Sprintf("%d silent workers", s.Workers)
+// Finding reports the silent workers, with the remedy that takes their tasks back.
+func (s Silence) Finding() finding.Finding {
+	return finding.Finding{
+		Cause: finding.SilentWorkers, Tasks: s.Tasks, Workers: s.Workers, Time: max(s.Left, time.Second).Truncate(time.Second),
+		Remedies: []finding.Remedy{{Action: finding.ReleaseSilent}},
 	}
-	return fmt.Sprintf("%s held by %s for up to %s more", tasks(s.Tasks), who, spanText(max(s.Left, time.Second)))
 }
 
 // Work is what happened in a queue over some time.

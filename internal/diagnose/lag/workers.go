@@ -18,6 +18,8 @@ type Demand struct {
 	Wanted int
 	// CappedBy is why no more workers are wanted, or None. With a cause, Wanted is at most State.Workers, or 1.
 	CappedBy Cause
+	// Futile is set if more workers would not help: a pause or a limit binds, or nearly all attempts are wasted.
+	Futile bool
 }
 
 const (
@@ -113,6 +115,14 @@ func (q *queue) findDemand() {
 	}
 	if byKeys && q.CappedBy == None && q.Wanted <= q.Workers {
 		q.CappedBy = RateLimit
+	}
+	switch q.CappedBy {
+	case Failures:
+		q.Futile = q.failShare >= nearlyAll
+	case Stalled:
+		q.Futile = q.PutBack
+	default:
+		q.Futile = q.CappedBy != None
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // What keeps the workers of an ordered queue from overtaking a move out of it.
@@ -27,7 +28,7 @@ func waitError(page *bulk.Page, id routing.Partition) error {
 	case bulk.ForLease:
 		return reason.New(codes.FailedPrecondition, reason.TaskLeased, meta,
 			"the move waits for the lease of task %s to end, so that its group stays in order; if its worker is gone, end it with: %s", page.WaitsAt,
-			queues.Command(id.Namespace, "task update", []string{queue, fmt.Sprint(page.WaitsAt)}, "--release"))
+			text.Command(id.Namespace, "task update", []string{queue, fmt.Sprint(page.WaitsAt)}, "--release"))
 	}
 	return nil
 }

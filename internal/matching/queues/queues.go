@@ -58,8 +58,6 @@ type Queues struct {
 	now        func() int64 // wall clock, unix nanoseconds
 	table      queueTable
 	searches   searchPacer
-	// forecasts and simulations have an element for each that is under way.
-	forecasts, simulations chan struct{}
 
 	ownerRetrier, countsRetrier *retry.Retrier
 }
@@ -85,7 +83,6 @@ func New(o Options) (*Queues, error) {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
 	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now}
-	q.forecasts, q.simulations = make(chan struct{}, forecastsAtOnce), make(chan struct{}, simulationsAtOnce)
 	var retries pace.Group
 	if o.Router != nil {
 		retries = o.Router.Retries()

@@ -1,10 +1,11 @@
-package queues
+package explain
 
 import (
 	"cmp"
 	"context"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -13,11 +14,10 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
-	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -29,36 +29,36 @@ type failedTask struct {
 	partition routing.Partition
 	task      rows.StoredTask
 	worker    string
-	attempts  int32 // of a dead letter, those in the queue where it has died
+	attempts  int32 // for a dead letter, those in the queue where it died
 }
 
 type errorGroup = errorgroup.Group[failedTask]
 
-// ListErrorGroups groups the failed tasks of a queue by their last errors; see QueueService.
-func (q *Queues) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest) (*v1.ListErrorGroupsResponse, error) {
-	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
+// ListErrorGroups groups the failed tasks of a queue by their last errors.
+func (x *Explainer) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest) (*v1.ListErrorGroupsResponse, error) {
+	row, err := x.queues.GetRow(ctx, req.GetNamespace(), req.GetQueue())
 	if err != nil {
 		return nil, err
 	}
-	ids, err := q.TaskPartitions(ctx, row)
+	ids, err := x.queues.TaskPartitions(ctx, row)
 	if err != nil {
 		return nil, err
 	}
-	letters, err := q.letterScans(ctx, ids, req.GetFilter())
+	letters, err := x.letterScans(ctx, ids, req.GetFilter())
 	if err != nil {
 		return nil, err
 	}
 	scans := append(failureScans(ids, req.GetFilter()), letters...)
-	tally := errorgroup.Tally[failedTask]{Now: q.now()}
+	tally := errorgroup.Tally[failedTask]{Now: x.queues.Now()}
 	resp := &v1.ListErrorGroupsResponse{}
-	resp.Tasks, resp.StoppedEarly, err = q.countFailures(ctx, &tally, scans, cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
+	resp.Tasks, resp.StoppedEarly, err = x.countFailures(ctx, &tally, scans, cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
 	if err != nil {
 		return nil, err
 	}
 	resp.OtherTasks = tally.Ungrouped
 
 	// The sort is stable, so the groups of one status stay in the order of their sizes.
-	now, groups := q.now(), tally.Groups()
+	now, groups := x.queues.Now(), tally.Groups()
 	status := func(g *errorGroup) errorgroup.Status {
 		s, _ := g.Status(markOf(row, g.ID), now)
 		return s
@@ -72,7 +72,7 @@ func (q *Queues) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReq
 		case len(resp.Groups) >= int(cmp.Or(req.GetMaxGroups(), api.DefaultErrorGroups)):
 			resp.OtherTasks += g.Tasks()
 		default:
-			first, err := q.firstFailure(ctx, g)
+			first, err := x.firstFailure(ctx, g)
 			if err != nil {
 				return nil, err
 			}
@@ -85,8 +85,8 @@ func (q *Queues) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsReq
 // failureScan is a search for failed tasks in one partition.
 type failureScan struct {
 	partition routing.Partition
-	Scan
-	letters bool // It counts only dead letters that have not failed here, which the other searches do not count.
+	queues.Scan
+	letters bool // finds the dead letters that have not failed in this queue, which the other searches miss
 }
 
 // failureScans returns the searches that find the failed tasks among those that match a filter. Dead tasks have their own,
@@ -108,15 +108,15 @@ func failureScans(ids []routing.Partition, filter *v1.TaskFilter) (scans []failu
 	for _, id := range ids {
 		for _, f := range []*v1.TaskFilter{alive, dead} {
 			if len(f.States) > 0 {
-				scans = append(scans, failureScan{partition: id, Scan: Scan{Filter: f, Reverse: true, Bytes: api.PageBytes}})
+				scans = append(scans, failureScan{partition: id, Scan: queues.Scan{Filter: f, Reverse: true, Bytes: api.PageBytes}})
 			}
 		}
 	}
 	return scans
 }
 
-// letterScans returns the searches for dead letters. They read the backlog, so only partitions that have had one get theirs.
-func (q *Queues) letterScans(ctx context.Context, ids []routing.Partition, filter *v1.TaskFilter) (scans []failureScan, err error) {
+// letterScans returns the searches for dead letters. They read the backlog, so it skips partitions that never had one.
+func (x *Explainer) letterScans(ctx context.Context, ids []routing.Partition, filter *v1.TaskFilter) (scans []failureScan, err error) {
 	if mark := filter.GetHeaders()[api.HeaderDeadLetter]; mark != "" && mark != "true" {
 		return nil, nil
 	}
@@ -124,20 +124,20 @@ func (q *Queues) letterScans(ctx context.Context, ids []routing.Partition, filte
 	proto.Merge(f, filter)
 	proto.Merge(f, &v1.TaskFilter{Headers: map[string]string{api.HeaderDeadLetter: "true"}})
 	for _, id := range ids {
-		m, _, err := q.StoredMeta(ctx, id)
+		m, _, err := x.queues.StoredMeta(ctx, id)
 		if err != nil {
 			return nil, err
 		}
 		if m.FirstLetter != 0 {
-			scans = append(scans, failureScan{partition: id, Scan: Scan{Filter: f, Reverse: true, Bytes: api.PageBytes}, letters: true})
+			scans = append(scans, failureScan{partition: id, Scan: queues.Scan{Filter: f, Reverse: true, Bytes: api.PageBytes}, letters: true})
 		}
 	}
 	return scans, nil
 }
 
 // countFailures lets the searches take turns until all are done, or about limit tasks are counted, or time is short.
-func (q *Queues) countFailures(ctx context.Context, tally *errorgroup.Tally[failedTask], scans []failureScan, limit int64) (counted int64, stopped bool, err error) {
-	// Lower bounds are of more use than an error, and the histories of the groups remain to be read.
+func (x *Explainer) countFailures(ctx context.Context, tally *errorgroup.Tally[failedTask], scans []failureScan, limit int64) (counted int64, stopped bool, err error) {
+	// Lower bounds are more useful than a timeout, and the histories of the groups still have to be read.
 	left := time.Duration(math.MaxInt64)
 	if deadline, ok := ctx.Deadline(); ok {
 		left = time.Until(deadline) / 3 * 2
@@ -150,14 +150,14 @@ func (q *Queues) countFailures(ctx context.Context, tally *errorgroup.Tally[fail
 		}
 		s, began := scans[0], time.Now()
 		s.Tasks = step
-		page, err := q.ScanPartition(ctx, s.partition, s.Scan)
+		page, err := x.queues.ScanPartition(ctx, s.partition, s.Scan)
 		if err != nil {
 			return 0, false, err
 		}
 		var failures []errorgroup.Failure[failedTask]
 		if s.letters {
 			failures = deathsOf(s.partition, page.Tasks)
-		} else if failures, err = q.failuresOf(ctx, s.partition, page.Tasks); err != nil {
+		} else if failures, err = x.failuresOf(ctx, s.partition, page.Tasks); err != nil {
 			return 0, false, err
 		}
 		for _, f := range failures {
@@ -167,15 +167,15 @@ func (q *Queues) countFailures(ctx context.Context, tally *errorgroup.Tally[fail
 		if s.From = page.Next; !page.Done {
 			scans = append(scans, s)
 			if page.Effort >= search.StepEffort/2 || len(page.Tasks) >= failureStep/2 {
-				pace.Sleep(ctx, min(q.searches.rest(began, time.Now()), left-time.Since(start)))
+				pace.Sleep(ctx, min(x.queues.RestAfterScan(began), left-time.Since(start)))
 			}
 		}
 	}
 	return counted, false, nil
 }
 
-// deathsOf returns the failures that have brought dead letters here. The time of their arrival stands for that of their death.
-// As in a filter, one that a worker has is not dead.
+// deathsOf returns the failures that brought dead letters here, using their arrival as the time of death.
+// As in a filter, a leased letter does not count as dead.
 func deathsOf(id routing.Partition, tasks []rows.Found) (failures []errorgroup.Failure[failedTask]) {
 	for i := range tasks {
 		f := &tasks[i]
@@ -188,33 +188,26 @@ func deathsOf(id routing.Partition, tasks []rows.Found) (failures []errorgroup.F
 }
 
 // failuresOf returns the last failure of each task that has had one. Its time is in the history of the task.
-func (q *Queues) failuresOf(ctx context.Context, id routing.Partition, tasks []rows.Found) ([]errorgroup.Failure[failedTask], error) {
+func (x *Explainer) failuresOf(ctx context.Context, id routing.Partition, tasks []rows.Found) ([]errorgroup.Failure[failedTask], error) {
 	if tasks = slices.DeleteFunc(tasks, func(f rows.Found) bool { return !f.Failed() }); len(tasks) == 0 {
 		return nil, nil
 	}
-	return viewPartition(ctx, q, id, func(v rows.View, uid uint64) (failures []errorgroup.Failure[failedTask], err error) {
-		v = rows.ReadAhead(v, len(tasks), func(v rows.View, i int) { _, _, _ = rows.LastAttempt(v, uid, &tasks[i].StoredTask) })
-		for i := range tasks {
-			f := &tasks[i]
-			last, _, err := rows.LastAttempt(v, uid, &f.StoredTask)
-			if err != nil {
-				return nil, err
-			}
-			// A task has no history if it has died without an attempt in this queue, or has ended since it was found.
-			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker, f.EndedAttempts()}, Kind: f.Body.Kind,
-				Error: f.LastError, Dead: f.State == rows.StoredDead, AddedAt: f.AddedAt, At: cmp.Or(last.EndedAt, f.DeadAt, f.AddedAt)})
-		}
-		return failures, nil
-	})
+	attempts, err := x.queues.LastAttempts(ctx, id, tasks)
+	failures := make([]errorgroup.Failure[failedTask], len(attempts))
+	for i, last := range attempts {
+		// A task has no history if it died without an attempt in this queue, or has ended since it was found.
+		f := &tasks[i]
+		failures[i] = errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker, f.EndedAttempts()}, Kind: f.Body.Kind,
+			Error: f.LastError, Dead: f.State == rows.StoredDead, AddedAt: f.AddedAt, At: cmp.Or(last.EndedAt, f.DeadAt, f.AddedAt)}
+	}
+	return failures, err
 }
 
 // firstFailure returns the earliest failure that is known of a group. The tally has only the last one of each task, which
 // is recent even if the task has been failing for hours. Reading all histories would take ten times as long, so that of
 // the oldest task stands for them.
-func (q *Queues) firstFailure(ctx context.Context, g *errorGroup) (int64, error) {
-	attempts, err := viewPartition(ctx, q, g.Oldest.partition, func(v rows.View, uid uint64) ([]rows.Attempt, error) {
-		return rows.Attempts(v, uid, &g.Oldest.task)
-	})
+func (x *Explainer) firstFailure(ctx context.Context, g *errorGroup) (int64, error) {
+	attempts, err := x.queues.Attempts(ctx, g.Oldest.partition, &g.Oldest.task)
 	for _, a := range attempts {
 		// A long error may have lost a part that decides its group. Then it is compared with the last one, which was cut alike.
 		if id := errorgroup.Parse(a.Error).ID(); id == g.ID || id == errorgroup.Parse(attempts[len(attempts)-1].Error).ID() {
@@ -224,25 +217,13 @@ func (q *Queues) firstFailure(ctx context.Context, g *errorGroup) (int64, error)
 	return g.Earliest, err
 }
 
-// viewPartition is ViewRows for the rows of one partition. If there are none, the result is zero.
-func viewPartition[T any](ctx context.Context, q *Queues, id routing.Partition, fn func(v rows.View, uid uint64) (T, error)) (T, error) {
-	found, err := ViewRows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (none T, err error) {
-		m, err := ViewMeta(v, id)
-		if err != nil || m == nil {
-			return none, err
-		}
-		return fn(v, m.UID)
-	})
-	return found, q.StoreError(err)
-}
-
 func errorGroupProto(g *errorGroup, first int64, mark errorgroup.Mark, now int64) *v1.ErrorGroup {
 	status, cameBack := g.Status(mark, now)
 	newest := &g.Newest
 	p := &v1.ErrorGroup{
-		Id: g.ID, Pattern: g.Pattern(), Text: g.Text(), Retrying: g.Retrying, Dead: g.Dead, FirstAt: Timestamp(first), NewestAt: Timestamp(newest.At),
-		Kinds: valuesProto("kind", &g.Kinds), Status: v1.ErrorStatus(status), MarkedAt: Timestamp(mark.At), CameBack: cameBack,
-		Sample: &v1.ErrorGroup_Sample{TaskId: newest.Task.task.ID.String(), Kind: newest.Kind, Error: validText(newest.Error),
+		Id: g.ID, Pattern: g.Pattern(), Text: g.Text(), Retrying: g.Retrying, Dead: g.Dead, FirstAt: queues.Timestamp(first), NewestAt: queues.Timestamp(newest.At),
+		Kinds: valuesProto("kind", &g.Kinds), Status: v1.ErrorStatus(status), MarkedAt: queues.Timestamp(mark.At), CameBack: cameBack,
+		Sample: &v1.ErrorGroup_Sample{TaskId: newest.Task.task.ID.String(), Kind: newest.Kind, Error: strings.ToValidUTF8(newest.Error, ""),
 			Attempts: newest.Task.attempts, WorkerIdentity: newest.Task.worker},
 	}
 	p.LastHour, p.LastDay = historyProto(g.Hour), historyProto(g.Day)
@@ -259,7 +240,7 @@ func historyProto(h errorgroup.History) *v1.ErrorGroup_History {
 	for len(tasks) > 0 && tasks[0] == 0 {
 		tasks, h.Start = tasks[1:], h.Start+int64(h.Step)
 	}
-	return &v1.ErrorGroup_History{Start: Timestamp(h.Start), Step: durationpb.New(h.Step), Tasks: tasks}
+	return &v1.ErrorGroup_History{Start: queues.Timestamp(h.Start), Step: durationpb.New(h.Step), Tasks: tasks}
 }
 
 func valuesProto(name string, c *errorgroup.Counter) *v1.ErrorGroup_Values {
@@ -282,10 +263,10 @@ func markOf(row *v1.StoredQueue, group string) errorgroup.Mark {
 	return errorgroup.Mark{}
 }
 
-// UpdateErrorGroup resolves, ignores or reopens a group; see QueueService. The marks are in the row of the queue, so they
+// UpdateErrorGroup resolves, ignores or reopens a group. The marks are in the row of the queue, so they
 // last exactly as long as it does.
-func (q *Queues) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error) {
-	_, err := q.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
+func (x *Explainer) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error) {
+	_, err := x.queues.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
 		marks := slices.DeleteFunc(row.GetErrorMarks(), func(m *v1.StoredErrorMark) bool { return m.GetGroup() == req.GetId() })
 		if req.GetAction() != v1.UpdateErrorGroupRequest_ACTION_REOPEN {
 			// Nobody removes the marks of groups that are long gone, so a full list must not refuse new ones. The oldest
@@ -294,7 +275,7 @@ func (q *Queues) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupR
 				oldest := max(slices.IndexFunc(marks, func(m *v1.StoredErrorMark) bool { return !m.GetIgnored() }), 0)
 				marks = slices.Delete(marks, oldest, oldest+1)
 			}
-			marks = append(marks, &v1.StoredErrorMark{Group: req.GetId(), At: q.now(), Ignored: req.GetAction() == v1.UpdateErrorGroupRequest_ACTION_IGNORE})
+			marks = append(marks, &v1.StoredErrorMark{Group: req.GetId(), At: x.queues.Now(), Ignored: req.GetAction() == v1.UpdateErrorGroupRequest_ACTION_IGNORE})
 		}
 		row.ErrorMarks = marks
 		return nil

@@ -1,0 +1,163 @@
+package finding
+
+import (
+	"slices"
+	"time"
+)
+
+// Finding is one fact about a queue or a task. Its Cause determines which other fields are set.
+type Finding struct {
+	Cause Cause
+	// Tasks and Workers are counts, and Total is the number of workers there used to be.
+	Tasks          int64
+	Workers, Total int
+	// AtLeast marks Tasks as a lower bound, and About as an estimate.
+	AtLeast, About bool
+	// Rate is per second, and Baseline is the rate that it is compared with. Share is between 0 and 1.
+	Rate, Baseline, Share float64
+	// Time is a duration, and Usual is the duration that it is compared with.
+	Time, Usual time.Duration
+	// Attempt is the number of an attempt, and Partitions the number of partitions of the queue.
+	Attempt, Partitions int
+	// Queue is empty in a queue's findings about itself. Name is a key or a kind.
+	Queue, Task, Name string
+	// Nested is set if the finding is about the task that the previous finding names.
+	Nested   bool
+	Remedies []Remedy
+}
+
+// Cause is what a rule found. The values are part of the API and never change.
+type Cause string
+
+// Causes that apply to both queues and tasks.
+const (
+	Paused           Cause = "paused"
+	NoWorkers        Cause = "no_workers"
+	RateLimit        Cause = "rate_limit"
+	ConcurrencyLimit Cause = "concurrency_limit"
+	AttemptsFailing  Cause = "attempts_failing"
+	AttemptsReleased Cause = "attempts_released"
+	OnlyReleases     Cause = "only_releases"
+	NoCompletions    Cause = "no_completions"
+	NoneFinished     Cause = "none_finished"
+	SilentWorkers    Cause = "silent_workers"
+	NoHeartbeat      Cause = "no_heartbeat"
+)
+
+// Causes that apply to queues.
+const (
+	Idle              Cause = "idle"
+	KeepingUp         Cause = "keeping_up"
+	NoRatesYet        Cause = "no_rates_yet"
+	Throttled         Cause = "throttled"
+	WorkersGone       Cause = "workers_gone"
+	WorkersGoneOrHung Cause = "workers_gone_or_hung"
+	SlowerTasks       Cause = "slower_tasks"
+	MoreAdded         Cause = "more_added"
+	AddsOutpace       Cause = "adds_outpace_completions"
+	ReadyOutpaces     Cause = "ready_outpaces_completions"
+	Draining          Cause = "draining"
+	TasksHeld         Cause = "tasks_held"
+	TasksBlocked      Cause = "tasks_blocked"
+	KeysStopped       Cause = "keys_stopped"
+	TasksDelayed      Cause = "tasks_delayed"
+	TasksDead         Cause = "tasks_dead"
+	TasksOutgoing     Cause = "tasks_outgoing"
+	DeadLetters       Cause = "dead_letters"
+	TasksExpired      Cause = "tasks_expired"
+	TasksMayExpire    Cause = "tasks_may_expire"
+	TasksWillExpire   Cause = "tasks_will_expire"
+	FullRejecting     Cause = "full_rejecting"
+	FullDropping      Cause = "full_dropping"
+	MovingOut         Cause = "moving_out"
+	MovingIn          Cause = "moving_in"
+	Redriving         Cause = "redriving"
+	RunningEarly      Cause = "running_early"
+)
+
+// Causes that apply to tasks.
+const (
+	Delayed           Cause = "delayed"
+	Backoff           Cause = "backoff"
+	FairnessRateLimit Cause = "fairness_rate_limit"
+	KeyConcurrency    Cause = "key_concurrency"
+	BehindGroup       Cause = "behind_group"
+	GroupHeadDead     Cause = "group_head_dead"
+	MemberDelayed     Cause = "member_delayed"
+	Dependencies      Cause = "dependencies"
+	BatchOpen         Cause = "batch_open"
+	ParentDead        Cause = "parent_dead"
+	ParentRemoved     Cause = "parent_removed"
+	ParentFailed      Cause = "parent_failed"
+	DuplicateRunning  Cause = "duplicate_running"
+	TasksAhead        Cause = "tasks_ahead"
+	Starved           Cause = "starved"
+	WorkersBusy       Cause = "workers_busy"
+	NoHandler         Cause = "no_handler"
+	DeadLetter        Cause = "dead_letter"
+	Dead              Cause = "dead"
+	WillExpire        Cause = "will_expire"
+	Expired           Cause = "expired"
+	WorkerSilent      Cause = "worker_silent"
+	WorkerUnheard     Cause = "worker_unheard"
+	Overdue           Cause = "overdue"
+)
+
+// Has reports whether one of the findings has a cause.
+func Has(all []Finding, cause Cause) bool {
+	return slices.ContainsFunc(all, func(f Finding) bool { return f.Cause == cause })
+}
+
+// Remedy is something that an operator can do about a finding.
+type Remedy struct {
+	Action Action
+	// Queue is the queue to act on. It may be empty for the queue that was asked about.
+	Queue string
+	// Task and Key select tasks, Operation is the ID of an operation, and To is the destination of a move.
+	Task, Key, Operation, To string
+	// Value is a new limit or a number of workers.
+	Value float64
+	// Time is how long the leases to take back have gone without a heartbeat.
+	Time time.Duration
+	// WithoutParent is set if the task would then run without a dependency that failed.
+	WithoutParent bool
+}
+
+// Action is what a remedy does. The values are part of the API and never change.
+type Action string
+
+// The actions.
+const (
+	Resume              Action = "resume"
+	AwaitMove           Action = "await_move"
+	StopOperation       Action = "stop_operation"
+	RemoveRateLimit     Action = "remove_rate_limit"
+	RaiseRateLimit      Action = "raise_rate_limit"
+	RaiseFairnessLimit  Action = "raise_fairness_limit"
+	RemoveConcurrency   Action = "remove_concurrency"
+	RaiseConcurrency    Action = "raise_concurrency"
+	RaiseKeyConcurrency Action = "raise_key_concurrency"
+	RaiseKeyOverride    Action = "raise_key_override"
+	StartWorker         Action = "start_worker"
+	AddWorkers          Action = "add_workers"
+	ScaleWorkers        Action = "scale_workers"
+	AddHandler          Action = "add_handler"
+	RunNow              Action = "run_now"
+	Prioritize          Action = "prioritize"
+	Cancel              Action = "cancel"
+	Redrive             Action = "redrive"
+	RedriveGroup        Action = "redrive_group"
+	SendBack            Action = "send_back"
+	Release             Action = "release"
+	ReleaseSilent       Action = "release_silent"
+	ReleaseUnheard      Action = "release_unheard"
+	ShowQueue           Action = "show_queue"
+	ShowErrors          Action = "show_errors"
+	ShowOperation       Action = "show_operation"
+	ListLeased          Action = "list_leased"
+	ListReleased        Action = "list_released"
+	ListUnheard         Action = "list_unheard"
+	ListHeld            Action = "list_held"
+	ListDead            Action = "list_dead"
+	ListExpired         Action = "list_expired"
+)
