@@ -164,7 +164,7 @@ func deadByID(v rows.View, p job.Partition, ids []routing.TaskID, letters bool) 
 			return c, err
 		case !ok || f.Ended == rows.EndingMoved: // It may have come back to another partition.
 			c.absent = append(c.absent, id.String())
-		case f.State != rows.StoredDead && isDeadLetter(p, &f.Body):
+		case f.State != rows.StoredDead && f.Body.IsLetter():
 			if !letters || f.State == rows.StoredLeased {
 				return c, reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"task": id.String()},
 					"task %s is a dead letter; it can be redriven only into another queue, and not while a worker has it", id)

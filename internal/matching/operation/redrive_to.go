@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
@@ -19,12 +18,6 @@ import (
 )
 
 // Redriving into another queue. It takes dead letters as well as dead tasks, since that is how they get back.
-
-// isDeadLetter reports whether a task has come here because it died in another queue.
-func isDeadLetter(p job.Partition, b *rows.Body) bool {
-	// Earlier versions left the header on a task that was turned back on its way to a dead-letter queue.
-	return b.IsLetter() && !slices.Contains(b.Headers, rows.Header{Key: api.HeaderOriginQueue, Value: p.ID().Queue})
-}
 
 // movableByID is deadByID for a redrive into another queue.
 func movableByID(v rows.View, p job.Partition, ids []routing.TaskID) (chunk, error) {
@@ -60,7 +53,7 @@ func (svc *Service) redriveTo(ctx context.Context, id routing.Partition, req *v1
 			}
 			// Tasks that die again and come back meanwhile stay, or this might never end.
 			r := read
-			r.Before, r.IsLetter = cmp.Or(r.Before, m.NextSeq), func(b *rows.Body) bool { return isDeadLetter(p, b) }
+			r.Before = cmp.Or(r.Before, m.NextSeq)
 			tasks, err := r.Read(v, m)
 			return listing{tasks, r.Before}, err
 		})

@@ -27,8 +27,7 @@ type MovableRead struct {
 	From, Before uint64
 	Limit        int
 	// ByTime orders the tasks by how long they have been dead, instead of by their sequence numbers.
-	ByTime   bool
-	IsLetter func(*Body) bool
+	ByTime bool
 }
 
 // Read scans all bodies, because dead letters have no index. m is the meta row in the same view.
@@ -46,7 +45,7 @@ func (r MovableRead) Read(v View, m *Meta) ([]Movable, error) {
 	body := func(seq uint64, value []byte) bool {
 		if bad == nil && r.From <= seq && seq < r.Before && !leased[seq] {
 			bad = b.Decode(value)
-			if d, ok := b.Letter(); bad == nil && ok && r.IsLetter(&b) && d.Cause.Kind != CauseDependency {
+			if d, ok := b.Letter(); bad == nil && ok && d.Cause.Kind != CauseDependency {
 				keep(Movable{DeadSince{b.AddedAt, seq}, b.ID})
 			}
 		}

@@ -155,7 +155,7 @@ func findDead(v View, uid, seq uint64) (f Found, ok bool, err error) {
 
 // task reads the rest of a dead task.
 func (d *DeadRow) task(v View, uid, seq uint64) (Found, error) {
-	f := Found{StoredTask: StoredTask{Seq: seq, Loc: d.Loc, State: StoredDead, ErrorSize: len(d.LastError), Attempt: d.Attempt},
+	f := Found{StoredTask: StoredTask{Seq: seq, Loc: d.Loc, State: StoredDead, ErrorSize: len(d.LastError), Attempt: d.Attempt, Cause: d.Cause},
 		LastError: d.LastError, DeadAt: d.DeadAt}
 	ok, err := f.fillBody(v, uid)
 	if err == nil && !ok {
