@@ -70,7 +70,7 @@ removed.`,
 // hintMoved says how to find a task that has moved. Its old queue does not remember where to.
 func (a *app) hintMoved(ctx context.Context, conn *conn, queue, id string) {
 	fmt.Fprintln(a.stderr, "The task has moved to another queue, where it keeps its ID unless that was taken.")
-	// An error only costs a part of the hint.
+	// On an error, this part of the hint is left out.
 	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
 	if to := d.GetQueue().GetConfig().GetDeadLetterQueue(); to != "" {
 		fmt.Fprintln(a.stderr, "If it died:", a.command("task get", to, id))

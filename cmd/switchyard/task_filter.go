@@ -51,7 +51,7 @@ func (f *filterFlags) add(c *cobra.Command) {
 	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks that were added at this `TIME` or later (RFC 3339, or local as printed)")
 	fs.Int32Var(&f.minAttempts, "min-attempts", 0, "only tasks that have had at least `N` attempts")
 	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks that have had at most `N` attempts")
-	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, in upper or lower case")
+	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, ignoring case")
 	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
 	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks that are leased to the worker with this `IDENTITY`; repeat it for any of several")
 	fs.BoolVar(&f.silent, "silent", false, "only the tasks of workers that \"explain\" calls silent")
@@ -111,7 +111,7 @@ func (f *filterFlags) filter(now time.Time) (*v1.TaskFilter, error) {
 	case err != nil:
 		return nil, err
 	case f.set.Changed("silent") && !f.silent:
-		return nil, errors.New("--silent=false is no condition; leave it out")
+		return nil, errors.New("--silent=false has no effect; leave it out")
 	case f.minAttempts < 0 || f.maxAttempts < 0:
 		return nil, errors.New("--min-attempts and --max-attempts must not be negative")
 	}

@@ -38,7 +38,7 @@ func newTaskListCommand(a *app) *cobra.Command {
 		Aliases: []string{"ls"},
 		Short:   "List or search the tasks of a queue",
 		Long: `List the tasks of a queue that meet all the given conditions. A search goes on
-until it has found --limit tasks or has looked at all, prints tasks as it finds
+until it has found --limit tasks or has scanned them all, prints tasks as it finds
 them, and says on standard error how far it has looked.
 
 Tasks are listed partition by partition. Those that have ended are remembered
@@ -72,14 +72,14 @@ for 10 minutes, with nothing but their ID, state and time of the add.`,
 	return c
 }
 
-// summary says how far the search has come: "12 match, 3.1 million looked at".
+// summary says how far the search has come: "12 found, 3.1 million scanned".
 func (l *taskList) summary() string {
 	matched, scanned := l.matched.Load(), l.scanned.Load()
 	looked := count(scanned)
 	if scanned >= 1_000_000 {
 		looked = fmt.Sprintf("%.1f million", float64(scanned)/1e6)
 	}
-	return fmt.Sprintf("%s match, %s looked at", count(matched), looked)
+	return fmt.Sprintf("%s found, %s scanned", count(matched), looked)
 }
 
 func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTasksRequest) error {
@@ -129,7 +129,7 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 	}
 	// Otherwise "has this batch run?" would always read as no.
 	if err == nil && l.filter.missesEnded() {
-		fmt.Fprintln(a.stderr, "Tasks that have ended were not searched: only their ID, state and time of the add are remembered.")
+		fmt.Fprintln(a.stderr, "Ended tasks were not searched: only their ID, state and creation time are kept.")
 	}
 	// Whoever asks for dead tasks or for a failure may be in the queue that they have left, or in the one that has them now.
 	f := req.GetFilter()
@@ -147,7 +147,7 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 // hintRetrying explains why a filter for delayed tasks can select nothing although some wait for a time.
 func (a *app) hintRetrying(f *v1.TaskFilter) {
 	if states := f.GetStates(); slices.Contains(states, v1.TaskState_TASK_STATE_DELAYED) && !slices.Contains(states, v1.TaskState_TASK_STATE_RETRYING) {
-		fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not delayed but retrying; --state delayed,retrying selects both.")
+		fmt.Fprintln(a.stderr, "Tasks that wait for a retry have the state retrying; --state delayed,retrying selects both.")
 	}
 }
 

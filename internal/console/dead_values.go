@@ -13,7 +13,7 @@ import (
 type valueTable struct {
 	Name string
 	Rows []valueRow
-	// Instead is said in place of the rows if no value is frequent.
+	// Instead replaces the rows if no value is frequent.
 	Instead string
 }
 
@@ -22,7 +22,7 @@ type valueRow struct {
 	// See is the address of the tasks with this value. The row of the others has none.
 	See   string
 	Tasks int64
-	// Width is the share in percent, but enough to be seen.
+	// Width is the share in percent, with a visible minimum.
 	Width string
 }
 
@@ -94,7 +94,7 @@ func (g *errorRow) verbatim(char string) string {
 	return char
 }
 
-// scattered describes values of which none is frequent.
+// scattered describes a placeholder without a frequent value.
 func scattered(top []*v1.ErrorGroup_Values_Count) string {
 	if len(top) == 0 {
 		return "No value stands out."

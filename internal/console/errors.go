@@ -25,7 +25,7 @@ type failure struct {
 	Store  *v1.DescribeStoreResponse
 }
 
-// deeds says what a route does, in words that the name of a queue can follow.
+// deeds describes each route with a phrase that a queue name can follow.
 var deeds = map[string]string{
 	"queue": "see", "tasks": "see the tasks of", "task": "see the tasks of", "dead": "see the tasks of",
 	"queue/new": "create", "queue/settings": "change", "queue/pause": "pause", "queue/resume": "resume",

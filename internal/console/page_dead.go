@@ -37,10 +37,10 @@ type errorList struct {
 	Groups   []*errorRow
 	// Dead and Retried count the tasks in both states, and Tasks those in the one that is shown.
 	Dead, Retried, Tasks tally
-	// Failing counts the errors that still happen, Hidden those that are resolved or ignored, and Others the tasks of errors without room.
+	// Failing counts the errors that still happen, Hidden those that are resolved or ignored, and Others the tasks of errors that do not fit on the page.
 	Failing, Hidden int
 	Others          int64
-	// Partial says that not all queues were looked at, and Unreached names those that did not answer.
+	// Partial says that some queues were not checked, and Unreached names those that did not answer.
 	Partial   bool
 	Unreached unreached
 	// Newest is the latest failure of the errors that are shown.
@@ -63,7 +63,7 @@ type errorRow struct {
 	Toggle, See, Change, Trial string
 	// Values has the tables of an open row.
 	Values []valueTable
-	// Strip draws when its tasks have failed last.
+	// Strip charts when its tasks last failed.
 	Strip template.HTML
 	// Struggle is the time from the first attempt of the sample to the end of its last, or 0 if that is not known.
 	Struggle time.Duration
@@ -300,14 +300,14 @@ func failureStrip(tasks []int64, period string, retrying bool) template.HTML {
 	return show.Strip(fmt.Sprintf("%s %s within the last %s", show.Plural(sumOf(tasks), "task"), did, period), bars[:])
 }
 
-// struggleOf returns for how long the sample of a group was tried, or 0 if its first attempt is forgotten.
+// struggleOf returns how long the sample of a group was retried, or 0 if its first attempt is forgotten.
 func (r *request) struggleOf(g *errorRow) time.Duration {
 	if g.GetSample().GetAttempts() < 2 {
 		return 0
 	}
 	ctx, cancel := r.briefly()
 	defer cancel()
-	// The sample is of use without this.
+	// The sample is still useful without this.
 	resp, _ := r.tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: g.Queue, Id: g.GetSample().GetTaskId()}, r.seldom())
 	all, n := resp.GetTask().GetAttempts(), int(g.GetSample().GetAttempts())
 	if len(all) < n || all[0].GetNumber() != 1 || all[n-1].GetEndedAt() == nil {

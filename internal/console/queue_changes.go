@@ -132,7 +132,7 @@ func askDelete(r *request) (*question, error) {
 	if n > 0 {
 		button += " and " + show.Plural(n, "task")
 	}
-	// The console deletes with force, so the server will not object. An error only costs the remark.
+	// The console deletes with force, so the server will not object. On an error, the warning is left out.
 	running, _ := r.queues.ListOperations(r.ctx, &v1.ListOperationsRequest{Namespace: r.Namespace, RunningOnly: true})
 	for _, op := range running.GetOperations() {
 		if op.GetRequest().GetToQueue() == name && !op.GetRequest().GetDryRun() {

@@ -93,7 +93,7 @@ func (r *request) taskChange() (c taskChange, err error) {
 	return c, nil
 }
 
-// touches reports whether the change can do anything to a task in this state.
+// touches reports whether the change can affect a task in this state.
 func (c taskChange) touches(s taskState) bool {
 	return c.applies(s) && (len(c.filter.States) == 0 || slices.Contains(c.filter.States, v1.TaskState(s)))
 }
@@ -121,7 +121,7 @@ func byQueue(ticked []string) map[string][]string {
 	return ids
 }
 
-// errNoTasks says that a change was asked for without a task to make it to.
+// errNoTasks is the error of a change without selected tasks.
 var errNoTasks = invalid("tick the tasks first, or select all that match")
 
 // taskChangeRoute is the route of changes to many tasks. A button that has nothing to change leads back to its list.
@@ -217,7 +217,7 @@ func (r *request) toPause(c taskChange, queues []string) (names []string) {
 	ctx, cancel := r.briefly()
 	defer cancel()
 	for _, name := range queues {
-		// An error only costs the advice.
+		// On an error, the advice is left out.
 		d, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: name})
 		if q := d.GetQueue(); q.GetConfig().GetOrdered() && !q.GetPaused() {
 			names = append(names, name)

@@ -69,7 +69,7 @@ func (l *limits) checkUnique(u *v1.Unique) error {
 		check("unique.max_delay", u.MaxDelay, u.Debounce.AsDuration()))
 }
 
-// checkDependencies checks what can be told without looking the other tasks up.
+// checkDependencies makes the checks that need no lookup of other tasks.
 func (l *limits) checkDependencies(t *v1.TaskSpec) error {
 	const r = reason.InvalidDependency
 	switch {
@@ -144,7 +144,7 @@ func shortenRefs(t *v1.TaskSpec, queue string) {
 	}
 }
 
-// tiesBytes is about what the fields that checkTies has checked take in a request.
+// tiesBytes estimates the size of the fields that checkTies checks.
 func tiesBytes(t *v1.TaskSpec) int {
 	size := func(ref *v1.TaskRef) int { return len(ref.GetId()) + len(ref.GetQueue()) + len(ref.GetKey()) }
 	n := len(t.Key) + len(t.Unique.GetValue()) + size(t.Batch)

@@ -5,10 +5,11 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
+
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"google.golang.org/protobuf/types/known/fieldmaskpb"
 )
 
 // checkConfig checks a queue's configuration, which may be nil.
@@ -39,7 +40,7 @@ func checkMask(paths []string) error {
 	return nil
 }
 
-// checkFairness checks what a queue's configuration says of rates and keys.
+// checkFairness checks a queue's rate limits and fairness keys.
 func checkFairness(c *v1.QueueConfig) error {
 	if err := checkRate("rate_limit", c.RateLimit); err != nil {
 		return err
@@ -97,7 +98,7 @@ func checkConcurrency(c *v1.QueueConfig) error {
 	return cmp.Or(check("concurrency", c.GetConcurrency()), check("key_concurrency", c.GetKeyConcurrency()))
 }
 
-// checkRetention checks how many tasks a queue keeps, and what becomes of the dead ones.
+// checkRetention checks a queue's length limit and its settings for dead tasks.
 func (l *limits) checkRetention(c *v1.QueueConfig) error {
 	if c.DeadMaxAge != nil {
 		if err := checkDuration(reason.InvalidDuration, "dead_max_age", c.DeadMaxAge, time.Millisecond, l.TimeToLive); err != nil {

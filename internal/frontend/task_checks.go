@@ -22,8 +22,8 @@ const maxMultiplier = 1000
 // itemOverhead is what a task costs in a request beyond its own bytes.
 const itemOverhead = 64
 
-// checkTask checks one task and puts its id into lower case. A right task costs
-// no allocation.
+// checkTask checks one task and puts its id into lower case. It does not allocate
+// for a valid task.
 func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 	if t == nil {
 		return invalid(reason.InvalidRequest, "tasks", "the task is missing")
@@ -48,8 +48,8 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 		return err
 	}
 	if len(t.Headers) > 0 {
-		// The server shows the error in the headers of a dead letter as its own word. Refusing the task would break workers
-		// that pass on the headers that they got.
+		// The server trusts the headers of a dead letter, so producers must not set the mark. Refusing the task instead
+		// would break workers that forward their headers.
 		if _, ok := t.Headers[api.HeaderDeadLetter]; ok {
 			t.Headers = maps.Clone(t.Headers) // In one process, the map is the caller's.
 			delete(t.Headers, api.HeaderDeadLetter)
@@ -74,7 +74,7 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 	return l.checkOptions(t.LeaseTime, t.MaxAttempts, t.Retry, t.TimeToLive)
 }
 
-// checkFormat checks that a payload is what it is said to be. Otherwise it could not be written in an answer over HTTP.
+// checkFormat checks that a payload matches its format. Otherwise an HTTP response could not encode it.
 func checkFormat(f v1.PayloadFormat, payload []byte) error {
 	switch f {
 	case v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED:
@@ -92,7 +92,7 @@ func checkFormat(f v1.PayloadFormat, payload []byte) error {
 	return nil
 }
 
-// maxFairnessKey is the longest fairness key in bytes, and maxFairnessKeys the most of
+// maxFairnessKey is the longest fairness key in bytes, and maxFairnessKeys the maximum number of
 // them in a queue's configuration.
 const (
 	maxFairnessKey  = 64
@@ -105,7 +105,7 @@ const (
 	maxWeight = 1e6
 )
 
-// checkShare checks what says when a task's turn is.
+// checkShare checks a task's priority and fairness fields.
 func checkShare(t *v1.TaskSpec) error {
 	if t.Priority < 0 || t.Priority > 5 {
 		return invalid(reason.InvalidPriority, "priority", "priority is %d; it must be between 1 and 5, or 0 for the default", t.Priority)
@@ -142,7 +142,7 @@ func checkRate(field string, rate *float64) error {
 func (l *limits) checkKind(kind string) error {
 	switch {
 	case kind == "":
-		return invalid(reason.InvalidKind, "kind", "the kind is empty; it selects the handler of the task")
+		return invalid(reason.InvalidKind, "kind", "the kind is empty; set it to the name of the task's handler")
 	case len(kind) > l.KindBytes:
 		return tooLarge(reason.InvalidKind, "kind", l.KindBytes, "the kind has %d bytes, but at most %d are allowed", len(kind), l.KindBytes)
 	}
@@ -179,7 +179,7 @@ func (l *limits) checkHeaders(headers map[string]string) error {
 	return nil
 }
 
-// checkOptions checks what a task and a queue's configuration have in common.
+// checkOptions checks the options that tasks and queues share.
 func (l *limits) checkOptions(lease *durationpb.Duration, attempts int32, retry *v1.RetryPolicy, ttl *durationpb.Duration) error {
 	if lease != nil {
 		if err := l.checkLease("lease_time", lease); err != nil {
@@ -229,7 +229,7 @@ func (l *limits) checkRetry(p *v1.RetryPolicy) error {
 	return nil
 }
 
-// taskBytes is about what a task takes in a request.
+// taskBytes estimates the size of a task in a request.
 func taskBytes(t *v1.TaskSpec) int64 {
 	n := int64(itemOverhead + len(t.Payload) + len(t.Kind) + len(t.FairnessKey))
 	if tied(t) {

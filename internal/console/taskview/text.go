@@ -37,7 +37,7 @@ func split(text string, pattern *regexp.Regexp, keep bool) []Piece {
 
 var (
 	placeholder = regexp.MustCompile(`<(number|id|address|path|time|name)>`)
-	// Strings that are no keys match too, so that nothing within them is taken for one.
+	// Other strings match too, so that their contents are not mistaken for keys.
 	jsonKey = regexp.MustCompile(`("(?:[^"\\]|\\.)*"):|"(?:[^"\\]|\\.)*"`)
 )
 

@@ -43,7 +43,7 @@ func (s Stop) Longest() (d time.Duration) {
 	return d
 }
 
-// Took says for how long the attempts have run: "0.3 to 0.5 s".
+// Took says how long the attempts ran: "0.3 to 0.5 s".
 func (s Stop) Took() string {
 	shortest := show.Duration(slices.MinFunc(s.Tries, func(a, b Try) int { return cmp.Compare(a.Took(), b.Took()) }).Took())
 	longest := show.Duration(s.Longest())

@@ -9,13 +9,13 @@ func Withheld(room int64, partitions int32) int64 {
 	return room - 1 - (room-1)/int64(max(partitions, 1))
 }
 
-// Stock is what one partition has at one moment.
+// Stock is a snapshot of one partition's tasks.
 type Stock struct {
 	Tasks  int64
-	Oldest []int64 // the times of some of them, in the order in which they are removed
+	Oldest []int64 // the times of the first few, in order of removal
 }
 
-// Cut tells a partition to remove its oldest tasks. Carrying it out twice removes no more than once.
+// Cut tells a partition to remove its oldest tasks. It is idempotent.
 type Cut struct {
 	Keep  int64 // this many stay
 	Until int64 // and so do those with a later time

@@ -22,7 +22,7 @@
 //
 // A move takes the tasks of a key in the order in which they were added, because its destination may be ordered. Where no
 // index has that order, an Order supplies it. A task that has changed since the lookup holds up the later ones of its key
-// until the next step, unless it has ended or is leased: the move does not take those, and workers could hold it up for ever.
+// until the next step, unless it has ended or is leased: the move does not take those, and workers could block it forever.
 // Nor does one that has only got a slot of its key: the partition knows where that has put it. Out of an ordered queue,
 // a move takes the waiting tasks of a group only while no worker can have one of them; see Wait.
 //

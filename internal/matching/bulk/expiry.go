@@ -10,8 +10,7 @@ import (
 // Neither a move nor a delay stops a time to live, and a delay also holds up the tasks that wait for the delayed one. It skips
 // a task if it can see that one of them would expire. For the rest there is a warning; see Risks.
 
-// groupLookahead is how many of the later tasks of its group are read for a task. If they have the same time to live, the
-// first of them tells.
+// groupLookahead limits how many later tasks of a group are checked. If they share a time to live, the first is enough.
 const groupLookahead = 32
 
 // outlasts reports whether a task expires before the delay is over, unless it starts.

@@ -25,11 +25,11 @@ type added struct {
 
 func bySeq(a, b added) int { return cmp.Compare(a.seq, b.seq) }
 
-// Order lists the tasks of one part of an operation as they were added, which no index does for ready tasks. It gets them
+// Order lists the tasks of one part of an operation in order of addition, which no index does for ready tasks. It gets them
 // by scanning all ids, over as many pages as that takes, and keeping the earliest.
 //
 // It is only a cache: the cursor of the part is a sequence number, so a new Order continues where a lost one has stopped.
-// Nor does it go stale, because a task keeps its id and number, and the operation takes no new ones.
+// It never goes stale, because a task keeps its id and number, and the operation takes no new ones.
 // The zero value is ready to use, also by several steps at once.
 type Order struct {
 	mu sync.Mutex

@@ -26,7 +26,7 @@ const (
 type Page struct {
 	Tasks []rows.Found // to change, in this order
 	// Part is the part after this page, except that it does not count Tasks: only the partition knows which of them are
-	// still as they were found. It is Done only if there are none.
+	// unchanged. It is Done only if there are none.
 	Part rows.OperationPart
 	// Wait, if it is set, says that the page must not be applied, because of the task WaitsAt.
 	Wait    Wait
@@ -76,7 +76,7 @@ type reader struct {
 	// A dry run of a release fills these when it needs them: the leased tasks of each group, and the tasks that IDs lead to.
 	runs  map[string][]routing.TaskID
 	named map[routing.TaskID]bool
-	// A delay fills these when it meets a group: whether a deadline may come before its end, and of the tasks that it has read, whose does.
+	// A delay fills these for groups: whether any deadline falls within the delay, and which of the tasks read have one.
 	deadlines bool
 	expiring  map[routing.TaskID]bool
 }
@@ -98,7 +98,7 @@ func (r *reader) nextPhase() (err error) {
 		part.Phase = phaseMain
 		return r.resolve()
 	}
-	// Without an end, the scan could chase new tasks for ever.
+	// Without an end, the scan could chase new tasks forever.
 	switch part.Phase++; r.indexOrZero() {
 	case rows.IndexIDs:
 		var last routing.TaskID
@@ -207,7 +207,7 @@ func (r *reader) scanAsAdded() (bool, error) {
 	}, func(i int) { continueAt(tasks[i].seq + 1) })
 }
 
-// each judges the tasks at n places until the page is full, and calls passed for each place that it has dealt with.
+// each judges up to n tasks until the page is full, and calls passed after each one.
 func (r *reader) each(n int, find func(rows.View, int) (rows.Found, bool, error), passed func(int)) error {
 	v := rows.ReadAhead(r.v, n, func(v rows.View, i int) { _, _, _ = find(v, i) })
 	for i := 0; i < n && !r.full(); i++ {

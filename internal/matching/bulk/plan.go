@@ -21,12 +21,12 @@ const (
 	Release
 )
 
-// Plan is an operation as one partition sees it at one moment. Times are in unix nanoseconds.
+// Plan is one partition's view of an operation, for one step. Times are in unix nanoseconds.
 type Plan struct {
 	Action   Action
 	At       int64 // for Delay
 	Priority uint8 // for SetPriority
-	// TimeToLive is that of the queue to which tasks are moved, in nanoseconds, or 0.
+	// TimeToLive is the setting of a move's destination, in nanoseconds, or 0.
 	TimeToLive int64
 	DryRun     bool
 	// FailedDependents is include_failed_dependents of the request.
@@ -48,7 +48,7 @@ type Plan struct {
 	search.Clock
 }
 
-// Start returns the time for which a task waits, or 0 if that has come.
+// Start returns the time that a task waits for, or 0 if it has passed.
 func (p *Plan) Start(f *rows.Found) int64 {
 	var at int64
 	// The key is the last gate, so the time of a task that waits for it has come.
@@ -69,7 +69,7 @@ func (p *Plan) Adapt(m *rows.Meta) {
 	p.Filter.DeadLetters = m.FirstLetter != 0 && m.FirstLetter < p.Before
 }
 
-// selects reports whether the operation is meant for a task.
+// selects reports whether the operation selects a task.
 func (p *Plan) selects(f *rows.Found) (bool, error) {
 	// A redrive meets dead letters only to count them as skipped, which tells its caller that they need a move.
 	if p.Action == Redrive && len(p.IDs) == 0 && f.State != rows.StoredDead {
@@ -81,7 +81,7 @@ func (p *Plan) selects(f *rows.Found) (bool, error) {
 	if (p.Action == Cancel || p.Action == Drop) && len(p.IDs) == 0 && f.Body.Ties != nil && f.Body.Ties.Replaced >= p.Before {
 		return false, nil
 	}
-	// A lease that is younger than a release may be of a task that the operation has freed a key for. And its worker is alive.
+	// A lease granted after a release began has a live worker, and may exist only because the release freed its key.
 	if p.Action == Release && f.State == rows.StoredLeased && f.StartedAt+p.Drift > p.StartedAt {
 		return false, nil
 	}
@@ -95,7 +95,7 @@ func (p *Plan) selects(f *rows.Found) (bool, error) {
 		return ok, err
 	}
 	// The operation itself may have released the task, by removing the one before it. Cancelling what is ready would then
-	// eat its way through a whole group. So the task must also match as the held one that it was.
+	// remove a whole group. So the task must also match in its earlier, held state.
 	held := *f
 	if held.State = rows.StoredHeld; f.State == rows.StoredDead {
 		held.LastError = ""
@@ -121,7 +121,7 @@ func (p *Plan) released(f *rows.Found) bool {
 	return f.State == rows.StoredDead && f.Attempt == 0 && f.DeadAt >= p.StartedAt
 }
 
-// Wait is why a move cannot go on for now.
+// Wait is why a move cannot continue yet.
 type Wait uint8
 
 // The reasons to wait.
@@ -151,7 +151,7 @@ func (p *Plan) wait(f *rows.Found) Wait {
 const (
 	phaseNew uint8 = iota
 	// phaseAhead takes some tasks before their turn. Only actions that remove tasks have it, so the main phase meets none
-	// of them again. It does meet those that were left, and is the one to count them.
+	// of them again. It does see the skipped ones, and counts them.
 	phaseAhead
 	phaseMain
 )

@@ -7,8 +7,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// A release that selects one leased task of a group takes back all of them. The partition sees to that, since only it knows
-// the leases at the moment of the write. This file keeps the counts true.
+// A release that selects one leased task of a group takes back all of them. The partition does that, since only it knows
+// the leases at the moment of the write. This file keeps the counts right.
 
 // Passed counts the pending tasks among ids as examined. They have been taken back with their groups, and would otherwise
 // be met again, and skipped for not being leased.
@@ -47,7 +47,7 @@ func (r *reader) wouldChange(f *rows.Found) (n int64, err error) {
 	return int64(len(run)), nil
 }
 
-// selectsID reports whether the operation is meant for the task with an id.
+// selectsID is selects for a task id.
 func (r *reader) selectsID(id routing.TaskID) (bool, error) {
 	if len(r.IDs) > 0 && r.named == nil {
 		all, err := r.namedTasks()

@@ -13,7 +13,7 @@ const (
 	Watch   Verb = iota + 1 // From is going to wait for the task
 	Unwatch                 // it no longer does
 	Join                    // From is going to be a member of the task's batch
-	Leave                   // the add that has joined did not store it
+	Leave                   // the add that joined did not store its task
 	Close                   // the task's batch gets its size
 	Report                  // From, a parent of the task, has died or ended; without a fate, it only asks whether the task waits
 	Find                    // nothing; it asks whether the partition knows the id, and is never mixed with other verbs
@@ -35,7 +35,6 @@ type Note struct {
 	ToKey string
 }
 
-// Fields implements rows.Record.
 func (n *Note) Fields() []any {
 	return []any{(*uint8)(&n.Verb), &n.To, &n.From, &n.Token, (*uint8)(&n.Fate), &n.Size, &n.IgnoreFailures, &n.Rank, &n.Key}
 }
@@ -60,7 +59,7 @@ const (
 // Reply answers Watch, Join, Close and Find.
 type Reply struct {
 	Verdict Verdict
-	// Task has another id than the note if that add was merged.
+	// Task has a different id from the note if its add was merged.
 	Task  rows.Address
 	Fate  rows.Fate
 	Token uint64
@@ -68,14 +67,13 @@ type Reply struct {
 	Size  int64
 }
 
-// Fields implements rows.Record.
 func (r *Reply) Fields() []any {
 	return []any{(*uint8)(&r.Verdict), &r.Task, (*uint8)(&r.Fate), &r.Token, &r.Rank, &r.Size}
 }
 
-// Ended returns the reply for a task of which only the id is left.
+// Ended returns the reply for a task that has ended.
 func Ended(verb Verb, task rows.Address, how rows.Ending) Reply {
-	// The first try of a Close may be what has let the final task run.
+	// An earlier try of this Close may have released the final task.
 	if verb == Watch || verb == Close && how == rows.EndingNone {
 		return Reply{Verdict: Accepted, Task: task, Fate: how.Fate()}
 	}

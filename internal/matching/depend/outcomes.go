@@ -13,8 +13,8 @@ func (s *Site) reportTo(w *rows.Watch, fate rows.Fate) Note {
 	return Note{Verb: Report, To: w.Dependent, From: s.address(w.ID), Token: w.Token, Fate: fate}
 }
 
-// FollowUp plans what follows from the outcomes with numbers from a given one on, for about limit rows. next is where
-// the following call has to begin. The plan is empty if there are no outcomes, or only postponed ones.
+// FollowUp plans the effects of the outcomes numbered from or higher, for about limit rows. next is where the next call
+// starts. The plan is empty if there are no outcomes, or only postponed ones.
 func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error) {
 	p, next := newPlanner(s), from
 	p.check(rows.Each(s.View, s.UID, &rows.Outcome{Number: from}, &rows.Outcome{Number: rows.SeqEnd}, func(o *rows.Outcome) bool {
@@ -43,8 +43,8 @@ func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error
 	return p.plan, next, p.err
 }
 
-// Probes returns a report without a fate to the first dependent of each of some dead tasks, which are in order. One that
-// does not wait for the task answers with Unwatch. That removes watches that 1c08e9f6 has left behind.
+// Probes returns an empty report to the first dependent of each dead task. dead must be sorted. A dependent that does not
+// wait for the task answers with Unwatch, which removes the stale watches that release 1c08e9f6 left behind.
 func Probes(s Site, dead []rows.StoredTask) (notes []Note, err error) {
 	links := Links{View: s.View, UID: s.UID}
 	for i := 0; i < len(dead) && err == nil; i++ {
@@ -59,7 +59,7 @@ func Probes(s Site, dead []rows.StoredTask) (notes []Note, err error) {
 	return notes, err
 }
 
-// review looks at a held task for which no note may ever come.
+// review re-examines a held task that might never get another note.
 func (p *planner) review(e *Effect, o *rows.Outcome) {
 	f := p.find(o.ID)
 	if f == nil || f.Seq != o.Seq {
@@ -110,7 +110,7 @@ func (p *planner) forget(e *Effect, limit *int) bool {
 	return *limit >= 0
 }
 
-// LastNotes is a page of what a partition has to tell others before it is deleted with its tasks. The zero value is
+// LastNotes is a page of the notes that a partition must send before it is deleted. The zero value is
 // the position before the first page.
 type LastNotes struct {
 	Notes []Note
@@ -120,7 +120,7 @@ type LastNotes struct {
 
 // Next returns the following page, which has no notes at the end. The rows must not change between pages.
 func (l LastNotes) Next(s Site, limit int) (LastNotes, error) {
-	// A task that has been completed must not count as deleted only because nobody has been told yet.
+	// A completed task must not count as deleted just because its dependents have not been told yet.
 	fates := map[uint64]rows.Fate{}
 	outcomes := rows.Each(s.View, s.UID, &rows.Outcome{}, &rows.Outcome{Number: rows.SeqEnd}, func(o *rows.Outcome) bool {
 		fates[o.Seq] = o.Fate

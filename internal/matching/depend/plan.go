@@ -8,7 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// Site is the partition for which a plan is made.
+// Site is the partition that a plan is for.
 type Site struct {
 	View    rows.View
 	ID      routing.Partition
@@ -16,7 +16,7 @@ type Site struct {
 	NextSeq uint64 // as of the view
 	Ordered bool
 	Crowded bool // it has no room for further watches
-	// Postpone, if set, is asked whether FollowUp has to pass over the outcome of a removal by an operation.
+	// Postpone, if set, reports whether FollowUp must skip, for now, a task that an operation removed.
 	Postpone func(*rows.Outcome) bool
 }
 
@@ -24,20 +24,19 @@ func (s *Site) address(id routing.TaskID) rows.Address {
 	return rows.Address{Queue: s.ID.Queue, Partition: s.ID.Number, ID: id}
 }
 
-// Plan is what has to be written. It rests on the rows of this package as they were read, so a partition can have only
-// one plan under way. Its tasks may change meanwhile.
+// Plan is the changes to write. It assumes that this package's rows have not changed since they were read, so a partition
+// runs one plan at a time. Its tasks may change meanwhile.
 type Plan []*Effect
 
-// Effect is all that a plan does about one task. No other effect of the plan has the same rows, so a busy task holds
-// up no others.
+// Effect is everything that a plan does to one task. Effects share no rows, so a busy task blocks no others.
 type Effect struct {
 	// Task is as it was found. If it has changed, the partition sets Task.Changed and skips the effect.
 	Task     rows.StoredTask
 	Changes  []rows.Change
 	Notes    []Note
 	Receipts []*rows.Receipt
-	Watches  int // by how many those of the task grow
-	// Release lets the task go on, Purge removes it, and Failure makes it dead. At most one is set.
+	Watches  int // the change in the task's number of watches
+	// Release unblocks the task, Purge removes it, and Failure makes it dead. At most one is set.
 	Release, Purge bool
 	Failure        *rows.Death
 }

@@ -2,7 +2,7 @@ package depend
 
 import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 
-// Answer is the reply to a note. It holds only if its effect is carried out.
+// Answer is the reply to a note. It is valid only if its effect is applied.
 type Answer struct {
 	Reply
 	Effect *Effect

@@ -6,21 +6,21 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Ref is a task as a user has named it. The partition in its address is unknown.
+// Ref is a user's reference to a task. The partition in its address is unknown.
 type Ref struct {
 	rows.Address
 	Key string
 }
 
-// Needs is what a new task asks for.
+// Needs is the dependencies and the batch of a new task.
 type Needs struct {
 	After          []Ref
 	Batch          *Ref
-	Size           int64 // of the batch of which it is the final task; negative if open, and 0 if there is none
+	Size           int64 // of its batch, if it is a final task; negative if open, and 0 if there is none
 	IgnoreFailures bool
 }
 
-// Registration is one try to add a task with needs. The caller sends Watches and then Joins, and passes each reply to Learn. Then
+// Registration is one attempt to add a task with dependencies. The caller sends Watches and then Joins, and passes each reply to Learn. Then
 // the partition stores Rows with the task, or else it sends Undo.
 type Registration struct {
 	Needs
@@ -59,7 +59,7 @@ func (l *Registration) Joins() []Note {
 	return []Note{{Verb: Join, To: l.Batch.Address, ToKey: l.Batch.Key, From: l.Self.Address, Rank: l.rank, Key: l.Self.Key}}
 }
 
-// Learn takes the reply to a note.
+// Learn records the reply to a note.
 func (l *Registration) Learn(verb Verb, r Reply) {
 	switch {
 	case r.Verdict != Accepted:
@@ -90,7 +90,7 @@ func (l *Registration) Learn(verb Verb, r Reply) {
 // Held reports whether the task has anything to wait for.
 func (l *Registration) Held() bool { return len(l.edges) > 0 || l.Size != 0 }
 
-// rankRoom is how many batches within another one can wait for each other in a row.
+// rankRoom limits the chain of batches that wait for each other inside another batch.
 const rankRoom = 10_000
 
 func (l *Registration) ownRank() int64 {
@@ -121,7 +121,7 @@ func (l *Registration) Rows(seq uint64) (out []rows.Row) {
 	return out
 }
 
-// Undo returns the notes that take back what the try has done to other tasks.
+// Undo returns the notes that revert the attempt's changes to other tasks.
 func (l *Registration) Undo() (notes []Note) {
 	for _, p := range l.edges {
 		notes = append(notes, Note{Verb: Unwatch, To: p, Token: l.Token})

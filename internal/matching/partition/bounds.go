@@ -22,7 +22,7 @@ type bounds struct {
 }
 
 func (c *Partition) setBounds(b Bounds) {
-	// Starting from nothing has all tasks looked at again.
+	// Resetting the state makes the jobs check all tasks again.
 	if b != c.bounds.Bounds && c.id.Sticky == "" {
 		c.bounds = bounds{Bounds: b}
 	}
@@ -72,7 +72,7 @@ func (a *Add) RetryFull() {
 	}
 }
 
-// checkBounds begins the jobs that the changes of a turn call for.
+// checkBounds starts the jobs that this turn's changes require.
 func (c *Partition) checkBounds() {
 	b, now := &c.bounds, &c.m.Counts
 	if b.Bounds == (Bounds{}) {
@@ -101,7 +101,7 @@ func (c *Partition) retentionWake() int64 {
 	return rows.Never
 }
 
-// OldestDeath reports when the oldest task died that ExpireDead has left, in unix nanoseconds.
+// OldestDeath is the earliest time of death among the tasks that ExpireDead kept, in unix nanoseconds.
 type OldestDeath struct{ At int64 }
 
 func (e OldestDeath) step(c *Partition) {

@@ -110,7 +110,7 @@ func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death) {
 	c.putDead(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: death.Error, Cause: death.Cause})
 }
 
-// noteFate writes one row, however many others the change concerns. A background job does the rest.
+// noteFate writes one row, however many dependents there are. A background job does the rest.
 func (c *Partition) noteFate(b *Batch, t taskRef, fate rows.Fate) {
 	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.ties.Has(rows.TieWaits) {
 		b.Change(rows.Put(c.m.UID, &rows.Outcome{Number: c.m.NextSeq, Seq: t.seq, ID: t.id, Fate: fate, Operation: c.operation}))

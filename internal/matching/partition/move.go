@@ -9,7 +9,7 @@ type Move struct {
 	Tasks []rows.StoredTask // found by the lookup; result: Changed
 	Specs [][]byte          // for each task, the body of its message
 	Queue string
-	Moved int // result: so many of the first tasks have left
+	Moved int // result: how many of the first tasks were moved
 }
 
 func (r *Move) step(c *Partition) { c.move(r) }
@@ -35,7 +35,7 @@ func (c *Partition) moveOut(b *Batch, t *rows.StoredTask, queue string, spec []b
 	c.stats.count(c.now, StatMoved, 1)
 }
 
-// deadLetter has the dead tasks from a sequence number on moved, if the queue has a dead-letter queue. That takes an
+// deadLetter starts moving dead tasks, from a sequence number on, if the queue has a dead-letter queue. That takes a
 // job, because their bodies are not in memory.
 func (c *Partition) deadLetter(from uint64) {
 	if c.queue.DeadLetterQueue != "" && c.id.Sticky == "" {

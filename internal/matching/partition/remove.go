@@ -25,7 +25,7 @@ func (c *Partition) beginLookup(l *BeginLookup) {
 	c.answerOnceDurable(l)
 }
 
-// newLookup has changes recorded until endLookup is called.
+// newLookup records changes until endLookup is called.
 func (c *Partition) newLookup() uint64 {
 	// Changes are recorded only during lookups, so that they cost nothing at other times.
 	if c.lookups == 0 {

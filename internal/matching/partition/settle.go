@@ -68,7 +68,7 @@ func (c *Partition) settle(e *Settle) {
 	var back []*upcomingTask
 	for i := range e.Items {
 		it := &e.Items[i]
-		// The other items of the call are carried out all the same, and each has a result of its own.
+		// The other items of the call are still applied, each with its own result.
 		if it.Invalid {
 			continue
 		}

@@ -9,7 +9,7 @@ import (
 // An operator takes back the leases of a group together or not at all. A worker that was left with some of them could
 // complete these before the earlier tasks have run again.
 
-// takenBack is what one page of a release has done so far.
+// takenBack tracks the leases that one page of a release has ended.
 type takenBack struct {
 	ids   map[routing.TaskID]bool
 	bytes int

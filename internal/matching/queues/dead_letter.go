@@ -17,8 +17,8 @@ import (
 // maxDeadLetterChain bounds how many dead-letter queues may follow a queue.
 const maxDeadLetterChain = 16
 
-// checkDeadLetterQueue refuses a cycle, in which a task that always fails would never come to rest. Two concurrent
-// updates can still make one. That loses nothing, and every lap takes workers that fail the task.
+// checkDeadLetterQueue refuses a cycle, in which a task that always fails would circle forever. Two concurrent
+// updates can still create one, but no task is lost, and it only moves on when a worker fails it.
 func (q *Queues) checkDeadLetterQueue(ctx context.Context, namespace, queue, target string) error {
 	for next, n := target, 0; next != ""; n++ {
 		if next == queue || n == maxDeadLetterChain {

@@ -14,7 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// What is refused while an operation moves tasks, because it would mix up the tasks of a key.
+// Checks that refuse calls which would reorder the tasks of a key during a move.
 
 // maxMoveSources bounds the sources that the row of a queue remembers.
 const maxMoveSources = 100
@@ -39,7 +39,7 @@ func CheckNoMove(running []*rows.Operation) error {
 	return nil
 }
 
-// checkNoMoveFrom is CheckNoMove for a move that is no operation.
+// checkNoMoveFrom is CheckNoMove for a redrive into another queue.
 func (q *Queues) checkNoMoveFrom(ctx context.Context, root routing.Partition) error {
 	running, err := ViewStored(ctx, q, root, func(v *storage.View, uid uint64) ([]*rows.Operation, error) { return rows.RunningOperations(v, uid) })
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-// RedriveDeadTasks makes dead tasks ready again; see QueueService. It works in chunks: cut short, it
-// has redriven a part.
+// RedriveDeadTasks makes dead tasks ready again; see QueueService. It works in chunks, so an interrupted
+// call may have redriven some tasks.
 func (q *Queues) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksRequest) (*v1.RedriveDeadTasksResponse, error) {
 	row, err := q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
 	if err != nil {
@@ -56,7 +56,7 @@ type redrive struct {
 // call sends a partition its part of the request. With look, nothing is redriven.
 func (r *redrive) call(ctx context.Context, n int32, part *v1.RedriveDeadTasksRequest, look bool) (resp *v1.RedrivePartitionResponse, err error) {
 	part.Namespace, part.Queue, part.ToQueue = r.id.Namespace, r.id.Queue, r.to
-	var unsure error // of a try that may have got through
+	var unsure error // from an attempt that may have succeeded
 	// A repetition would take the next tasks, and so exceed the limit.
 	once := part.GetLimit() > 0
 	err = r.q.callRemaining(ctx, r.id.Sibling(n), func(peer v1.MatchingServiceServer) (err error) {
@@ -96,7 +96,7 @@ func earliest(all []death, n int64) []death {
 }
 
 // byID redrives the tasks that a caller has named. It looks for all of them before it redrives the first, since a
-// caller who is told that one is not dead takes it that nothing was done.
+// caller who is told that one is not dead assumes that nothing was changed.
 func (r *redrive) byID(ctx context.Context, ids []string, limit int64) error {
 	var all []death
 	for n := range r.partitions {

@@ -13,7 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// updated returns the configuration that a request makes of old, which it leaves unchanged.
+// updated returns a copy of old with a request's changes applied.
 func updated(old *v1.QueueConfig, req *v1.UpdateQueueRequest) (*v1.QueueConfig, error) {
 	c, changes := &v1.QueueConfig{}, req.GetConfig()
 	paths := req.GetUpdateMask().GetPaths()
@@ -52,7 +52,7 @@ func updated(old *v1.QueueConfig, req *v1.UpdateQueueRequest) (*v1.QueueConfig, 
 	return c, checkSettings(c)
 }
 
-// checkSettings checks that the settings of a queue fit each other. The frontend cannot, because an update has only some of them.
+// checkSettings checks that the settings of a queue are consistent. The frontend cannot, because an update has only some of them.
 func checkSettings(c *v1.QueueConfig) error {
 	if c.GetSkipDead() && !c.GetOrdered() {
 		return reason.New(codes.InvalidArgument, reason.InvalidConcurrency, map[string]string{"field": "skip_dead"},

@@ -7,10 +7,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-// Never is the time of something that is not going to happen.
+// Never is later than any real time.
 const Never = math.MaxInt64
 
-// Alarm says when a partition has to be in memory at the latest. Most partitions have none, so a scan of this space
+// Alarm is the time by which a partition must be loaded. Most partitions have none, so a scan of this space
 // finds the others quickly.
 type Alarm struct {
 	At        int64 // unix nanoseconds
@@ -43,7 +43,7 @@ type PendingWork struct {
 	Alarm    int64 // its time, or 0 if there is none
 	Lanes    []StoredLane
 	Receipts bool
-	// Operations are the IDs of those that are running.
+	// Operations are the IDs of the running operations.
 	Operations []string
 }
 

@@ -29,7 +29,6 @@ type Attempt struct {
 	Error              string // see ShortError
 }
 
-// Fields implements Record.
 func (a *Attempt) Fields() []any {
 	return []any{&a.Number, &a.StartedAt, &a.EndedAt, &a.Expired, &a.Worker, &a.Error}
 }

@@ -13,8 +13,8 @@ import (
 //	version 2 | hash 4 | uid 8 | range id 8 | batch 8 | operations length 4 | key length 2 |
 //	partition key | operations | meta row
 //
-// The hash is that of the partition's key; the store keeps it with every row. The batch number is one more than that of
-// the previous write, starting at 1 under each range id. An operation is
+// The hash is the partition key's; the store keeps it with every row. Batch numbers are consecutive, and start at 1
+// under each range id. An operation is
 //
 //	kind 1 | space 1 | key length 2 | key | value length 4 | value
 //

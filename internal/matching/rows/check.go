@@ -18,11 +18,11 @@ type Check struct {
 	From []byte
 	// Rows bounds the page. It must be at least 1.
 	Rows int
-	// Now is the time of death of tasks that are set aside, in unix nanoseconds.
+	// Now is the time of death for tasks that are set aside, in unix nanoseconds.
 	Now int64
 	// FreeSeq is above all sequence numbers in use. If it is 0, the page has findings but no changes.
 	FreeSeq uint64
-	// Census is that of the earlier pages.
+	// Census holds the counts of the earlier pages.
 	Census Census
 }
 
@@ -197,10 +197,8 @@ func (c *checker) bookkeeping(key, value []byte) {
 // oneRow is a View with which the functions that load a partition can judge a single row.
 type oneRow struct{ key, value []byte }
 
-// Get implements View.
 func (r oneRow) Get(keyspace.Space, []byte) ([]byte, bool, error) { return r.value, true, nil }
 
-// Scan implements View.
 func (r oneRow) Scan(_ keyspace.Space, _, _ []byte, _ bool, fn func(key, value []byte) bool) error {
 	fn(r.key, r.value)
 	return nil

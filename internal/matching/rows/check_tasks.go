@@ -13,7 +13,7 @@ import (
 // The rules for the rows of a task. An index is rebuilt from what it points to. Whatever else is in doubt becomes a dead
 // task: that loses nothing, runs nothing early or twice at a time, and leaves the decision to a person.
 
-// DamagedKind is the kind of a dead task that stands for a row of which no task could be made. Its payload is the row.
+// DamagedKind is the kind of the dead task that replaces an unreadable row. Its payload is the row.
 const DamagedKind = "switchyard.damaged"
 
 var deferred = Location{Deferred: true}

@@ -7,10 +7,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-// Movable is a task that a redrive into another queue takes: a dead one, or a dead letter that no worker has.
-// One that has died of a dependency is not among them.
+// Movable is a task that a redrive into another queue takes: a dead task, or a dead letter that is not leased. Tasks
+// that died because a dependency failed are excluded.
 type Movable struct {
-	DeadSince                // For a dead letter, the time is that of its arrival.
+	DeadSince                // A dead letter has the time of its arrival.
 	Letter    routing.TaskID // the id of a dead letter; zero for other tasks
 }
 

@@ -22,16 +22,15 @@ type Address struct {
 	ID        routing.TaskID
 }
 
-// Fields implements Record.
 func (a *Address) Fields() []any { return []any{&a.Queue, &a.Partition, &a.ID} }
 
 // String names the task for users.
 func (a *Address) String() string { return fmt.Sprintf("task %s of queue %q", a.ID, a.Queue) }
 
-// Wait is what a dependent has yet to wait for. It lasts as long as its task.
+// Wait is what a dependent still waits for. It lasts as long as its task.
 type Wait struct {
 	Seq uint64
-	// Token tells this task from others with its id, and from adds of it that have failed.
+	// Token distinguishes this task from others with its id, and from failed adds of it.
 	Token          uint64
 	Rank           int64 // prevents cycles; see package depend
 	IgnoreFailures bool
@@ -43,7 +42,6 @@ type Wait struct {
 	Dead Address
 }
 
-// Fields implements Record.
 func (w *Wait) Fields() []any {
 	return []any{&w.Seq, &w.Token, &w.Rank, &w.IgnoreFailures, &w.Open, &w.Batch, &w.Size, &w.Joined, &w.Done, &w.Dead}
 }
@@ -58,7 +56,6 @@ func waitsKey(uid uint64, kind byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(binary.BigEndian.AppendUint64(nil, uid), kind), seq)
 }
 
-// Key implements Row.
 func (w *Wait) Key(uid uint64) (keyspace.Space, []byte) {
 	return SpaceWaits, waitsKey(uid, kindWait, w.Seq)
 }
@@ -84,7 +81,6 @@ type Edge struct {
 	Done bool
 }
 
-// Fields implements Record.
 func (e *Edge) Fields() []any { return []any{&e.Seq, &e.Token, &e.Parent, &e.Joins, &e.Done} }
 
 // Key implements Row. It leaves out the parent's partition, since a repeated add may go to another one.
@@ -102,10 +98,8 @@ type Watch struct {
 	Since uint64
 }
 
-// Fields implements Record.
 func (w *Watch) Fields() []any { return []any{&w.Seq, &w.ID, &w.Token, &w.Dependent, &w.Since} }
 
-// Key implements Row.
 func (w *Watch) Key(uid uint64) (keyspace.Space, []byte) {
 	return SpaceWatches, binary.BigEndian.AppendUint64(appendSeqKey(nil, uid, w.Seq), w.Token)
 }
@@ -119,7 +113,7 @@ func HasWatches(v View, uid, from, to uint64) (some bool, err error) {
 	return some, err
 }
 
-// Fate is what has become of a task.
+// Fate is what happened to a task.
 type Fate uint8
 
 // The fates. Their numbers are on disk.
@@ -127,7 +121,7 @@ const (
 	FatePending Fate = iota
 	FateDead
 	FateRedriven
-	FateDamaged // a repair has found that it no longer knows its parents
+	FateDamaged // a repair found that the record of its parents was lost
 	FateDeleted // with its queue, or by a repair
 	// FateCompleted is followed by the other endings; see Ending.Fate.
 	FateCompleted
@@ -139,18 +133,18 @@ func (e Ending) Fate() Fate { return FateCompleted + Fate(e) }
 // Gone reports whether the task has ended for good.
 func (f Fate) Gone() bool { return f >= FateDeleted }
 
-// Outcome is a change of a task that its watches and edges have yet to follow.
+// Outcome is a change to a task that has not yet been applied to its watches and edges.
 type Outcome struct {
 	Number uint64 // from the partition's sequence numbers, or 0 from a repair
 	Seq    uint64
 	ID     routing.TaskID
 	Fate   Fate
 	Next   uint64 // the token of the first watch that has not been dealt with
-	// Operation is the number of the one that has removed the task. It is stored only with the fate of EndingSelected.
+	// Operation is the number of the operation that removed the task. It is stored only for EndingSelected.
 	Operation uint64
 }
 
-// remover is the end of an Outcome. Being a record of its own, it is asked for its fields after the fate has been read.
+// remover is the tail of an Outcome. It is a nested record so that its fields can depend on the fate, which is read first.
 type remover Outcome
 
 func (o *remover) Fields() []any {
@@ -160,12 +154,10 @@ func (o *remover) Fields() []any {
 	return []any{&o.Operation}
 }
 
-// Fields implements Record.
 func (o *Outcome) Fields() []any {
 	return []any{&o.Number, &o.Seq, &o.ID, (*uint8)(&o.Fate), &o.Next, (*remover)(o)}
 }
 
-// Key implements Row.
 func (o *Outcome) Key(uid uint64) (keyspace.Space, []byte) {
 	return SpaceOutcomes, binary.BigEndian.AppendUint64(appendSeqKey(nil, uid, o.Number), o.Seq)
 }
@@ -173,7 +165,7 @@ func (o *Outcome) Key(uid uint64) (keyspace.Space, []byte) {
 // SeqEnd is the end of a scan over all sequence numbers.
 const SeqEnd = seqLimit
 
-// Dependencies is what an owner has to know of these rows.
+// Dependencies is the summary of these rows that an owner loads.
 type Dependencies struct {
 	Watches  map[uint64]int // how many each task has, by its sequence number
 	Outcomes bool

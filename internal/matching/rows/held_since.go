@@ -7,8 +7,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// HeldSince returns since when the task has waited that has been held by its key for longest, in unix nanoseconds, or 0
-// if there is none. m is the meta row in the same view, wall the wall clock, and cost is like Tally.Cost.
+// HeldSince returns when the longest wait for a key began, in unix nanoseconds, or 0 if no task waits for one.
+// m is the meta row in the same view, wall the wall clock, and cost is like Tally.Cost.
 //
 // It reads a bounded number of rows, so the result can be too late if the first thousand held tasks all depend on other
 // tasks or have come due.
@@ -29,7 +29,7 @@ func HeldSince(v View, m *Meta, wall int64) (since int64, cost int, err error) {
 	return t.Oldest, t.Cost, err
 }
 
-// held looks at the tasks of up to limit rows at the beginning of a space, and reports whether that has any.
+// held examines the tasks in the first limit rows of a space, and reports whether it has any.
 func (t *tally) held(space keyspace.Space, limit int) (found bool, err error) {
 	var bad error
 	t.Cost += seekCost
@@ -53,7 +53,7 @@ func (t *tally) held(space keyspace.Space, limit int) (found bool, err error) {
 			if _, bad = task.readBody(t.v, t.m.UID); bad == nil {
 				t.since(task.AddedAt)
 			}
-			// It has waited from its beginning, so no task that was added later has waited longer.
+			// It has waited since it was added, so no later task has waited longer.
 			return false
 		}
 		return bad == nil && limit > 0

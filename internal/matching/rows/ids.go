@@ -28,7 +28,7 @@ const (
 	EndingMoved
 	// EndingPurged matters only to dependents. The row of the id has EndingCancelled instead.
 	EndingPurged
-	// EndingSelected is the removal by an operation, of which dependents learn when that has ended. The row of the id has
+	// EndingSelected is removal by an operation. Dependents are told when it ends. The row of the id has
 	// EndingCancelled too.
 	EndingSelected
 )

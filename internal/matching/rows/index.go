@@ -9,17 +9,17 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// Index is a space in which a task has the same key whatever happens to it. So a scan of it meets no task twice, even
+// Index is a space in which a task's key never changes, so a scan of it sees no task twice, even
 // over many views. The backlog and the timer index are not such spaces.
 type Index keyspace.Space
 
 // The indexes.
 const (
 	IndexIDs      = Index(SpaceIDs)      // all tasks, by id
-	IndexDeferred = Index(SpaceDeferred) // those that are delayed, retrying, held or dead, and some others, as they were added
-	IndexHeld     = Index(SpaceHeld)     // held tasks, as they were added
-	IndexDead     = Index(SpaceDead)     // dead tasks, as they were added
-	IndexLeased   = Index(SpaceLeases)   // leased tasks, as they were added
+	IndexDeferred = Index(SpaceDeferred) // delayed, retrying, held and dead tasks, and some others, in order of addition
+	IndexHeld     = Index(SpaceHeld)     // held tasks, in order of addition
+	IndexDead     = Index(SpaceDead)     // dead tasks, in order of addition
+	IndexLeased   = Index(SpaceLeases)   // leased tasks, in order of addition
 	IndexGroups   = Index(SpaceLines)    // in an ordered queue, the tasks of each group in their order
 )
 
@@ -65,7 +65,7 @@ func (x Index) Rows(v View, uid uint64, from, to string, limit int) (found []Ind
 	return found, cmp.Or(err, bad)
 }
 
-// Task reads the task of a row, in the view that has returned it. ok is false if it has ended.
+// Task reads the task of a row. v must be the view that returned the row. ok is false if it has ended.
 func (x Index) Task(v View, uid uint64, s *IndexRow) (f Found, ok bool, err error) {
 	switch x {
 	case IndexDead:
@@ -83,7 +83,7 @@ func (x Index) Task(v View, uid uint64, s *IndexRow) (f Found, ok bool, err erro
 	return f, ok && !f.Gone, err
 }
 
-// LeasedByKey returns the ids of the leased tasks of each key, as they were added. It reads all leases of the partition,
+// LeasedByKey returns the ids of the leased tasks of each key, in order of addition. It reads all leases of the partition,
 // which are no more than its owner keeps in memory.
 func LeasedByKey(v View, uid uint64) (map[string][]routing.TaskID, error) {
 	ids := map[string][]routing.TaskID{}

@@ -125,7 +125,7 @@ func ReadLines(v View, uid uint64, reads []LineRead, budget int) ([][]InLine, er
 	}
 	lines, from := make([][]InLine, 0, len(ends)), 0
 	for _, end := range ends {
-		// A line that was cut to nothing must not pass for an empty one.
+		// A line that the budget cut off entirely must not look empty.
 		if from >= l.done && l.budget <= 0 {
 			break
 		}

@@ -59,7 +59,7 @@ func Load(v View, m Meta) (Loaded, error) {
 	if err != nil {
 		return l, err
 	}
-	// The partition takes an id above this one for new without looking it up. Ids are usually ordered by time, so that
+	// The partition treats an id above this one as new, without a lookup. Ids are usually ordered by time, so that
 	// is nearly every id.
 	if l.LastID, err = HighestID(v, uid); err != nil {
 		return l, err
@@ -97,7 +97,7 @@ func Load(v View, m Meta) (Loaded, error) {
 			return l, err
 		}
 	}
-	// One row is enough to know that the timer index has to be read. Its rows may be as many as the backlog's.
+	// One row is enough to know that the timer index has to be read. It can be as large as the backlog.
 	return l, v.Scan(SpaceTimers, start[:8], end, false, func(_, _ []byte) bool {
 		l.NoTimers = false
 		return false

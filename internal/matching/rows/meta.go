@@ -30,8 +30,8 @@ type Meta struct {
 	// Used has bit p set if Priorities[p] has ever been counted. The other priorities are not written, which keeps
 	// a row short that is part of every batch.
 	Used byte
-	// FirstLetter is the sequence number of the first dead letter that has arrived, or 0. Only from there on can a task
-	// have an error without having failed here, so other partitions spare searches for errors their backlog.
+	// FirstLetter is the sequence number of the first dead letter that has arrived, or 0. Only later tasks can have an
+	// error without having failed here, so a search for errors skips the backlog of partitions without one.
 	FirstLetter uint64
 	// WorkedAt is set only beside FirstLetter. It is when a worker last took a dead letter, in unix nanoseconds, or 0. Once
 	// a worker has taken any other task it is Never, which is later than any time.
@@ -43,8 +43,8 @@ type Meta struct {
 	Extensions Extensions
 }
 
-// lettersWorkedFor is for how long a partition counts as worked on after a worker has taken a dead letter. Somebody may just
-// have looked at one.
+// lettersWorkedFor is how long a partition counts as having workers after one takes a dead letter. It may only have been
+// someone inspecting it.
 const lettersWorkedFor = int64(time.Hour)
 
 // Use says what a partition, or a queue, is used for.
@@ -91,7 +91,7 @@ func (m *Meta) NoteLease(body []byte, now int64) {
 // Add adds the use of another partition of the same queue.
 func (u *Use) Add(o Use) { u.Letters, u.Worked = u.Letters || o.Letters, u.Worked || o.Worked }
 
-// OnlyLetters reports whether the queue is a place where dead letters wait for people, and not for workers.
+// OnlyLetters reports whether the queue only stores dead letters, and has no workers.
 func (u Use) OnlyLetters() bool { return u.Letters && !u.Worked }
 
 // priorityMeta is the part of the meta row that belongs to one priority.

@@ -24,10 +24,8 @@ type Operation struct {
 	Data    string // a v1.StoredOperation
 }
 
-// Fields implements Record.
 func (o *Operation) Fields() []any { return []any{&o.ID, &o.Number, &o.EndedAt, &o.Data} }
 
-// Key implements Row.
 func (o *Operation) Key(uid uint64) (keyspace.Space, []byte) {
 	kind := operationRunning
 	if o.EndedAt != 0 {
@@ -36,7 +34,7 @@ func (o *Operation) Key(uid uint64) (keyspace.Space, []byte) {
 	return SpaceOperations, append(operationsAt(uid, kind), o.ID...)
 }
 
-// OperationPart is how far an operation has come in one partition. It is written with the changes that it counts.
+// OperationPart is the progress of an operation in one partition. It is written with the changes that it counts.
 type OperationPart struct {
 	Number uint64 // of the operation
 	// Phase and Cursor say where the scan continues; package bulk defines them.
@@ -75,12 +73,10 @@ func (p *OperationPart) Skips() (counts []int64) {
 	return counts
 }
 
-// Fields implements Record.
 func (p *OperationPart) Fields() []any {
 	return []any{&p.Number, &p.Phase, &p.Cursor, &p.End, &p.Pending, &p.Examined, &p.Changed, &p.Skipped, &p.Done, &p.Extensions}
 }
 
-// Key implements Row.
 func (p *OperationPart) Key(uid uint64) (keyspace.Space, []byte) {
 	return SpaceOperations, binary.BigEndian.AppendUint64(operationsAt(uid, operationPart), p.Number)
 }
@@ -104,7 +100,7 @@ func RunningOperations(v View, uid uint64) ([]*Operation, error) {
 	return operationRows[Operation](v, uid, operationRunning)
 }
 
-// EndedOperations returns those that have ended and are still remembered.
+// EndedOperations returns the ended operations that a root still remembers.
 func EndedOperations(v View, uid uint64) ([]*Operation, error) {
 	return operationRows[Operation](v, uid, operationEnded)
 }

@@ -79,7 +79,7 @@ const (
 	MessageReturn
 )
 
-// Message is something that a partition owes to another.
+// Message is an entry of the outbox, addressed to another partition.
 type Message struct {
 	Number uint64 // set by the source, from its sequence numbers
 	Kind   MessageKind

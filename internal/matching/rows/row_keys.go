@@ -13,7 +13,7 @@ import (
 // Location says where the body of a task is stored: in the backlog, under its priority and pass, or deferred, under
 // its sequence number alone. A task that is ready when it is added starts in the backlog and stays there during its
 // first lease. If the task outlives that lease, the body is moved and becomes deferred, because a scan of the backlog
-// takes every body without a lease for a fresh task.
+// treats every body without a lease as a fresh task.
 type Location struct {
 	Deferred bool
 	// Priority and Pass are zero for a deferred body.
@@ -61,7 +61,7 @@ func appendSeqKey(b []byte, uid, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(b, seq)
 }
 
-// appendBacklogKey makes the order of the rows that of Position.Before: one scan returns tasks as they are handed out.
+// appendBacklogKey orders rows like Position.Before, so one scan returns tasks in delivery order.
 func appendBacklogKey(b []byte, uid uint64, priority uint8, pass, seq uint64) []byte {
 	b = binary.BigEndian.AppendUint64(b, uid)
 	b = append(b, priority)

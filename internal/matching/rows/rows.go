@@ -6,7 +6,7 @@ import (
 )
 
 // Every value that is more than a number starts with the version of its format. A row is written in the lowest
-// version that can express it, so most rows do without the fields of the second one.
+// version that can express it, so most rows omit the later fields.
 const (
 	// FormatV1 is the only version of most rows.
 	FormatV1 = 1

@@ -49,7 +49,6 @@ const ClockReset = int64(3 * time.Hour)
 // PlannedAhead reports whether the clock has gone back by more than ClockReset since Next was computed.
 func (s *ScheduleState) PlannedAhead(now int64) bool { return s.PlannedAt > now+ClockReset }
 
-// Fields implements Record.
 func (s *ScheduleState) Fields() []any {
 	return []any{
 		&s.Paused, &s.CreatedAt, &s.Next, &s.PlannedAt, &s.Due, &s.RunAt, &s.LastFire, &s.LastMissed, &s.Fired, &s.Skipped, &s.LastMessage,

@@ -3,8 +3,8 @@ package rows
 import "encoding/binary"
 
 // Spared counts the waiting tasks that an operator has put into a queue that drops its oldest. They do not count towards its
-// limit, so that no such action costs a task. The tasks themselves bear no mark, which would have to follow them through
-// every state.
+// limit, so that no such action costs a task. Without the count, a redrive into a full queue would drop either the redriven
+// tasks or the backlog. The tasks carry no mark, since it would have to follow them through every state.
 type Spared struct {
 	// Returned tasks were redriven or released. Their sequence numbers are below Before, and tasks there are dropped last.
 	Returned int64
@@ -16,8 +16,8 @@ type Spared struct {
 // Return counts a task that has been redriven or released.
 func (s *Spared) Return(seq uint64) { s.Returned, s.Before = s.Returned+1, max(s.Before, seq+1) }
 
-// Leave is told of every task that stops waiting, unless it is dropped, and reports whether it counts as a spared one.
-// Mistaking it for one drops nothing: the place that it frees goes to that one.
+// Leave must be called for every task that stops waiting without being dropped. It reports whether the task counts as
+// spared. A false positive drops nothing, because the spared task takes over the freed place.
 func (s *Spared) Leave(seq uint64) bool {
 	switch {
 	case seq < s.Before:

@@ -11,19 +11,19 @@ type Tally struct {
 	// Ready includes scheduled tasks whose time has come. Tasks that have outlived their time to live are in none of the
 	// numbers.
 	Ready, Delayed, Retrying, Leased, Dead, Held int64
-	// Oldest is when the task that has been ready for longest became ready, in unix nanoseconds, or 0 if none is ready.
+	// Oldest is when the longest-waiting ready task became ready, in unix nanoseconds, or 0 if none is ready.
 	Oldest int64
 	// NeedsOwner says that the partition has leases and seems to have no owner. They do not expire until it has one.
 	NeedsOwner bool
 	// Overdue says that the numbers are estimates until an owner has caught up with the time. Either a time to live has
 	// ended, and only the tasks at the ends of the backlog are read. Or more tasks have come due than can be counted here.
 	Overdue bool
-	// Cost is about how many rows a scan could have read with the same effort.
+	// Cost is the effort spent, in units of one scanned row.
 	Cost int
 }
 
 // A partition may have millions of tasks. So the numbers come from its meta row, which counts tasks by the rows that
-// they have. Only what time alone has changed since is looked up, and only so much of it:
+// they have. Only changes caused by the passing of time are looked up, within these limits:
 const (
 	// TallyRows is how many rows of the timer index are read in one scan.
 	TallyRows = 10_000
@@ -79,7 +79,7 @@ type tally struct {
 	drift int64 // how far the wall clock is ahead of the partition's
 }
 
-// since takes the time at which a task became ready.
+// since records when a task became ready.
 func (t *tally) since(at int64) {
 	if t.Oldest == 0 || at < t.Oldest {
 		t.Oldest = at
@@ -234,7 +234,7 @@ func (t *tally) ready(n int64, each func(reverse bool, fn func(body []byte, at i
 		if live == 0 {
 			over = n
 		} else if first > 0 {
-			t.since(after) // the oldest one that can still go is somewhere between them
+			t.since(after) // the oldest unexpired one is somewhere between them
 		}
 	}
 	t.Ready -= over

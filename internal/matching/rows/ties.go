@@ -15,7 +15,7 @@ type Ties struct {
 	Sequence uint64
 	// Lane is the task's lane within its key: its priority, or GroupLane in an ordered queue. The partition sets it too.
 	Lane uint8
-	// Replaced is the partition's sequence number of the last add that has given the task its content, or 0 if it has its own.
+	// Replaced is the sequence number of the last add that replaced the task's content, or 0.
 	Replaced uint64
 }
 

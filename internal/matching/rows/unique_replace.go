@@ -22,7 +22,6 @@ func (b *Batch) ReplaceBody(loc Location, uid, seq uint64, body []byte) {
 // put, which is enough to find a task that they add before it is stored.
 type Operations []byte
 
-// Get implements View.
 func (o Operations) Get(space keyspace.Space, key []byte) (value []byte, ok bool, err error) {
 	for w := (Write{Ops: o}); len(w.Ops) > 0; {
 		kind, s, k, v, err := w.Next()

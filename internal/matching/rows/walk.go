@@ -45,13 +45,13 @@ type Walk struct {
 	MaxTasks, MaxEffort int
 }
 
-// Progress says how far a step has come.
+// Progress is the result of a step.
 type Progress struct {
-	// Next is where to go on, unless Done says that there are no more tasks.
+	// Next is where to continue, unless Done is set.
 	Next Cursor
 	Done bool
-	// Scanned is the number of tasks that were visited. Effort is about how many small rows a scan could have read in
-	// the same time.
+	// Scanned is the number of tasks that were visited. Effort is the time spent, in units of one small
+	// scanned row.
 	Scanned, Effort int
 }
 

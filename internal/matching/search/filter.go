@@ -34,7 +34,7 @@ type Filter struct {
 	SilentLeases []uint64
 	// BeforeSeq leaves out tasks from this sequence number on, that is, those added after a search began. 0 is no bound.
 	BeforeSeq uint64
-	// DeadLetters is no condition. It says that the partition may have dead letters, whose errors are in their headers.
+	// DeadLetters is not a condition. It says that the partition may have dead letters, whose errors are in their headers.
 	// One that waits and has not failed here matches the state Dead as well as its own.
 	DeadLetters bool
 }
@@ -62,7 +62,7 @@ func (f *Filter) needsTask() bool {
 	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != ""
 }
 
-// sources returns where matches can be. This is what lets a search for failing tasks ignore a backlog of millions.
+// sources returns where matches can be, which lets a search for failing tasks ignore a backlog of millions.
 func (f *Filter) sources() rows.Sources {
 	s := f.states()
 	if f.lettersAsDead() {

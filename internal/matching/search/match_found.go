@@ -2,7 +2,7 @@ package search
 
 import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 
-// These are for callers that read tasks in an order of their own.
+// These methods are for callers that read tasks in their own order.
 
 // Matches reports whether a task that has been read whole matches.
 func (f *Filter) Matches(task *rows.Found, c Clock) (bool, error) {

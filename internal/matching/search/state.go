@@ -31,13 +31,13 @@ const (
 // Has reports whether a state is in the set.
 func (s States) Has(state State) bool { return s&(1<<state) != 0 }
 
-// Clock is the moment at which states are judged.
+// Clock is the time at which states are evaluated.
 type Clock struct {
 	Now   int64 // unix nanoseconds
 	Drift int64 // how far that is ahead of the partition's own clock; see rows.WallTime
 }
 
-// StateOf returns the state of a task. The rows alone do not tell, because a timer that is due makes its task ready.
+// StateOf returns the state of a task. It depends on the time, because a timer that is due makes its task ready.
 func StateOf(f *rows.Found, c Clock) State {
 	if f.Gone {
 		switch f.Ended {

@@ -17,7 +17,7 @@ type Step struct {
 	Clock   Clock
 	From    rows.Cursor
 	Reverse bool
-	// MaxTasks is how many tasks it may look at. With 0, only StepEffort limits it.
+	// MaxTasks limits the tasks that it examines. With 0, only StepEffort limits it.
 	MaxTasks int
 	// MaxEffort makes the step shorter than StepEffort, unless it is 0.
 	MaxEffort int

@@ -28,7 +28,7 @@ type Rule struct {
 	Quiet, MaxDelay time.Duration
 }
 
-// Now is the present, in nanoseconds.
+// Now is the current time, in nanoseconds.
 type Now struct {
 	Wall  int64
 	Early int64 // on the clock that ends times to live
@@ -38,7 +38,7 @@ type Now struct {
 // Claims are the live tasks and the windows of one value, in any order.
 type Claims []rows.Claim
 
-// Original returns the claim into whose task an add is merged, or nil if the add becomes a task of its own.
+// Original returns the claim of the task that an add merges into, or nil if the add becomes a task of its own.
 func (r Rule) Original(claims Claims, now Now) (found *rows.Claim) {
 	for i := range claims {
 		// Several count only after a redrive, or if modes are mixed. The newest has most of its work ahead of it.
