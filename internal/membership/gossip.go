@@ -103,6 +103,8 @@ type gossip struct {
 	// clockStatus is never nil.
 	clockStatus atomic.Pointer[clockStatus]
 
+	updating sync.Mutex // see updateSelf
+
 	mu       sync.Mutex
 	seeds    []string
 	address  map[string]string    // of nodes alive, by name
@@ -352,7 +354,15 @@ func isClosed(c <-chan struct{}) bool {
 
 // tell spreads what this node tells of itself.
 func (g *gossip) tell(ctx context.Context) error {
-	return within(ctx, "notifying the other nodes", g.list.UpdateNode)
+	return within(ctx, "notifying the other nodes", g.updateSelf)
+}
+
+// updateSelf calls memberlist's UpdateNode, which is not safe for concurrent use: it reads the node's state without a
+// lock, and can give older metadata the newer incarnation.
+func (g *gossip) updateSelf(timeout time.Duration) error {
+	g.updating.Lock()
+	defer g.updating.Unlock()
+	return g.list.UpdateNode(timeout)
 }
 
 func (g *gossip) leave(ctx context.Context) error {

@@ -3,9 +3,11 @@ package membership
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -283,4 +285,17 @@ func TestStart_refuses_what_can_not_be(t *testing.T) {
 	a := mustStart(t, "a", nil)
 	_, err := start(t, "b", nil, func(o *Options) { o.Listen = a.Address() })
 	require.ErrorContains(t, err, a.Address(), "the port is taken")
+}
+
+func TestAnnounce_concurrentChangesAllReachTheView(t *testing.T) {
+	m := mustStart(t, "a", nil)
+	for round := range 200 {
+		zone, address := fmt.Sprint("zone", round), fmt.Sprint("a:", round+1)
+		var wg sync.WaitGroup
+		wg.Go(func() { assert.NoError(t, m.Announce(func(n *Node) { n.Zone = zone })) })
+		wg.Go(func() { assert.NoError(t, m.Update(t.Context(), func(n *Node) { n.InternalAddress = address })) })
+		wg.Wait()
+		self := m.View().Nodes()[0]
+		require.Equal(t, [2]string{zone, address}, [2]string{self.Zone, self.InternalAddress})
+	}
 }

@@ -116,12 +116,12 @@ func (m *Membership) Update(ctx context.Context, change func(*Node)) error {
 	return m.gossip.tell(ctx)
 }
 
-// announce is Update that does not wait until the others are told.
+// Announce is Update that does not wait until the others are told.
 func (m *Membership) Announce(change func(*Node)) error {
 	if err := m.change(change); err != nil || m.gossip == nil {
 		return err
 	}
-	_ = m.gossip.list.UpdateNode(time.Nanosecond) // its only error is that this time is over
+	_ = m.gossip.updateSelf(time.Nanosecond) // its only error is that this time is over
 	return nil
 }
 
