@@ -10,9 +10,11 @@
 //
 // A client uses the partition counts that it has seen last. If they are too outdated, the partition
 // rejects the call and returns the current ones. Clients therefore do not have to be notified of
-// changes (known_counts.go).
+// changes (counts.go).
 //
 // If an owner does not answer, the call is repeated at its successor. Adds have IDs and leases have
-// tokens, so a repeated call is recognised. retries.go determines what its answer means for the
+// tokens, so a repeated call is recognised. outcomes.go determines what its answer means for the
 // caller.
+//
+// Package diagnose/explain reads the queues through an Inspector (inspect.go).
 package queues

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
 )
 
 func TestSearchPacer_searchesTogetherWorkAQuarterOfTheTime(t *testing.T) {
@@ -34,4 +36,24 @@ func TestSearchPacer_searchesThatGaveUpLeaveLittleDebt(t *testing.T) {
 	}
 	now = now.Add(time.Second)
 	require.Equal(t, 3*time.Millisecond, p.rest(now.Add(-time.Millisecond), now))
+}
+
+func TestPageToken_isOnlyForItsList(t *testing.T) {
+	token := pageToken("dead tasks of default a", []byte("here"))
+	if at, err := readPageToken(token, "dead tasks of default a"); err != nil || string(at) != "here" {
+		t.Errorf("%q, %v", at, err)
+	}
+	if at, err := readPageToken("", "queues of default"); err != nil || at != nil {
+		t.Errorf("the beginning: %q, %v", at, err)
+	}
+	for _, list := range []string{"dead tasks of default b", "dead tasks of other a", "queues of default"} {
+		if _, err := readPageToken(token, list); reason.Of(err) != reason.InvalidPageToken {
+			t.Errorf("taken for the %s: %v", list, err)
+		}
+	}
+	for _, bad := range []string{"x", "AAA", "!", token[1:]} {
+		if _, err := readPageToken(bad, "dead tasks of default a"); reason.Of(err) != reason.InvalidPageToken {
+			t.Errorf("%q: %v", bad, err)
+		}
+	}
 }
