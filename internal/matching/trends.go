@@ -20,7 +20,7 @@ import (
 
 func (e *Engine) newRecorder() *trend.Recorder {
 	o := trend.Options{
-		Keeper: func() bool { return e.Owns(counted) }, Ask: e.askPartitions, Logger: e.Log,
+		OwnsHome: func() bool { return e.Owns(counted) }, Ask: e.askPartitions, Logger: e.Log,
 		Queues: max(cmp.Or(e.options.HistoryQueues, 10_000), 0), MetricQueues: e.options.MetricBacklogs, Other: depth.OtherQueues,
 	}
 	if e.options.Owns != nil {

@@ -148,7 +148,7 @@ func TestHistory_hasTheHighestAgeOfEachMinuteWheneverTheNodeStarted(t *testing.T
 	}
 }
 
-func TestHistory_outlivesMovesOfPartitionsAndTheLossOfItsKeeper(t *testing.T) {
+func TestHistory_outlivesMovesOfPartitionsAndTheLossOfItsOwner(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		// place gives one node the history and another all else, including the partitions beside its home.
 		place := func(keeper, others int) func(routing.Partition) int {

@@ -72,14 +72,12 @@ var (
 		"postponed (each try that a full queue, a quota or a failed lookup holds up).", "event")
 )
 
-// Describe implements prometheus.Collector.
 func (t *Table) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range [...]*prometheus.Desc{eventsOf, waitOf, runOf, failuresOf, pollsOf, waitingOf, limitedOf, panicsOf, rescalesOf, schedulesOf} {
 		ch <- d
 	}
 }
 
-// Collect implements prometheus.Collector.
 func (t *Table) Collect(ch chan<- prometheus.Metric) {
 	// Loading a partition needs the lock, so it is not held while metrics are made.
 	shown := map[*queue]*series{}
@@ -121,7 +119,7 @@ func (t *Table) collect(out output, s *series, waiting int64, working bool) {
 	if c.hasTasks || waiting > 0 || polls != [len(polls)]int64{} {
 		out.counters(pollsOf, outcomeNames[:], polls[:])
 	}
-	// Unlike a counter, a gauge has no last value that must be seen. And 0 says something only while there are tasks.
+	// Unlike a counter, a gauge has no final value that must be scraped, and 0 is meaningful only while there are tasks.
 	if waiting > 0 || working && c.hasTasks {
 		out.value(waitingOf, prometheus.GaugeValue, float64(waiting))
 	}

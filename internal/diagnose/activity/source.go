@@ -51,7 +51,7 @@ func (s *Source) Update(now *partition.Observation) {
 	now.Measures.Wait.MoveTo(&to.wait)
 	now.Measures.Run.MoveTo(&to.run)
 	if now.Measures.Failures != nil {
-		// Kinds of unrelated queues would say nothing.
+		// Kinds would be meaningless across unrelated queues.
 		to.addFailures(now.Measures.Failures, to != &s.q.table.other)
 		now.Measures.Failures = nil
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 )
 
-// Name names a queue.
+// Name identifies a queue.
 type Name struct{ Namespace, Queue string }
 
 // others stands for all queues that are not shown by name.
@@ -22,13 +22,13 @@ const (
 	// keep is how long a queue is still shown after it was last active, in nanoseconds. It covers two scrapes that are a
 	// minute apart, so that the last events are seen even if one fails.
 	keep = int64(2 * time.Minute)
-	// remember is for how long its counters are kept after that, at least. It is at most twice as long, which is how far
-	// the alert rules look back to tell a counter that continues from a new event.
+	// remember is the minimum time for which its counters are kept after that. The maximum is twice as long, which is how
+	// far the alert rules look back to tell a continuing counter from a new event.
 	remember = int64(15 * time.Minute)
-	// halfLife is the time after which an event counts half for how busy its queue is.
+	// halfLife is the half-life of an event in the ranking of busy queues.
 	halfLife = 5 * time.Minute
-	// tenure is how many times as busy a queue has to be to take the place of another. Queues that are about equal
-	// would otherwise take turns, and neither would have a usable series.
+	// tenure is the factor by which a queue must be busier to replace another. Otherwise similar queues would alternate,
+	// and neither would have a usable series.
 	tenure = 2
 )
 
@@ -53,7 +53,7 @@ type Table struct {
 	mu       sync.Mutex
 	queues   map[Name]*queue // those that are shown or have partitions here
 	rankedAt int64
-	// retired has the counters of queues that were shown lately, so that they continue if the queue comes back. When the
+	// retired has the counters of queues that were shown recently, so that they continue if the queue comes back. When the
 	// first map is old or full it replaces the second.
 	retired   [2]map[Name]*series
 	retiredAt int64
@@ -84,7 +84,7 @@ func New(o Options) *Table {
 	return t
 }
 
-// queue returns the entry of a queue, which it makes if there is none. The caller holds the lock.
+// queue returns the entry of a queue, creating it if necessary. The caller holds the lock.
 func (t *Table) queue(name Name) *queue {
 	q := t.queues[name]
 	if q == nil {
@@ -94,8 +94,8 @@ func (t *Table) queue(name Name) *queue {
 	return q
 }
 
-// series returns where something that the queue does now is counted. A queue is shown from its first activity on if
-// there is room, and not when it is loaded: looking at an empty queue must not give it series.
+// series returns the counters for the queue's current events. If there is room, a queue is shown from its first activity,
+// not from when it is loaded: looking at an empty queue must not create series.
 func (q *queue) series() *series {
 	if s := q.own.Load(); s != nil {
 		return s
@@ -150,7 +150,7 @@ func (t *Table) Shown(name Name) bool {
 	return q != nil && q.own.Load() != nil
 }
 
-// Deleted gives up a queue that was deleted, unless it still has partitions here.
+// Deleted forgets a deleted queue, unless it still has partitions here.
 func (t *Table) Deleted(name Name) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -17,14 +17,12 @@ var (
 	countedAt = prometheus.NewDesc("switchyard_matching_tasks_counted_timestamp_seconds", "When the tasks of all queues were last counted.", nil, nil)
 )
 
-// Describe implements prometheus.Collector.
 func (m *Monitor) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range [...]*prometheus.Desc{tasksOf, ageOf, keyAgeOf, pausedOf, lettersOf, leftOut, countedAt} {
 		ch <- d
 	}
 }
 
-// Collect implements prometheus.Collector.
 func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 	last := m.last.Load()
 	// Run notices a change a little later, and then two nodes would show the same tasks.
@@ -44,7 +42,7 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 				gauge(tasksOf, float64(s.n), q.namespace, q.name, s.name)
 			}
 		}
-		// The age goes on while the counts rest.
+		// The age keeps growing between measurements.
 		age := int64(0)
 		if q.oldest != 0 {
 			age = max(now-q.oldest, 0)

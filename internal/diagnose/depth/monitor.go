@@ -18,7 +18,7 @@ type Options struct {
 	// Router leads to the store. Its storages must have been opened with a registry that went through
 	// RegisterFunctions. Required.
 	Router *router.Router
-	// Chosen says whether this node is the one that measures. It must be quick. Required.
+	// Chosen reports whether this node is the one that measures. It must be fast. Required.
 	Chosen func() bool
 	// Load is called after a measurement that found partitions without an owner that have leases or expired tasks. Required.
 	Load func(context.Context, []routing.Partition)
@@ -69,7 +69,7 @@ const (
 	costOfPage = 5000
 	// costOfTurn is how much is done between two pauses.
 	costOfTurn = 400
-	// lookAgain is how often a node looks whether it is the chosen one.
+	// lookAgain is how often a node checks whether it has been chosen.
 	lookAgain = time.Second
 )
 

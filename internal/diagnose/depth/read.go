@@ -88,7 +88,7 @@ func appendKey(b, key []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(key))), key...)
 }
 
-// end is behind all keys of both spaces, which begin with the name of a namespace.
+// end sorts after all keys of both spaces, which begin with a namespace.
 var end = []byte{0xff}
 
 // full reports whether the page ends before a row.

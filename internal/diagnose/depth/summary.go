@@ -9,14 +9,14 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// OtherQueues is the namespace and the queue under which all queues are summed up that are not shown by name. No queue
-// can be called that, because names do not begin with an underscore.
+// OtherQueues is the namespace and queue label for the sum of all queues that are not shown by name. It cannot collide with
+// a real name, since those never begin with an underscore.
 const OtherQueues = "_other"
 
 // queue is the sum of a queue's partitions.
 type queue struct {
 	namespace, name string
-	// exists says that the queue has a row. While it is being deleted, partitions can be left without one.
+	// exists is true if the queue has a row. While it is being deleted, partitions can be left without one.
 	exists, paused                               bool
 	ready, delayed, retrying, leased, dead, held int64
 	oldest                                       int64 // when the oldest ready task became ready, in unix nanoseconds; 0 if there is none
@@ -40,7 +40,7 @@ func (q *queue) add(o *queue) {
 	q.oldest, q.heldSince = earlier(q.oldest, o.oldest), earlier(q.heldSince, o.heldSince)
 }
 
-// earlier returns the earlier of two times, of which 0 stands for none.
+// earlier returns the earlier of two times, where 0 means none.
 func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // census adds up what the pages say. The zero value is empty.
@@ -121,7 +121,7 @@ func (c *census) stranded() (ids []routing.Partition) {
 	return ids
 }
 
-// of returns the queue, which it adds if it is new.
+// of returns a queue, adding it if it is new.
 func (c *census) of(namespace, name string) *queue {
 	c.key = append(append(append(c.key[:0], namespace...), 0), name...)
 	q := c.queues[string(c.key)]
@@ -153,7 +153,7 @@ func (c *census) summary(limit int) summary {
 		}
 	}
 	if len(all) > limit {
-		// Going by name among equals keeps the same queues each time.
+		// Breaking ties by name keeps the selection stable.
 		slices.SortFunc(all, func(a, b *queue) int {
 			return cmp.Or(cmp.Compare(b.tasks(), a.tasks()), strings.Compare(a.namespace, b.namespace), strings.Compare(a.name, b.name))
 		})
@@ -164,8 +164,8 @@ func (c *census) summary(limit int) summary {
 		s.queues[i] = *q
 	}
 	for _, q := range all[n:] {
-		// Paused tasks and dead letters are expected to wait. For the queues above, an alert can look at each; here it
-		// could not.
+		// Paused tasks and dead letters are expected to wait. An alert can exclude them for a named queue, but not in the
+		// sum.
 		if q.paused || q.use.OnlyLetters() {
 			q.oldest, q.heldSince = 0, 0
 		}

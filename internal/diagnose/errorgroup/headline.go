@@ -51,7 +51,7 @@ func pythonException(text string) (exception string) {
 	inFrames := false
 	for line := range strings.Lines(text) {
 		trimmed := strings.TrimSpace(line)
-		// Of a long output, only the end may be left.
+		// Only the end of a long output may have been kept.
 		if strings.HasSuffix(trimmed, pythonTraceback) || strings.HasPrefix(line, `  File "`) {
 			inFrames = true
 		} else if inFrames && trimmed != "" && line[0] != ' ' && line[0] != '\t' {

@@ -11,7 +11,7 @@ const (
 
 // History counts failures by their time.
 type History struct {
-	// Start is that of the first step, in unix nanoseconds.
+	// Start is the start of the first step, in unix nanoseconds.
 	Start int64
 	Step  time.Duration
 	Tasks [HistorySteps]int64

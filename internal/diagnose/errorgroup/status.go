@@ -63,8 +63,8 @@ type Mark struct {
 	At     int64  // unix nanoseconds
 }
 
-// Status returns the status of the group at now, in unix nanoseconds. cameBack says that it has failed again after it
-// was resolved. Comparing the times here spares every failure from having to look for a mark and remove it.
+// Status returns the status of the group at now, in unix nanoseconds. cameBack is true if it has failed again after it was
+// resolved. Comparing the times here spares every failure from having to look for a mark and remove it.
 func (g *Group[T]) Status(mark Mark, now int64) (s Status, cameBack bool) {
 	cameBack = mark.Status == Resolved && g.Newest.At > mark.At
 	if mark.Status != 0 && !cameBack {

@@ -72,8 +72,8 @@ func shortened(start string) string {
 	return start + "…"
 }
 
-// Telling returns the counter that says more about the values. URLs with IDs in them are all different, so they are
-// counted by host if most of them had no room.
+// Telling returns the more informative counter. URLs that contain IDs are all different, so they are counted by host if
+// most of them did not fit.
 func (v *Variable) Telling() *Counter {
 	_, others := v.Top()
 	if _, otherHosts := v.hosts.Top(); 2*others > v.total && otherHosts < others {
@@ -187,12 +187,12 @@ func (c *Counter) add(value string) {
 		c.counts[i].N++
 		return
 	}
-	// Of equally rare values the oldest goes, so a new one has some time to occur again.
+	// Among equally rare values the oldest is evicted, so a new one has time to recur.
 	if len(c.counts) == keptValues {
 		rarest := slices.Index(c.counts, slices.MinFunc(c.counts, func(a, b Count) int { return cmp.Compare(a.N, b.N) }))
 		c.counts = slices.Delete(c.counts, rarest, rarest+1)
 	}
-	// The value is a part of an error, all of which it would keep in memory.
+	// The value is a substring, and would keep the whole error in memory.
 	c.counts = append(c.counts, Count{strings.Clone(value), 1})
 }
 

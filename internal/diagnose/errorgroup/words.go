@@ -124,8 +124,8 @@ func classOfJoined(text string, otherwise Class) Class {
 }
 
 // isStatus reports whether a word is a status code. A 404 and a 503 are different problems, and often the number is all
-// that says so. previous is the word before it, and rest is the text after it. afterVersion says that it follows
-// something like HTTP/1.1.
+// that says so. previous is the word before it, and rest is the text after it. afterVersion is true if it follows something
+// like HTTP/1.1.
 func isStatus(word, previous, rest string, afterVersion bool) bool {
 	if len(word) > 5 || !strings.ContainsAny(word, digits) || strings.HasPrefix(rest, ".") && len(rest) > 1 && isDigit(rest[1]) {
 		return false

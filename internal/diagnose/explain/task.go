@@ -141,7 +141,7 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	return sc, task, x.surveyHead(ctx, row, sc, parents)
 }
 
-// surveyHead adds the scene of the first task of the group, if that waits for tasks outside of it.
+// surveyHead adds the scene of the first task of the group, if that waits for tasks outside it.
 func (x *Explainer) surveyHead(ctx context.Context, row *v1.StoredQueue, sc *forecast.Scene, left *int) error {
 	t := sc.Task()
 	if t.Line == nil || t.Line.HeadState != forecast.HeadHeld || *left == 0 {

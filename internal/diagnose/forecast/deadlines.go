@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// Deadline stands for Count ready tasks whose time to live ends In so many seconds. They have this Place in the order in
-// which tasks start, from 1 on.
+// Deadline represents Count ready tasks that expire after In seconds. Place is their position in the start order, from 1.
 type Deadline struct{ Count, Place, In float64 }
 
 // keepDeadlines merges the deadlines into groups that need a similar pace. The most pressing one stands for each.
@@ -34,7 +33,7 @@ func (sc *Scene) Deadlines() (all []Deadline) {
 	for n, s := range sc.surveys {
 		scale := sc.standsFor(n)
 		for _, d := range s.Deadlines {
-			// Polls visit the partitions in turn, so each hands out as many tasks until then, if it has them.
+			// Polls visit the partitions in turn, so by then each has handed out as many tasks, if it has them.
 			var place float64
 			for _, has := range ready {
 				place += min(has, d.Place)

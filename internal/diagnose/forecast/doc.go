@@ -15,5 +15,7 @@
 // Reasons are found by experiment (reasons.go). The simulation is repeated without each thing that may hold the task,
 // and the one whose absence gains the most comes first. findings.go and dependencies.go turn each into findings and remedies.
 //
+// The target is the task whose start is forecast. A place is the capacity of a worker for one task.
+//
 // All times in this package are seconds, from the moment of the survey on.
 package forecast

@@ -6,8 +6,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
 
-// This file covers what the simulation leaves out: waits for tasks outside of it, wasted attempts, and tasks that keep
-// joining the lines of keys.
+// This file covers what the simulation leaves out: waits for tasks outside it, wasted attempts, and tasks that keep joining
+// the lines of keys.
 
 // Trouble describes attempts that fail, hang or are released.
 type Trouble struct {
@@ -44,7 +44,7 @@ func (w *world) turn(l *Line) Estimate {
 	return e
 }
 
-// blameTrouble adds Failures to the causes of a wait. Busy workers are a result of that, so it takes their place.
+// blameTrouble adds Failures to the causes of a wait. It replaces WorkersBusy, which is only a symptom.
 func (sc *Scene) blameTrouble(causes []Cause) []Cause {
 	if sc.Trouble == nil {
 		return causes
@@ -56,7 +56,7 @@ func (sc *Scene) blameTrouble(causes []Cause) []Cause {
 	return slices.DeleteFunc(slices.Insert(causes, at, Failures), func(c Cause) bool { return c == WorkersBusy })
 }
 
-// withTrouble corrects an outcome that rests on attempts that succeed.
+// withTrouble corrects an outcome that assumed every attempt succeeds.
 func (sc *Scene) withTrouble(o Outcome) Outcome {
 	// A pause or a limit of 0 comes first, and a queue without work has caught up.
 	if sc.Trouble == nil || o.CaughtUp.Never != NoCause && o.CaughtUp.Never != Backlog || sc.waiting+sc.leased+sc.addRate == 0 {

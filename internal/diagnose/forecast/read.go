@@ -19,21 +19,21 @@ type Source struct {
 	Activity meter.Activity
 	// Now is the wall clock, and Drift how far that is ahead of the partition's clock, both in nanoseconds.
 	Now, Drift int64
-	// Rows bounds the rows that are read of the backlog, of each timer index, of the keys and of the task's line. Beyond
-	// that, the backlog is sampled. With 0, the survey has only counts.
+	// Rows limits the rows read from each of the backlog, the timer indexes, the keys and the task's line. The rest of the
+	// backlog is sampled. With 0, the survey has only counts.
 	Rows int
-	// Task is the task in question, if it is in this partition.
+	// Task is the target, if it is in this partition.
 	Task *rows.Found
 }
 
 const (
-	// keptStreams is how many streams are summarised separately, apart from that of the task.
+	// keptStreams limits the streams that are summarised separately, besides the task's own.
 	keptStreams = 12
 	// keptGroups bounds the entries for leases, and those for scheduled tasks.
 	keptGroups = 64
-	// keptOwn is how many tasks with the key in question keep their exact places.
+	// keptOwn limits the tasks with the target's key that keep their exact positions.
 	keptOwn = 16
-	// keptLine is of how many tasks in its line the streams are looked up.
+	// keptLine limits the stream lookups per line.
 	keptLine = 32
 	// keptParents bounds Task.Parents.
 	keptParents = 8
@@ -52,7 +52,7 @@ type reader struct {
 	followers      map[string]float64
 	usualFollowers float64
 
-	// anchor is the position in the backlog that matters most: that of the task, or of the head of its group.
+	// anchor is the backlog position that matters most: the task's own, or that of the head of its group.
 	anchor  *rows.Position
 	headSeq uint64
 	inLine  []uint64 // the first tasks in its line
@@ -64,7 +64,7 @@ type reader struct {
 
 	fresh float64 // tasks of the backlog so far
 
-	// listing says that all tasks so far are in listed; see read_few.go.
+	// listing is true while every task so far is in listed; see read_few.go.
 	listing bool
 	listed  []listed
 }
@@ -79,7 +79,7 @@ type builder struct {
 	Stream
 	open  int     // tasks are added to the runs from this one on; those before end at a marked place
 	ahead float64 // tasks before the anchor
-	due   float64 // tasks that came due before the task in question was ready
+	due   float64 // tasks that came due before the target was ready
 	seen  bool    // Lead is set
 }
 
@@ -92,7 +92,7 @@ func Read(src Source) (*Survey, error) {
 		return &r.survey, err
 	}
 	r.listing = r.wantsList()
-	// The task comes first, since all later steps look out for it and for the tasks of its key.
+	// The task is read first, because all later steps watch for it and for the tasks with its key.
 	for _, step := range []func() error{r.readTask, r.readKeys, r.readHeld, r.readLeases, r.readBacklog, r.readTimers, r.listLines} {
 		if err := step(); err != nil {
 			return nil, err
@@ -129,7 +129,7 @@ func (r *reader) streamOf(b *rows.Body) *builder {
 	return r.stream(min(cmp.Or(b.Priority, rows.DefaultPriority), rows.MaxPriority), []byte(b.FairKey), cmp.Or(b.Weight, 1))
 }
 
-// add appends tasks. Those with about as many followers share a run, which bounds the runs between two marks.
+// add appends tasks. Tasks with a similar number of followers share a run, which limits the runs between two marks.
 func (b *builder) add(run Run) {
 	for i := b.open; i < len(b.Ready); i++ {
 		if to := &b.Ready[i]; to.Own == run.Own && math.Ilogb(to.Followers+1) == math.Ilogb(run.Followers+1) {
@@ -193,7 +193,7 @@ func (r *reader) readParents(t *Task) error {
 		return err
 	}
 	t.Open = w.Left()
-	// The members of a batch keep their edges when they end, so there may be many to pass over.
+	// The members of a batch keep their edges when they end, so there may be many to skip.
 	left := r.Rows
 	return rows.Each(r.View, r.Meta.UID, &rows.Edge{Seq: seq}, &rows.Edge{Seq: seq + 1}, func(e *rows.Edge) bool {
 		if left--; !e.Done {
@@ -229,7 +229,7 @@ func (r *reader) readLeases() error {
 		r.own += int64(len(own))
 		line.Admitted = max(line.Admitted, r.own)
 	}
-	// No group has leases of both working and silent workers.
+	// Leases of working and silent workers are never grouped together.
 	split := func(leases []meter.Lease) (working, stuck []meter.Lease) {
 		slices.SortFunc(leases, func(a, b meter.Lease) int {
 			return cmp.Or(cmp.Compare(a.Stuck, b.Stuck), cmp.Compare(a.Age, b.Age), cmp.Compare(a.Seq, b.Seq))
@@ -246,7 +246,7 @@ func (r *reader) readLeases() error {
 			for _, each := range group {
 				run.Followers += r.followersOf([]byte(each.Key)) / run.Count
 			}
-			// A lease does not know its fairness key. That does no harm, since it has had its turn.
+			// A lease does not record its fairness key. That is harmless, since the task has had its turn.
 			if !run.Own {
 				b = r.stream(l.Priority, nil, 1)
 			}
@@ -265,7 +265,7 @@ func (r *reader) readTimers() error {
 		at  int64
 		seq uint64
 	}
-	// No group may have tasks from both sides of the task's own time.
+	// A group must not span the target's own due time.
 	var sides [2][]timer
 	turn := r.Now
 	if r.survey.Task != nil {
@@ -308,7 +308,7 @@ func (r *reader) readTimers() error {
 	return nil
 }
 
-// addTimed adds scheduled tasks. early says that their time is before that of the task in question.
+// addTimed adds scheduled tasks. early is true if they are due before the target.
 func (r *reader) addTimed(b *builder, run Run, in float64, early bool) {
 	// Tasks that came due have no positions, so a list could not say where they stand.
 	r.listing = r.listing && in > 0
@@ -327,7 +327,7 @@ func (r *reader) addTimed(b *builder, run Run, in float64, early bool) {
 	}
 }
 
-// markTask gives a ready task its place, behind all that its stream has so far, unless it has one.
+// markTask places a ready task behind everything that its stream has so far, unless it is already placed.
 func (r *reader) markTask() {
 	if r.survey.Task.Ready && !r.marked {
 		r.marked = true
@@ -342,7 +342,7 @@ func (r *reader) placeTask() {
 		return
 	}
 	if t.Line != nil && t.Line.Admitted > r.own {
-		// These are so far back that the scan has not reached them.
+		// These tasks are beyond the end of the scan.
 		r.mine.mark(Run{Count: float64(t.Line.Admitted - r.own), Own: true})
 	}
 	r.markTask()
@@ -354,7 +354,7 @@ func (r *reader) placeTask() {
 		before += run.Count
 	}
 	for _, b := range r.order {
-		// Where positions do not decide, each other key has its share of turns until the task has had its own.
+		// Where positions do not decide the order, every other key gets its share of turns until the task's turn comes.
 		share := math.Floor((before + 1) * b.Weight / r.mine.Weight)
 		switch {
 		case b == r.mine:
@@ -384,11 +384,11 @@ func (r *reader) addArrivals() {
 // keepStreams keeps the largest streams, and merges the others into a few for each priority.
 func (r *reader) keepStreams() {
 	size := func(b *builder) float64 {
-		// That of the task comes first, where Task.Stream says it is.
+		// The task's stream comes first, to match Task.Stream.
 		if b == r.mine {
 			return math.Inf(1)
 		}
-		// Arrivals count with a minute's worth.
+		// Arrivals count as one minute's worth of tasks.
 		return b.count() + 60*b.Arrivals + b.Held + float64(len(b.InLine))
 	}
 	slices.SortStableFunc(r.order, func(a, b *builder) int { return cmp.Compare(size(b), size(a)) })

@@ -11,9 +11,9 @@ import (
 // partition knows the total exactly.
 
 const (
-	// rowBytes is the size of a body from which on it counts as several rows. It bounds the bytes that are read.
+	// rowBytes is the body size above which a task counts as several rows. It limits the bytes read.
 	rowBytes = 1 << 10
-	// probes is at how many places the rest of a priority is sampled, and probeRows with how many rows each.
+	// probes is the number of samples taken from the rest of a priority, and probeRows the rows in each.
 	probes    = 16
 	probeRows = 128
 )
@@ -56,8 +56,7 @@ func (r *reader) readBacklog() error {
 	return nil
 }
 
-// sample reads tasks from one position up to another in the same priority. If it runs out of rows before that, more is
-// where it has stopped.
+// sample reads the tasks between two positions of one priority. If it hits its row limit first, more is where it stopped.
 func (r *reader) sample(from, to rows.Position, budget int) (tasks []sampled, more *rows.Position, err error) {
 	err = rows.ScanPriority(r.View, r.Meta.UID, from, false, func(p rows.Position, body []byte) bool {
 		if !p.Before(to) {
@@ -72,7 +71,7 @@ func (r *reader) sample(from, to rows.Position, budget int) (tasks []sampled, mo
 		if !r.leased[p.Seq] {
 			_, fairnessKey, weight := rows.BodyShare(body)
 			key := rows.BodyKey(body)
-			// Outside of groups, a ready task keeps no slot from one of a higher priority.
+			// Except in groups, a ready task yields its slot to a task with a higher priority.
 			own := r.isOwn(key) && (r.Limits.Ordered || p.Priority <= r.mine.Priority)
 			tasks = append(tasks, sampled{p, r.stream(p.Priority, fairnessKey, weight), rows.BodyAddedAt(body), rows.BodyExpiresAt(body), r.followersOf(key), own, ""})
 			if r.listing {
@@ -84,7 +83,7 @@ func (r *reader) sample(from, to rows.Position, budget int) (tasks []sampled, mo
 	return tasks, more, err
 }
 
-// readRest samples a priority from a position on, where it has so many tasks left.
+// readRest samples the remaining tasks of a priority, starting at a position.
 func (r *reader) readRest(from rows.Position, total float64) error {
 	last := from
 	err := rows.ScanPriority(r.View, r.Meta.UID, from, true, func(p rows.Position, _ []byte) bool {
@@ -95,7 +94,7 @@ func (r *reader) readRest(from rows.Position, total float64) error {
 		return err
 	}
 	last.Seq++
-	// One stretch begins at the anchor, so that each is entirely before it or not at all.
+	// One range starts at the anchor, so that no range straddles it.
 	bounds := []rows.Position{from}
 	for i := uint64(1); i <= probes; i++ {
 		next := between(from, last, i)
@@ -132,7 +131,8 @@ func (r *reader) readRest(from rows.Position, total float64) error {
 			s.each *= max(total, 1) / estimated
 		}
 		for _, t := range s.tasks {
-			// Higher priorities are ahead as a whole, so only a guess in its own one makes the task's place uncertain.
+			// Higher priorities are entirely ahead, so only sampling within the task's own priority makes its position
+			// uncertain.
 			if !s.exact && r.mine != nil && t.at.Priority == r.mine.Priority && (r.anchor == nil || t.at.Before(*r.anchor)) {
 				r.survey.Task.AheadEstimated = true
 			}
@@ -142,7 +142,7 @@ func (r *reader) readRest(from rows.Position, total float64) error {
 	return nil
 }
 
-// between returns the position after i of the equal stretches between two others.
+// between divides the range between two positions into equal parts, and returns the end of part i.
 func between(from, to rows.Position, i uint64) rows.Position {
 	switch {
 	case i == probes:
@@ -163,12 +163,12 @@ func distance(from, to rows.Position) float64 {
 	return float64(to.Pass - from.Pass)
 }
 
-// lead returns after how many rounds a position is reached.
+// lead returns the number of rounds until a position is reached.
 func (r *reader) lead(p rows.Position) float64 {
 	return math.Max(float64(p.Pass)-float64(r.Meta.Priorities[p.Priority].Base), 0) / rows.UnitPass
 }
 
-// addFresh adds a task of the backlog, which stands for so many. The tasks of a priority come in their order.
+// addFresh adds a backlog task, which may represent several. The tasks of a priority must be added in order.
 func (r *reader) addFresh(s sampled, count float64) {
 	b, t, added := s.stream, r.survey.Task, r.seconds(s.addedAt)
 	if r.fresh += count; s.expiresAt > r.Now {
@@ -193,7 +193,7 @@ func (r *reader) addFresh(s sampled, count float64) {
 		}
 		count--
 	case b == r.mine && r.anchor == nil && s.addedAt > r.readyAt:
-		// A task that came due has no position. It goes before those that have not been ready for as long.
+		// A task that came due has no position. It goes before tasks that became ready later.
 		r.markTask()
 	}
 	if count > 0 {

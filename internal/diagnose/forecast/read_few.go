@@ -10,7 +10,7 @@ import (
 // Averages over keys describe a long backlog well. In a short one it matters which task follows which, so a partition
 // with few tasks lists them one by one, in addition.
 
-// fewTasks and fewStreams are the most that such a partition has.
+// fewTasks and fewStreams are the limits for listing a partition.
 const (
 	fewTasks   = 400
 	fewStreams = 32
@@ -50,7 +50,7 @@ func (r *reader) listLines() error {
 	if err != nil {
 		return err
 	}
-	// A key of which no task is ready or running waits for something else, such as a delayed head, and is left out.
+	// A key with no ready or running task is waiting for something else, such as a delayed head, and is skipped.
 	var seqs []uint64
 	var keys []string
 	seen := map[string]bool{"": true}
@@ -63,7 +63,7 @@ func (r *reader) listLines() error {
 		for lane := &row.Lanes; lane != nil && err == nil; lane = lane.Next {
 			from, to := rows.Position{Priority: lane.Number, Pass: lane.Low}, rows.Position{Priority: lane.Number + 1}
 			err = rows.ScanLine(r.View, r.Meta.UID, l.key, from, to, func(seq uint64) bool {
-				// In a group, the task in question has its place even if something else holds it.
+				// In a group, the target has its place even if something else holds it.
 				if byKey[seq] || r.isOwn([]byte(l.key)) && seq == r.Task.Seq {
 					seqs, keys = append(seqs, seq), append(keys, l.key)
 				}

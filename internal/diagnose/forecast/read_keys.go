@@ -9,8 +9,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Only the key of the task in question is followed by name. Of every other key, the survey knows how many tasks will
-// take over the slot of each one that is ready or running.
+// Only the target's key is tracked by name. For other keys, the survey records how many tasks will inherit the slot of each
+// ready or running task.
 
 // readLine sets t.Line if the task has yet to get a slot of its key.
 func (r *reader) readLine(t *Task) error {
@@ -31,7 +31,7 @@ func (r *reader) readLine(t *Task) error {
 	}
 	inLine := f.Held.Reasons == rows.HeldByKey
 	for l := &key.Lanes; l != nil; l = l.Next {
-		// Ready tasks of a lower priority keep nobody from a slot. readLeases counts the ones that run.
+		// Ready tasks with a lower priority do not block a slot. readLeases counts the running ones.
 		if l.Number <= f.Ties.Lane {
 			line.Admitted += int64(l.Admitted)
 		}
@@ -41,7 +41,7 @@ func (r *reader) readLine(t *Task) error {
 		if l.Waiting == 0 {
 			continue
 		}
-		// A lane that is ahead as a whole need not be counted.
+		// A lane that is entirely ahead does not have to be counted.
 		limit, n := keptLine, int(l.Waiting)
 		if inLine && lane == f.Ties.Lane {
 			limit, end = lineRows*r.Rows, f.Held.Place.Position(f.Seq)
@@ -73,7 +73,7 @@ func (r *reader) scanLine(from, to rows.Position, limit int) (n int, err error) 
 	return n, err
 }
 
-// streamsOf calls fn with the stream of each of some tasks, except for those whose bodies are in the backlog.
+// streamsOf calls fn with the stream of each task, skipping tasks whose bodies are in the backlog.
 func (r *reader) streamsOf(seqs []uint64, fn func(i int, b *builder, addedAt int64)) error {
 	body := func(v rows.View, i int) ([]byte, bool, error) {
 		return rows.GetBody(v, r.Meta.UID, &rows.Location{Deferred: true}, seqs[i])
@@ -94,7 +94,7 @@ func (r *reader) streamsOf(seqs []uint64, fn func(i int, b *builder, addedAt int
 	return nil
 }
 
-// readHeld finds out in which streams the tasks will be that wait for their keys.
+// readHeld finds the streams of the tasks that wait for their keys.
 func (r *reader) readHeld() error {
 	if r.Meta.Counts.Held == 0 {
 		return nil
@@ -117,7 +117,7 @@ func (r *reader) readHeld() error {
 	return r.streamsOf(r.inLine, func(_ int, b *builder, _ int64) { b.InLine, place = append(b.InLine, place), place+1 })
 }
 
-// lineRows is how many rows of a line are read in the place of one body.
+// lineRows is the number of line rows that cost as much to read as one body.
 const lineRows = 10
 
 // readGroup counts the earlier tasks of the task's group, and looks at the first.
@@ -165,7 +165,7 @@ func (r *reader) readGroup(t *Task, low uint64) error {
 	return nil
 }
 
-// readMembers finds out what the tasks between the first of a group and the task in question wait for besides their turns.
+// readMembers finds what the tasks between the head of a group and the target wait for, besides their turn.
 func (r *reader) readMembers(line *Line) error {
 	line.Unsure = int64(len(r.members)) < line.Before
 	members, uid := r.members[1:], r.Meta.UID
@@ -178,7 +178,7 @@ func (r *reader) readMembers(line *Line) error {
 			return err
 		}
 		line.Unsure = line.Unsure || reasons&^rows.HeldByKey != 0
-		// Of equal times the earlier task matters, since more have to run after it.
+		// On a tie the earlier task matters, since more tasks have to run after it.
 		switch d := (Delayed{In: r.seconds(rows.WallTime(at, r.Drift)), Tasks: int(line.Before) - 1 - i}); {
 		case at == 0:
 		case d.In > last[0].In:
@@ -231,7 +231,7 @@ func (r *reader) readKeys() error {
 		r.followers[string(name)], sum = each, sum+each
 		return len(r.followers) < r.Rows
 	})
-	// If the scan was cut short, its totals are of no use, and the mean stands for the keys that it has not reached.
+	// If the scan was cut short, its totals are useless, so the mean is used for the keys that it did not reach.
 	if len(r.followers) == r.Rows {
 		r.usualFollowers = sum / float64(r.Rows)
 	} else {
@@ -241,7 +241,7 @@ func (r *reader) readKeys() error {
 	if err != nil || r.Task != nil || !r.Limits.Ordered || r.Limits.SkipDead || r.Meta.Counts.Dead == 0 {
 		return err
 	}
-	// A queue never catches up while a dead task blocks a group. Only groups that stand still can have one.
+	// A queue never catches up while a dead task blocks a group. Only idle groups can have one.
 	for _, key := range still {
 		_, head, ok, err := r.headOf(key, math.MaxInt64)
 		if err != nil {
@@ -266,13 +266,13 @@ func (r *reader) headOf(key string, seq uint64) (text string, head rows.Found, o
 	return text, head, err == nil && ok && !head.Gone, err
 }
 
-// isOwn reports whether a task with this key is one that the task in question waits for.
+// isOwn reports whether the target waits for tasks with this key.
 func (r *reader) isOwn(key []byte) bool {
 	t := r.survey.Task
 	return t != nil && t.Line != nil && string(key) == t.Key
 }
 
-// followersOf returns how many tasks will take over the slot of a task. Those of the key in question are in its Line.
+// followersOf returns how many tasks will inherit a task's slot. Followers with the target's key are in its Line.
 func (r *reader) followersOf(key []byte) float64 {
 	if len(key) == 0 || r.isOwn(key) {
 		return 0

@@ -30,11 +30,11 @@ type Remedy struct {
 }
 
 const (
-	// A cause is worth naming if the wait is shorter by the share noticeable without it. From decisive on, a limit is the
-	// better answer than the tasks ahead, although the task would start even sooner without those.
+	// A cause is named if removing it shortens the wait by the share noticeable. From the share decisive on, a limit is a
+	// better answer than the tasks ahead, even if removing those would gain more.
 	noticeable = 0.05
 	decisive   = 0.5
-	// searches bounds how often Explain looks for causes behind those that it knows.
+	// searches limits the rounds in which Explain looks for hidden causes.
 	searches = 3
 )
 
@@ -52,8 +52,8 @@ func (sc *Scene) Explain() Explanation {
 	if sc.Removed != nil && !slices.Contains(causes, Dependency) {
 		causes = append(causes, Dependency)
 	}
-	// One cause can hide another: a task that is delayed may not start when it is made due either. So the search goes on
-	// behind those that have been found. Without workers there is nothing to learn about the rest.
+	// One cause can hide another: a delayed task may still not start once it is due. So the search continues with the known
+	// causes removed. Without workers there is nothing more to learn.
 	for round := 0; round < searches && !slices.Contains(causes, NoWorker); round++ {
 		c := change{without: causeSet(0).with(causes...)}
 		left := lasting.estimate(c)
@@ -65,13 +65,13 @@ func (sc *Scene) Explain() Explanation {
 			break
 		}
 	}
-	// What the task visibly waits for is named even if its end would not help yet.
+	// Whatever the task visibly waits for is named, even if removing it would not help yet.
 	for _, c := range sc.gates() {
 		if !slices.Contains(causes, c) {
 			causes = append(causes, c)
 		}
 	}
-	// Experiments show nothing if nobody can tell when the running tasks will end, or if they are about to.
+	// Experiments show nothing if the ends of the running tasks are unknown or imminent.
 	if b := sc.Basis(); t.Ready && b.Workers > 0 && sc.leased > 0 && (len(causes) == 0 || sc.under(change{}).guessed) {
 		full := NoCause
 		if limit := sc.Limits.Concurrency; limit != nil && sc.leased >= float64(*limit) {
@@ -83,7 +83,7 @@ func (sc *Scene) Explain() Explanation {
 			causes = append(causes, full)
 		}
 	}
-	// Silent workers hold up no task directly that waits for a worker, but are why there are fewer of them.
+	// Silent workers do not directly hold up a task that waits for a worker, but they explain the lack of workers.
 	lacking := slices.Contains(causes, NoWorker) || slices.Contains(causes, WorkersBusy)
 	if sc.Silence != nil && lacking && !slices.Contains(causes, SilentWorkers) {
 		causes = append(causes, SilentWorkers)
@@ -150,7 +150,7 @@ func (sc *Scene) candidates() (all []Cause) {
 	return append(all, RateLimit, Concurrency, WorkersBusy)
 }
 
-// rank returns those of some causes without which the wait would be shorter, the most important first.
+// rank returns the causes whose removal would shorten the wait, most important first.
 func (sc *Scene) rank(c change, with Estimate, causes []Cause) []Cause {
 	gains := map[Cause]float64{}
 	for _, cause := range causes {
@@ -169,7 +169,7 @@ func (sc *Scene) rank(c change, with Estimate, causes []Cause) []Cause {
 	}
 	score := func(cause Cause) float64 {
 		gain := gains[cause]
-		// Nearly every wait ends with more workers or with no task ahead, so these say the least.
+		// More workers or an empty backlog would end nearly any wait, so these causes are the least informative.
 		switch {
 		case gain < decisive || cause == WorkersBusy:
 			return gain

@@ -47,7 +47,7 @@ func (s causeSet) with(causes ...Cause) causeSet {
 	return s
 }
 
-// Estimate says in how many seconds something will happen.
+// Estimate is the number of seconds until something happens.
 type Estimate struct {
 	Wait    float64
 	AtLeast bool
@@ -84,8 +84,8 @@ type Basis struct {
 	AddRate  float64
 }
 
-// Scene is a queue at one moment. Count takes in all of its partitions, and Include the few that are simulated. A Scene
-// is not safe for concurrent use while it is being filled.
+// Scene is a snapshot of a queue. Count adds every partition, and Include the few that are simulated. A Scene is not safe
+// for concurrent use while it is being filled.
 type Scene struct {
 	Limits Limits
 	// Queue is the name of the queue, and Kind that of the task's handler.
@@ -93,11 +93,11 @@ type Scene struct {
 	// Parents are scenes for some of the tasks that the task depends on. Blocked is one that is dead.
 	Parents []*Scene
 	Blocked *Parent
-	// Removed is one that has gone, of which the task may not learn before an operation has ended.
+	// Removed is a dependency that is gone. The task may not be told until an operation ends.
 	Removed *Removal
 	// Head is the scene of the first task of the group, if that waits for other tasks.
 	Head *Scene
-	// Trouble is set if attempts come to nothing. Growing says that more is added than completed.
+	// Trouble is set if attempts fail, hang or are released. Growing is true if more tasks are added than completed.
 	Trouble *Trouble
 	Growing bool
 	// Silence is set if the task waits and silent workers hold other tasks.
@@ -149,7 +149,7 @@ func (sc *Scene) Count(s *Survey) {
 	sc.tokens = cmp.Or(sc.tokens, a.Tokens)
 }
 
-// Include adds the backlog of a partition. That with the task must come first. The others also stand for all partitions
+// Include adds the backlog of a partition. The task's partition must come first. The others also represent the partitions
 // that are left out.
 func (sc *Scene) Include(s *Survey) {
 	if len(sc.surveys) == 0 {
@@ -158,10 +158,10 @@ func (sc *Scene) Include(s *Survey) {
 	sc.surveys = append(sc.surveys, s)
 }
 
-// Task returns the task in question, or nil if there is none.
+// Task returns the target, or nil if there is none.
 func (sc *Scene) Task() *Task { return sc.task }
 
-// Basis returns the measurements that forecasts of the scene rest on.
+// Basis returns the measurements behind the forecasts of the scene.
 func (sc *Scene) Basis() Basis {
 	b := Basis{AddRate: sc.addRate, Measured: sc.runs > 0}
 	for _, w := range sc.workers {
@@ -175,8 +175,8 @@ func (sc *Scene) Basis() Basis {
 	if b.Measured {
 		b.RunTime = sc.runSum / sc.runs
 	}
-	// Short tasks are in the hands of a worker for only a part of its time. If it never had to wait for one, what it has
-	// finished tells more than how long each took.
+	// With short tasks, a worker spends only part of its time holding one. If it never had to wait for a task, its
+	// throughput is a better measure than the run time.
 	const enough = 200
 	if sc.behind && sc.asked == 0 && sc.finished >= enough && sc.finished >= 10*b.Capacity && b.Capacity > 0 {
 		b.RunTime = b.Capacity / sc.finishRate
@@ -212,13 +212,13 @@ type world struct {
 	workerCount int
 	// places is how many tasks can run at a time, and rate how many can start per second.
 	places, rate float64
-	// blocked is how many of the places cannot be used, because silent workers take up the concurrency limit.
+	// blocked counts the places that are unusable because silent workers take up the concurrency limit.
 	blocked float64
-	// barred is how many further places the workers have beyond that limit.
+	// barred counts the places that the workers have beyond that limit.
 	barred float64
 	// spread is the standard deviation of runTime relative to it, up to 1.
 	runTime, spread float64
-	// guessed says that tasks take at least runTime, and perhaps much longer.
+	// guessed is true if tasks take at least runTime, and perhaps much longer.
 	guessed bool
 }
 
@@ -236,7 +236,7 @@ func (sc *Scene) under(c change) *world {
 	}
 	// If most tasks have run for much longer than those that ended, the mean is out of date.
 	if median, youngest := sc.leaseAges(); !b.Measured || median > meter.Overdue*w.runTime && median > 1 {
-		// A young lease may be that of a worker which goes on at its usual pace while the others have died.
+		// A recent lease may belong to a worker that continues at its usual pace while the others have died.
 		if w.guessed = true; !b.Measured || youngest > meter.Overdue*w.runTime {
 			w.runTime = median
 		}
@@ -285,8 +285,8 @@ func (sc *Scene) leaseAges() (median, youngest float64) {
 	return 0, 0
 }
 
-// remaining returns for how long a task of some age will go on. rank is the share of running tasks that are at least as
-// old.
+// remaining returns how much longer a task of the given age will run. rank is the share of running tasks that are at least
+// as old.
 func (w *world) remaining(age, rank float64) float64 {
 	// If all tasks take equally long, the age tells everything. If their times vary widely it tells nothing, and they end
 	// at an even rate.
@@ -325,7 +325,7 @@ func (w *world) slots() int64 {
 	}
 }
 
-// standsFor returns how many partitions like it a survey represents.
+// standsFor returns how many partitions a survey represents.
 func (sc *Scene) standsFor(survey int) float64 {
 	others, rest := sc.surveys, sc.waiting
 	if sc.task != nil {
@@ -344,7 +344,7 @@ func (sc *Scene) standsFor(survey int) float64 {
 	return max(rest/included, 1)
 }
 
-// blocks returns what keeps tasks from starting for good, whatever the backlog is like.
+// blocks returns the causes that stop tasks from ever starting, whatever the backlog is.
 func (w *world) blocks() (all []Cause) {
 	add := func(c Cause, applies bool) {
 		if applies && !w.without.has(c) {
@@ -360,14 +360,13 @@ func (w *world) blocks() (all []Cause) {
 		add(KeyConcurrency, t.Line != nil && w.slots() <= 0)
 		add(Group, t.Line != nil && t.Line.HeadState == HeadDead && !w.headReady)
 		add(Dependency, w.Blocked != nil)
-		// Workers that are only imagined have all handlers, if there are no real ones to compare with.
+		// Simulated workers have all handlers if there are no real workers to copy.
 		add(NoWorkerOfKind, w.Basis().Workers > 0 && w.workerCount > 0 && !w.handled())
 	}
 	return all
 }
 
-// outrun reports whether tasks arrive faster than they can start: for a task those that go before it, and for a queue
-// all.
+// outrun reports whether tasks arrive faster than they can start. For a task, only those that go before it count.
 func (w *world) outrun() bool {
 	var load float64
 	for n, s := range w.surveys {
@@ -393,7 +392,7 @@ func (w *world) outrun() bool {
 	return load > 0 && load >= min(w.places/w.runTime, w.rate)
 }
 
-// priority returns that of the task under the change. 0 is ahead of all.
+// priority returns the task's priority after the change. 0 goes before everything.
 func (w *world) priority() uint8 {
 	switch {
 	case w.without.has(Backlog):
@@ -418,7 +417,7 @@ func (sc *Scene) estimate(c change) Estimate {
 	if due.Never != NoCause {
 		return due
 	}
-	// The age of a lease whose worker may have died says nothing about how long tasks take, not even at least.
+	// The age of a lease whose worker may have died is not even a lower bound for the run time.
 	if sc.task != nil && sc.Trouble != nil && sc.Trouble.Mute && w.guessed {
 		e := Estimate{AtLeast: true}
 		if !w.without.has(Time) {
@@ -438,7 +437,7 @@ func (sc *Scene) estimate(c change) Estimate {
 	return e
 }
 
-// due returns when the time of the task has come, and the tasks that it depends on have ended.
+// due returns when the task is due and its dependencies have ended.
 func (w *world) due() (due Estimate) {
 	t := w.task
 	if t == nil {

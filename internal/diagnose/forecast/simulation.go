@@ -11,15 +11,15 @@ const (
 	maxSteps = 24_000
 	growth   = 8
 	maxBatch = 1 << 36
-	// detail is in how many pieces something is simulated at least: the line of a key, or the work of all workers.
+	// detail is the minimum number of pieces in which the line of a key, or the work of all workers, is simulated.
 	detail = 32
-	// tiny makes up for rounding.
+	// tiny compensates for rounding.
 	tiny = 1e-6
 )
 
 // simulate returns when the task starts if it is due at some time, or when the queue has caught up.
 func (w *world) simulate(due float64) Estimate {
-	// The arrivals of other keys would keep the simulation going for ever.
+	// The arrivals of other keys would keep the simulation going forever.
 	if w.task == nil && w.hasStoppedKey() {
 		return Estimate{Never: FairnessRateLimit}
 	}
@@ -28,11 +28,11 @@ func (w *world) simulate(due float64) Estimate {
 		ended := s.run(maxSteps)
 		switch {
 		case math.IsInf(s.now, 1):
-			// Nothing was left to happen. Of the things that stop tasks for good, blocks does not know only the limits of
-			// other fairness keys.
+			// No events are left. The only permanent obstacle that blocks does not detect is the limit of another fairness
+			// key.
 			return Estimate{Never: FairnessRateLimit}
 		case ended && batch > 1 && s.now-due < due/(detail*growth):
-			// Such a short wait after such a long time comes from the batches.
+			// Such a short wait after such a long time is an artefact of batching.
 			return Estimate{Wait: due}
 		case ended && batch == 1 && s.chancy && s.steps <= shortSteps:
 			return Estimate{Wait: w.median(due, s.now), AtLeast: s.guessed}
@@ -71,9 +71,9 @@ type simulation struct {
 	// events has the ends of tasks, and scheduled tasks.
 	events events
 	serial int
-	// guessed says that the result depends on a run time that is not known.
+	// guessed is true if the result depends on a run time that is not known.
 	guessed bool
-	// chancy says that another trial would have another result.
+	// chancy is true if another trial would have another result.
 	chancy              bool
 	trial, draws, steps int
 
@@ -88,7 +88,7 @@ type simulation struct {
 	// pattern has the flows of the first tasks in line. Later ones repeat it; admitted is how far it has been used.
 	pattern  []*flow
 	admitted int
-	// single is the task if its partition lists its tasks. inLine says that it has a place in the line of its key.
+	// single is the task if its partition lists its tasks. inLine is true if it has a place in the line of its key.
 	single *single
 	inLine bool
 }
@@ -160,7 +160,7 @@ type event struct {
 	flow  *flow
 	then  Run
 	one   *single // a listed task that ends
-	// guessed says that it may happen much later.
+	// guessed is true if it may happen much later.
 	guessed bool
 }
 
@@ -231,7 +231,7 @@ func (s *simulation) run(steps int) bool {
 	return false
 }
 
-// admit gives free slots of the task's key to the tasks in its line, and at last to the task itself.
+// admit gives the free slots of the task's key to the tasks in its line, and finally to the task itself.
 func (s *simulation) admit() {
 	for s.line > 0 && s.slots-s.used > tiny {
 		depth := s.depth(s.line / s.slots)
@@ -259,7 +259,7 @@ func (s *simulation) admit() {
 	}
 }
 
-// depth returns how many tasks of a key run one after the other in one step, if each slot has so many left.
+// depth returns how many tasks of a key run back to back in one step, given the tasks left per slot.
 func (s *simulation) depth(rounds float64) float64 {
 	return max(math.Floor(min(rounds/detail, s.batch)), 1)
 }
@@ -336,7 +336,7 @@ func (s *simulation) start(f *flow) {
 	s.polled(p, size)
 }
 
-// following returns the tasks that take over when n tasks end, each of which has so many followers left.
+// following returns the tasks that take over when n tasks end, given the followers that each has left.
 func following(n, followers float64) Run {
 	if followers <= tiny {
 		return Run{}

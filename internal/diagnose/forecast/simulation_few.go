@@ -19,13 +19,13 @@ type single struct {
 	lane uint8
 	pass float64
 	from float64 // as in Run
-	task bool    // it is the one in question
+	task bool    // it is the target
 }
 
 // gate is a key.
 type gate struct {
 	slots int
-	own   bool // the task in question has it
+	own   bool // the target has it
 	lanes [rows.MaxPriority + 1]struct {
 		admitted, leased int
 		line             []*single
@@ -75,7 +75,7 @@ func (s *simulation) fillFew(p *part, few *Few, home bool) (running []lease) {
 				s.due = math.Inf(1)
 			}
 		case one.gate != nil:
-			// The line is in its order already, so the passes only have to fit it.
+			// The line is already sorted, so the passes only have to match its order.
 			l := &one.gate.lanes[one.lane]
 			if one.pass = one.gate.last[one.flow] + 1/one.flow.weight; len(l.line) > 0 {
 				one.pass = max(one.pass, l.line[len(l.line)-1].pass)
@@ -111,7 +111,7 @@ func (s *simulation) ready(one *single) {
 	s.push(one.flow, item{Run{Count: 1, Task: one.task, From: one.from, To: one.from}, 1, one})
 }
 
-// join lets a task meet its key.
+// join puts a task in line for its key.
 func (s *simulation) join(one *single) {
 	g := one.gate
 	if g == nil {
@@ -132,7 +132,7 @@ func (s *simulation) join(one *single) {
 
 // open hands the free slots of a key to the tasks in its lines.
 func (s *simulation) open(g *gate) {
-	// A ready task keeps no slot from one of a higher priority.
+	// A ready task yields its slot to a task with a higher priority.
 	room := g.slots
 	for i := range g.lanes {
 		room -= g.lanes[i].leased

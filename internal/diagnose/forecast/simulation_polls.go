@@ -21,12 +21,12 @@ type polls struct {
 	turn float64 // the virtual time of the partitions' turns
 	// at is the partition whose turn the present poll uses, or nil if it goes to one that is behind.
 	at *part
-	// heads has what the last poll of each partition has seen. It is nil if there is only one.
+	// heads records what the last poll of each partition saw. It is nil if there is only one partition.
 	heads []routing.Head
-	// favoured says that the last poll went to a partition that is behind, and helped is the last one that was.
+	// favoured is true if the last poll went to a partition that is behind, and helped is the last one that was.
 	favoured bool
 	helped   int32
-	// limited says that polls were left waiting when no more tasks could start.
+	// limited is true if polls were left waiting when no more tasks could start.
 	limited bool
 }
 
@@ -46,7 +46,7 @@ func (s *simulation) beginPolls() {
 		return
 	}
 	s.polls.favoured, s.polls.helped = s.trial%2 == 0, int32(s.trial%len(s.parts))
-	// The first offers stand only if a partition sees polls rarely enough to make any.
+	// A partition starts with an offer only if it is polled rarely enough to make one.
 	gap := s.w.runTime * float64(len(s.parts)) / s.w.places
 	for _, p := range s.parts {
 		s.polls.heads, p.polledAt = append(s.polls.heads, s.headOf(p)), -min(gap, math.MaxInt32)
@@ -144,7 +144,7 @@ func (s *simulation) polled(p *part, size float64) {
 		asked.next = c.turn + size/asked.turns
 	}
 	if asked.polledAt, c.heads[asked.index] = s.now, s.headOf(p); asked != p {
-		// The answer of another partition says nothing about the one that was asked.
+		// An answer from another partition reveals nothing about the one that was polled.
 		p.offer, c.heads[asked.index] = offer{}, routing.Head{}
 	}
 }

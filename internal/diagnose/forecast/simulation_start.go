@@ -22,7 +22,7 @@ func newSimulation(w *world, due, batch float64, trial int) *simulation {
 		s.parts = append(s.parts, p)
 		listed := survey.Few != nil && w.task != nil && batch == 1 && p.turns == 1
 		if trial > 0 {
-			// Nobody knows which partition the next poll visits.
+			// The partition of the next poll is unknown.
 			p.next, p.arrivals = float64((n+trial)%len(w.surveys))*tiny, trial
 			s.chancy = s.chancy || n > 0
 		}
@@ -64,7 +64,7 @@ func newSimulation(w *world, due, batch float64, trial int) *simulation {
 		for _, g := range p.gates {
 			s.open(g)
 		}
-		// Of equal passes the earlier task goes first, which is rarely the one in question.
+		// On equal passes the earlier task goes first, which is rarely the target.
 		slices.Reverse(p.flows)
 		slices.SortStableFunc(p.flows, func(a, b *flow) int { return cmp.Compare(a.priority, b.priority) })
 	}
@@ -163,7 +163,7 @@ func (s *simulation) occupy(running []lease) {
 			surveyed += l.Count
 		}
 	}
-	// Of the other leases only the number is known.
+	// For the other leases, only the count is known.
 	if rest := w.leased - surveyed; rest >= 1 {
 		n := min(math.Floor(rest), detail)
 		for i := 0.5; i < n; i++ {

@@ -26,7 +26,7 @@ type Limits struct {
 	Ordered, SkipDead bool
 }
 
-// weight returns the weight of a fairness key whose tasks say w.
+// weight returns the weight of a fairness key whose tasks specify w.
 func (l *Limits) weight(key string, w float64) float64 {
 	if override, ok := l.Weights[key]; ok {
 		w = override
@@ -71,20 +71,21 @@ func (l *Limits) slots(key string) (n int32, ok bool) {
 // JSON.
 type Survey struct {
 	Activity meter.Activity
-	// Root says that it is partition 0.
+	// Root is true if it is partition 0.
 	Root bool `json:",omitempty"`
 	// Waiting counts the tasks that are neither leased nor dead.
 	Waiting, Leased int64
 	Streams         []Stream
-	// Partial says that tasks are missing whose time comes before that of the task, or has come.
+	// Partial is true if tasks are missing that are already due, or due before the target.
 	Partial bool
 	// Stuck is why some tasks that wait for their keys will never start, and Unplaced counts the held tasks that follow no
 	// task of the survey. Both are for the forecast of a whole queue.
 	Stuck    Cause   `json:",omitempty"`
 	Unplaced float64 `json:",omitempty"`
-	// Lined tasks wait for keys that have so many LineSlots together. Both are 0 if there are too many keys to tell.
+	// Lined counts the tasks that wait for their keys, and LineSlots the slots of those keys. Both are 0 if there are too
+	// many keys.
 	Lined, LineSlots float64 `json:",omitempty"`
-	// Mortal says that tasks may have deadlines. Deadlines has those of the backlog, if that was read.
+	// Mortal is true if tasks may have deadlines. Deadlines has those of the backlog, if that was read.
 	Mortal    bool       `json:",omitempty"`
 	Deadlines []Deadline `json:",omitempty"`
 	// Few is set if tasks wait for their keys, and there are so few that all can be listed.
@@ -93,11 +94,10 @@ type Survey struct {
 	Task *Task
 }
 
-// Few lists the tasks of a partition that are running, ready or wait for their keys. Those of one stream, and those of one
-// line, are in their order.
+// Few lists a partition's tasks that are running, ready or waiting for their keys. Each stream and each line is in order.
 type Few struct {
 	Tasks []Single
-	// Slots has the limit of each key. Keys are numbered from 1, and Own is that of the task in question.
+	// Slots has the limit of each key. Keys are numbered from 1, and Own is that of the target.
 	Slots []int32
 	Own   int
 }
@@ -115,19 +115,19 @@ type Single struct {
 type Stream struct {
 	Priority uint8
 	Key      string
-	// Mixed says that it stands for many small keys, whose weights and rates it sums up.
+	// Mixed is true if the stream merges many small keys, with the sum of their weights and rates.
 	Mixed  bool `json:",omitempty"`
 	Weight float64
 	// Rate is the partition's part of the key's limit, in tasks per second, and Tokens what is left of it.
 	Rate   *float64 `json:",omitempty"`
 	Tokens float64  `json:",omitempty"`
-	// Lead is after how many rounds of its priority its first task goes. A key of weight 1 has one turn per round.
+	// Lead is the number of rounds of its priority before its first task goes. A key of weight 1 has one turn per round.
 	Lead     float64
 	Arrivals float64 `json:",omitempty"` // per second
-	// HeldArrivals are further ones, which have to wait for their keys.
+	// HeldArrivals are additional arrivals that have to wait for their keys.
 	HeldArrivals float64 `json:",omitempty"`
-	// Held is how many of a sample of the tasks that wait for their keys are of this stream. InLine has the places of its
-	// tasks among the first ones in the line of the task in question.
+	// Held counts this stream's tasks in a sample of those that wait for their keys. InLine has their positions at the
+	// front of the target's line.
 	Held    float64   `json:",omitempty"`
 	InLine  []int     `json:",omitempty"`
 	Ready   []Run     `json:",omitempty"`
@@ -138,49 +138,49 @@ type Stream struct {
 // Run is a number of ready tasks that are alike.
 type Run struct {
 	Count float64
-	// Followers is how many tasks wait for the key's slot of each of them, one after the other.
+	// Followers is the number of tasks lined up for the key slot of each of them.
 	Followers float64 `json:",omitempty"`
-	// Own says that they have the key of the task in question, and Task that this is the task itself.
+	// Own is true if they have the target's key, and Task if this is the target itself.
 	Own  bool `json:",omitempty"`
 	Task bool `json:",omitempty"`
-	// The first of them has waited from the time From on, and the last from To. Times before the survey are negative.
+	// From and To are when the first and the last of them became ready. Times before the survey are negative.
 	From, To float64 `json:",omitempty"`
 }
 
-// absorb takes in the times of tasks that are appended.
+// absorb extends the times to include appended tasks.
 func (r *Run) absorb(later Run) { r.From, r.To = min(r.From, later.From), max(r.To, later.To) }
 
 // Running are tasks that workers have had for Age seconds.
 type Running struct {
 	Run
 	Age float64
-	// Stuck is in how many seconds their leases expire if the workers are silent, and otherwise 0.
+	// Stuck is the seconds until their leases expire if the workers are silent, and otherwise 0.
 	Stuck float64 `json:",omitempty"`
 }
 
-// Timed are tasks that become ready in so many seconds.
+// Timed are tasks that become ready after In seconds.
 type Timed struct {
 	Run
 	In float64
 }
 
-// Task is the task whose start is in question.
+// Task is the target: the task whose start is forecast.
 type Task struct {
 	ID, Key string
 	// Stream is the index of its stream. If Ready is set, it has its place there already.
 	Stream int
 	Ready  bool
-	// Leased says that a worker has had it for Age seconds. Stuck is as in Running.
+	// Leased is true if a worker has had it for Age seconds. Stuck is as in Running.
 	Leased     bool
 	Age, Stuck float64
-	// Unheard is for how many seconds nothing has been heard of its lease, if that counts in Activity.Unheard.
+	// Unheard is the seconds since its lease was extended, if the lease counts in Activity.Unheard.
 	Unheard float64 `json:",omitempty"`
-	// Due is in how many seconds its time comes, and Attempts how many it has had.
+	// Due is the seconds until it is due, and Attempts the number of attempts so far.
 	Due      float64
 	Attempts int32
 	// From is as in Run, once the task is ready.
 	From float64
-	// Expires is in how many seconds its time to live ends.
+	// Expires is the seconds until its time to live ends.
 	Expires *float64
 	// Ahead is the number of ready tasks in its partition that go before it.
 	Ahead          float64
@@ -204,14 +204,14 @@ type Line struct {
 	// Head is the ID of the first task of a group.
 	Head      string
 	HeadState HeadState
-	// Delayed has the two of the group's earlier tasks, apart from the first, whose times come last, in descending order.
-	// Unsure says that some of the earlier tasks wait for others outside of the group, or were not looked at.
+	// Delayed has the two earlier tasks of the group, besides the head, that are due last, latest first. Unsure is true if
+	// some earlier tasks wait for tasks outside the group, or were not read.
 	Delayed []Delayed `json:",omitempty"`
 	Unsure  bool      `json:",omitempty"`
 }
 
-// Delayed is a task of a group whose time comes in so many seconds. Tasks have to run from then on, including itself,
-// before the task in question can.
+// Delayed is a task of a group that is due after In seconds. Tasks counts those that have to run from then on, including
+// itself, before the target can.
 type Delayed struct {
 	ID    string
 	In    float64

@@ -28,7 +28,7 @@ const (
 	Held                              // tasks wait for their keys or for other tasks
 	Blocked                           // they do, and nothing is under way that would release them
 	DeadLetters                       // the tasks have died in other queues, and wait for a person
-	Expired                           // nothing else applies, but tasks have lately expired before they started
+	Expired                           // nothing else applies, but tasks have recently expired before they started
 )
 
 // Defaults of Options.
@@ -37,7 +37,7 @@ const (
 	DefaultDrainTime = 5 * time.Minute
 )
 
-// Options are what a caller of Explain may choose. Zero values select the defaults.
+// Options tune Explain. Zero values select the defaults.
 type Options struct {
 	// LateAfter is the age of the oldest ready task above which a queue is behind.
 	LateAfter time.Duration
@@ -51,7 +51,7 @@ type Explanation struct {
 	Cause  Cause
 	// Findings has at least one entry, and the first describes Cause.
 	Findings []finding.Finding
-	// Since is when a queue that is behind last kept up. OrEarlier says that it was already behind in its first minute.
+	// Since is when a queue that is behind last kept up. OrEarlier is true if it was already behind in its first minute.
 	Since     time.Time
 	OrEarlier bool
 	// The rates are per second.
@@ -64,7 +64,7 @@ type Explanation struct {
 	Standstill, PutBack bool
 	// Mute is set if workers hold tasks and report nothing. Hung and dead workers look alike until their leases expire.
 	Mute bool
-	// DoneIn is when no task will be ready any more at these rates; 0 if there is none, or if that will never be.
+	// DoneIn is the time until the backlog is drained at these rates, or 0 if there is none or it never drains.
 	DoneIn time.Duration
 	Demand
 }
@@ -75,7 +75,7 @@ type queue struct {
 	Options
 	Explanation
 	minutes []Minute
-	// waiting says that tasks wait for more than the moment that any task takes to reach a poll.
+	// waiting is true if tasks wait for more than the moment that any task takes to reach a poll.
 	waiting bool
 	// failShare is the share of the attempts that fail, if the queue is failing.
 	failing   bool
@@ -85,20 +85,20 @@ type queue struct {
 	runTime float64
 	// best is the most that a busy worker has completed per second in any of the last few minutes, or 0.
 	best float64
-	// vain says that no task has been completed since attempts failed or lost their leases. recovering says that tasks
+	// vain is true if no task has been completed since attempts failed or lost their leases. recovering is true if tasks
 	// are completed again after an outage, and that all measurements still include a part of it.
 	vain, recovering bool
-	// silence is for how long workers have held tasks without completing one, and stalled says that this is too long.
-	// unproven says that tasks wait for workers that are not known to have ever completed one.
+	// silence is how long workers have held tasks without completing one, and stalled is true if that is too long. unproven
+	// is true if tasks wait for workers that have no known completion.
 	silence           time.Duration
 	stalled, unproven bool
-	// growth is by how many tasks per second the backlog grows although the rates say that it shrinks, or 0.
+	// growth is the rate at which the backlog grows although the measured rates say that it shrinks, or 0.
 	growth float64
 	// keptUp is the index of the last minute in which the queue kept up, or -1.
 	keptUp int
 }
 
-// Explain judges a queue. The minutes are in the order of time; some may be missing.
+// Explain judges a queue. The minutes are in chronological order, and some may be missing.
 func Explain(s State, minutes []Minute, o Options) Explanation {
 	o.LateAfter, o.DrainTime = cmp.Or(o.LateAfter, DefaultLateAfter), cmp.Or(o.DrainTime, DefaultDrainTime)
 	q := queue{State: &s, Options: o, minutes: minutes}
@@ -122,7 +122,8 @@ func Explain(s State, minutes []Minute, o Options) Explanation {
 	return q.Explanation
 }
 
-// backlog returns how many tasks have to be worked off. Of those behind a key, only the first few are ever ready.
+// backlog returns the number of tasks to drain. With keys it includes held tasks, since only the first few of each key are
+// ready.
 func (q *queue) backlog() float64 {
 	if q.Keyed {
 		return float64(q.Ready + q.Held)
@@ -130,7 +131,7 @@ func (q *queue) backlog() float64 {
 	return float64(q.Ready)
 }
 
-// stranded reports whether nothing goes on in a queue because its tasks are with silent workers.
+// stranded reports whether the queue is stuck because silent workers hold its tasks.
 func (q *queue) stranded() bool {
 	if q.Concurrency > 0 && q.Silent.Tasks >= q.Concurrency && q.Leased == 0 && q.limit() == ConcurrencyLimit {
 		return true
@@ -171,8 +172,8 @@ func (q *queue) stall() finding.Finding {
 	return finding.Finding{Cause: finding.NoneFinished, Tasks: q.Leased, Time: q.silence.Truncate(time.Second)}
 }
 
-// judgeKeys finds a queue behind whose keys get more than they complete. The tasks of such a key are held and not ready,
-// so their age is not known. But if more are held than were added within LateAfter, some have waited longer.
+// judgeKeys detects a queue that is behind because its keys receive more than they complete. Those tasks are held, so their
+// age is unknown. But if more are held than were added within LateAfter, some have waited longer.
 func (q *queue) judgeKeys() {
 	if q.Cause != Held || !q.Keyed || q.Ready+q.Leased == 0 || q.AddRate <= 1.1*q.CompleteRate || q.Held < enough {
 		return
@@ -219,9 +220,9 @@ func (q *queue) stopped() bool { return q.Paused || q.RateLimit == 0 || q.Concur
 
 // limit returns the part of the configuration that holds tasks back, or None.
 func (q *queue) limit() Cause {
-	// A partition that waits for a limit does not prove that the queue does: while no poll waits, workers are lacking
-	// for the tasks of other keys or partitions. And a limit that binds lets a task through now and then, so the
-	// numbers are compared too.
+	// One partition waiting for a limit does not prove that the queue is limited: if no poll is waiting, the tasks of other
+	// keys or partitions lack workers. A binding limit also lets a task through now and then, so the rates are compared
+	// too.
 	switch {
 	case q.Paused:
 		return Paused
@@ -311,7 +312,7 @@ func (q *queue) findCause() (Cause, finding.Finding) {
 	return None, finding.Finding{Cause: finding.Idle}
 }
 
-// lapsed reports whether the workers may be alive although none is seen: they have lost their tasks, and not long ago.
+// lapsed reports whether unseen workers may still be alive, because they lost their leases only recently.
 func (q *queue) lapsed() bool {
 	return (q.vain || q.Recent.Failed > 0 && q.Quiet >= leastPatience) && q.mostWorkers(q.Now.Add(-memory)) > 0
 }
@@ -332,8 +333,8 @@ func (q *queue) compareRates() (Cause, finding.Finding) {
 	addedBefore := flow.perSecond(flow.Added)
 	more := flow.Seconds > 0 && q.AddRate > q.CompleteRate && q.AddRate >= addedBefore*4/3
 	if before.Completed >= enough && before.Busy > 0 && q.PerWorker > 0 {
-		// Workers with spare places seem faster than they turn out to be under load. That is not news if they get
-		// through more than they did.
+		// Workers with spare capacity seem faster than they are under load. That is no slowdown if their throughput has
+		// risen.
 		was := before.Completed / before.Busy
 		loaded := more && q.CompleteRate/float64(q.Workers) >= before.Completed/workerSeconds
 		if q.PerWorker <= was*2/3 && !loaded && q.slowMinutes(was*2/3) >= doubt {

@@ -39,8 +39,8 @@ func (q *queue) keepsLetters() bool {
 	return q.DeadLetters && q.Ready > 0 && q.Leased == 0 && q.Workers == 0 && !q.Paused
 }
 
-// explainLetters is the verdict on such a queue. However long its tasks wait, it is not behind. But whoever has
-// pointed an autoscaler at it means them to be consumed, so workers are wanted as for any backlog.
+// explainLetters judges a dead-letter queue, which is never behind. An autoscaler pointed at it is meant to consume the
+// letters, so workers are wanted as for any backlog.
 func (q *queue) explainLetters() Explanation {
 	q.findRates()
 	q.findSince()

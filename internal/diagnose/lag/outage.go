@@ -13,7 +13,7 @@ const (
 	// aftermath is how long after the start of the last lost minute the rates may still cover a part of the outage: that
 	// minute, the one in which the outage ended, and the 30 s of State.Recent.
 	aftermath = 150 * time.Second
-	// doubt is for how many minutes workers have to be slower before more of them are wanted for that reason.
+	// doubt is the number of slow minutes after which more workers are wanted.
 	doubt = 3
 )
 
@@ -26,7 +26,7 @@ func (q *queue) lastCompletion() int {
 	return i
 }
 
-// quiet returns for how long no task has been completed, at least.
+// quiet returns a lower bound for the time since the last completion.
 func (q *queue) quiet() time.Duration {
 	if q.Recent.Completed > 0 {
 		return q.Quiet
@@ -41,7 +41,7 @@ func (q *queue) quiet() time.Duration {
 		}
 		return least
 	}
-	// The partitions know the very moment, unless the one that completed the last task has been loaded anew since.
+	// The partitions know the exact time, unless the one that completed the last task has been reloaded since.
 	most := q.Now.Sub(q.minutes[last].Start)
 	if q.Quiet > 0 && q.Quiet <= most {
 		return q.Quiet
@@ -59,7 +59,7 @@ func (q *queue) inVain() bool {
 	if q.Recent.Failed > 0 || slices.ContainsFunc(q.minutes[last+1:], failed) {
 		return true
 	}
-	// Tasks that kill their workers must not call for ever more of them, however long their leases are.
+	// Tasks that kill their workers must not call forever more of them, however long their leases are.
 	if q.Silent.Tasks > 0 && q.Silent.For <= q.quiet()+leastPatience {
 		return true
 	}
@@ -104,7 +104,7 @@ func (q *queue) findStall() {
 	q.PutBack = releasing && q.stalled
 }
 
-// busyFor returns for how long workers have had tasks in every minute, at least.
+// busyFor returns a lower bound for how long workers have been busy in every minute.
 func (q *queue) busyFor() time.Duration {
 	first := len(q.minutes)
 	for first > 0 && q.minutes[first-1].Busy > 0 {
@@ -116,8 +116,8 @@ func (q *queue) busyFor() time.Duration {
 	return q.Now.Sub(q.minutes[first].Start) - time.Minute
 }
 
-// mostlyPutBack reports whether workers have begun to put back most of their tasks. Some handlers always snooze a task
-// several times before they complete it. That is ordinary work, which shows in that a worker has never achieved more.
+// mostlyPutBack reports whether workers have started releasing most of their tasks. Some handlers always snooze a task
+// several times before completing it. That is normal, and shows as a throughput that was never higher.
 func (q *queue) mostlyPutBack() bool {
 	if q.Released < enough || q.Released <= 2*q.Recent.Completed || q.Workers == 0 {
 		return false
@@ -128,13 +128,13 @@ func (q *queue) mostlyPutBack() bool {
 	})
 }
 
-// lostMinutes returns a bit for each minute of an outage: most attempts failed, or it has no completion where the earlier
-// ones promised several.
+// lostMinutes returns a bit for each minute of an outage: most attempts failed, or nothing completed when earlier minutes
+// predicted several completions.
 func lostMinutes(minutes []Minute) (lost uint64) {
 	var usual float64
 	for i := range minutes {
 		m := &minutes[i]
-		// Long tasks that end together promise nothing. They show in the minute before, which is busy without a result.
+		// Long tasks that end together predict nothing. They show as a preceding minute that is busy without completions.
 		steady := i > 0 && minutes[i-1].Completed >= few || m.Completed >= enough && (i == 0 || minutes[i-1].Busy == 0)
 		switch {
 		case m.Failed >= 3 && (m.Failed > m.Completed || usual*m.Busy > 3*attempts(m.Work)), m.Completed == 0 && (usual*m.Busy >= few || m.Failed > 0):
@@ -179,8 +179,8 @@ func (q *queue) findAchieved() {
 			}
 		}
 	}
-	// Tasks that took minutes and are now done many times over within seconds were hanging, although nothing had shown yet
-	// how long they should take.
+	// If tasks took minutes and now turn over within seconds, they were hanging, even though no usual run time was known
+	// yet.
 	turnover := q.Recent.Completed >= max(2*float64(q.Leased+q.Free), few)
 	for i := len(minutes) - 1; i >= 0 && q.Now.Sub(minutes[i].Start) < aftermath; i-- {
 		m := &minutes[i]

@@ -15,8 +15,8 @@ type Rank struct {
 	Rate float64
 }
 
-// Compare puts the queues that are behind first, the latest at the top; then those that fail or are stuck; then those whose tasks
-// wait; then the busiest.
+// Compare orders queues that are behind first, oldest backlog on top; then failing or stuck ones; then those with waiting
+// tasks; then the busiest.
 func Compare(a, b Rank) int {
 	class := func(r Rank) int {
 		switch {

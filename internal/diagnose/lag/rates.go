@@ -14,7 +14,7 @@ func (q *queue) findRates() {
 	q.findStall()
 
 	in := q.window(added)
-	// A few tasks that came at one time are no more a rate than many.
+	// Tasks that arrived all at once are not a rate, however few they are.
 	if first, last := q.span(added); q.Recent.Seconds > 0 && last-first < 2 {
 		in = q.Recent
 	}
@@ -32,7 +32,7 @@ func (q *queue) findRates() {
 	if out.Failed >= 3 && out.Failed > attempts(out)/5 {
 		q.failShare = out.Failed / attempts(out)
 	}
-	// Successes from before an outage say nothing about it. And it is not over because its tasks wait for their retries.
+	// Successes from before an outage are irrelevant, and the outage is not over just because its tasks are in backoff.
 	if q.Recent.Seconds > 0 && q.Recent.Completed == 0 && q.Ready+q.Leased+q.Delayed+q.Dead > 0 {
 		_, last := q.span(completed)
 		// The failures of the minute in which an outage began belong to it, if there were none before and they go on.
@@ -54,8 +54,8 @@ func (q *queue) findRates() {
 	q.failing = q.failShare > 0
 }
 
-// idle reports whether no attempt is under way, to be expected or only seconds ago. Earlier failures are then over,
-// although no success has followed them.
+// idle reports whether no attempt is running, expected or only seconds old. Earlier failures then no longer count, even
+// though no success followed them.
 func (q *queue) idle() bool {
 	return q.Ready+q.Leased+q.Retrying == 0 && q.AddRate == 0 && attempts(q.Recent)+q.Released == 0
 }
@@ -72,7 +72,7 @@ func (q *queue) arrivals() float64 {
 		// So far, the beginning of a flow looks like a burst that takes a while.
 		rate = min(rate, q.repeated())
 	}
-	// As far as the workers get through what is added, it is no burst.
+	// Whatever the workers keep up with is not a burst.
 	return max(rate, min(q.AddRate, q.CompleteRate))
 }
 
@@ -91,7 +91,7 @@ func (q *queue) repeated() (rate float64) {
 	return rate
 }
 
-// addedWithin returns about how many tasks were added within some time, and rather more than fewer.
+// addedWithin estimates the tasks added within d, erring on the high side.
 func (q *queue) addedWithin(d time.Duration) float64 {
 	// The minutes lack the last seconds.
 	n := q.Recent.Added / 2
@@ -136,7 +136,7 @@ func (q *queue) flowing(events func(Work) float64) []Minute {
 	if first < 0 || q.Recent.Seconds == 0 {
 		return q.minutes
 	}
-	// At a rate that shows in the last seconds, a whole minute without an event is no accident.
+	// If the last seconds show a rate, a whole minute without events is a real gap.
 	for i := last; i > first && recent >= few; i-- {
 		if events(q.minutes[i-1].Work) == 0 {
 			first = i

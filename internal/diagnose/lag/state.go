@@ -18,27 +18,26 @@ type State struct {
 	// RateLimit is in tasks per second, and Concurrency in leases. Each is NoLimit if it is not set; 0 stops the queue.
 	RateLimit   float64
 	Concurrency int64
-	// Keyed says that keys have a concurrency limit or are groups, and KeysStopped that this limit is 0.
+	// Keyed is true if keys have a concurrency limit or are groups, and KeysStopped if this limit is 0.
 	Keyed, KeysStopped bool
-	// DeadLetters says that tasks have come here after dying in other queues, and that no worker is expected: none
-	// has taken one of them lately, or another task ever.
+	// DeadLetters is true if the queue has received dead letters and no worker is expected: none has taken a letter
+	// recently, or ever taken another task.
 	DeadLetters bool
 
 	// Held tasks wait for their keys or for other tasks, and Delayed ones for their time or a retry.
 	Ready, Leased, Held, Delayed, Dead int64
-	// Silent has further leases, whose workers have probably died. No other field counts them or these workers.
+	// Silent has the other leases, whose workers have probably died. No other field counts them or their workers.
 	Silent Silence
 	// Retrying are those of Delayed that wait for a retry.
 	Retrying int64
 	// Outgoing tasks have left for other queues, and have not arrived.
 	Outgoing int64
-	// Expired tasks have reached the end of their time to live in the last minutes. TimeToLive is that of the queue, or 0.
+	// Expired counts the tasks that expired in the last few minutes. TimeToLive is the queue's setting, or 0.
 	Expired    int64
 	TimeToLive time.Duration
-	// Deadlines are those that ready tasks really have, as far as they are known.
+	// Deadlines are the known deadlines of the ready tasks.
 	Deadlines []Deadline
-	// LongestRun is for how long the oldest lease has been held. Quiet is the time since the last completion, or 0 if
-	// the partitions know of none.
+	// LongestRun is the age of the oldest lease. Quiet is the time since the last completion, or 0 if that is unknown.
 	LongestRun, Quiet time.Duration
 	// Age is how long the oldest ready task has waited.
 	Age time.Duration
@@ -53,7 +52,7 @@ type State struct {
 	Operators []string
 	// Recent is what has happened in the last seconds, or zero if only the minutes are known.
 	Recent Work
-	// In the same seconds, workers have put back Released tasks, and Burst of the adds were no part of a steady flow.
+	// Released counts the tasks released in the same seconds, and Burst the adds that were not part of a steady flow.
 	Released, Burst float64
 
 	// The remaining fields affect only the findings.
@@ -74,8 +73,7 @@ type State struct {
 // Waiting reports whether tasks wait for more than the moment that any task takes to reach a poll.
 func (s *State) Waiting() bool { return s.Ready > 0 && (s.Age >= time.Second || s.Workers == 0) }
 
-// Deadline stands for Count ready tasks whose time to live ends In so many seconds. They have this Place in the order in
-// which tasks start, from 1 on.
+// Deadline represents Count ready tasks that expire after In seconds. Place is their position in the start order, from 1.
 type Deadline struct{ Count, Place, In float64 }
 
 // Silence sums up the leases of silent workers.
@@ -111,7 +109,7 @@ type Work struct {
 type Minute struct {
 	Start time.Time
 	Work
-	// Ready is like that of State at the end of the minute, and Age is the highest that it has had in it.
+	// Ready is the number of ready tasks at the end of the minute, and Age the highest age reached during it.
 	Ready int64
 	Age   time.Duration
 	// Workers is the most that were present at once.
@@ -140,7 +138,7 @@ func attempts(w Work) float64  { return w.Completed + w.Failed }
 const (
 	// enough is the number of events from which a rate is trusted.
 	enough = 20
-	// memory is how far back a rate is followed to find that many, and how long workers are missed.
+	// memory is how far back to look for that many events, and how long workers that left count as gone.
 	memory = 5 * time.Minute
 )
 
@@ -166,5 +164,5 @@ func Busy(seconds, leaseSeconds float64, workers int, leased, free int64) float6
 // maxWorkers bounds all numbers of workers.
 const maxWorkers = 1_000_000
 
-// whole rounds a number of workers up, but not because of an error in the last digits.
+// whole rounds a number of workers up, ignoring floating-point error.
 func whole(workers float64) int { return int(min(max(math.Ceil(workers-1e-6), 0), maxWorkers)) }

@@ -6,12 +6,12 @@ import "time"
 type Throttle struct {
 	// Tasks are lined up behind the rate limits of their fairness keys. Others are the remaining ready tasks.
 	Tasks, Others int64
-	// Rate is the sum of the limits of these keys, in tasks per second. ForGood says that one of them is 0.
+	// Rate is the sum of the limits of these keys, in tasks per second. ForGood is true if one of them is 0.
 	Rate    float64
 	ForGood bool
 }
 
-// pileUpTime is the time in which the tasks of other keys that wait are taken to have piled up.
+// pileUpTime is the assumed time over which the waiting tasks of other keys piled up.
 const pileUpTime = 30 * time.Second
 
 // throttled reports whether the limits of fairness keys are why most tasks wait: the workers could do what these let

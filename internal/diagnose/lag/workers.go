@@ -37,7 +37,7 @@ func (q *queue) findDemand() {
 		// What the workers used to achieve says nothing about them now.
 	case seen.Completed > 0 && seen.Busy > 0:
 		q.PerWorker = seen.Completed / seen.Busy
-		// What the workers are getting done proves the history wrong if that still has an outage in it.
+		// Current throughput overrides a history that still includes an outage.
 		if n := max(q.Workers, q.mostWorkers(q.Now.Add(-time.Minute))); q.Workers > 0 && q.Recent.Completed >= max(enough, 2*float64(q.Leased)) {
 			q.PerWorker = max(q.PerWorker, q.CompleteRate/float64(n))
 		}
@@ -53,7 +53,7 @@ func (q *queue) findDemand() {
 			}
 		}
 	}
-	// A burst is in the backlog already. What an operation brings looks like one, but goes on.
+	// A burst is already in the backlog. The inflow from an operation looks like a burst, but continues.
 	if q.Inflow = q.inflow(); q.growth == 0 && q.bursting() && len(q.Operators) == 0 {
 		q.Inflow = q.arrivals()
 	}
@@ -73,8 +73,8 @@ func (q *queue) findDemand() {
 		q.CappedBy = Stalled
 	}
 
-	// Workers that hang until their leases expire look like ones that have died. Either way as many as there were should be
-	// there, and no more until one of them completes a task.
+	// Workers that hang until their leases expire look dead. Either way, the target is the previous number until a task
+	// completes.
 	missing := q.Workers == 0 && q.waiting && q.lapsed() && !q.stopped()
 	if missing {
 		q.CappedBy = None
@@ -96,15 +96,15 @@ func (q *queue) findDemand() {
 	if q.CappedBy != None || q.recovering || q.vain && !missing && (q.Workers > 0 || q.lapsed()) && q.quiet().Seconds() >= q.runTime {
 		q.Wanted = min(q.Wanted, q.Workers)
 	}
-	// A worker that is stopped under a task counts until it is silent, beside the one that replaces it. An autoscaler
-	// would make that number come true again and again.
+	// A worker that is stopped mid-task counts alongside its replacement until it is silent. An autoscaler would keep
+	// reproducing that inflated number.
 	if q.partlyFailing() {
-		// Workers that somebody has added since the failures began get tasks done, so those that are needed stay.
+		// Workers added since the failures began are completing tasks, so keep as many as are needed.
 		q.Wanted = max(q.Wanted, min(q.Workers, q.KeepUp))
 	} else if n, ok := q.workersBefore(); ok && (missing || q.recovering || q.CappedBy == Failures || q.CappedBy == Stalled) {
 		q.Wanted = min(q.Wanted, n)
 	}
-	// However many workers a task has taken down, it needs only one.
+	// A task needs only one worker, however many it has killed.
 	if q.vain && !q.stopped() {
 		lately := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 })
 		q.Wanted = min(q.Wanted, whole(max(float64(q.Ready+q.Leased+q.Delayed), lately.Added, q.Recent.Added)))
@@ -142,14 +142,14 @@ func (q *queue) partlyFailing() bool {
 // busyNow returns how many workers it takes to hold the tasks that are leased.
 func (q *queue) busyNow() float64 { return Busy(1, float64(q.Leased), q.Workers, q.Leased, q.Free) }
 
-// forLoad returns the workers for a queue that gets as much done as it has to, or may.
+// forLoad returns the workers for a queue that is keeping up or is at its limit.
 func (q *queue) forLoad() int {
 	now := q.busyNow()
 	mean := now
 	if w := latest(q.minutes, q.Now.Add(-memory), func(w Work) bool { return w.Seconds >= 60 }); w.Seconds > 0 {
 		mean = w.Busy / w.Seconds
 	}
-	// The spare part is rounded to the nearest, or a single long task would get two workers.
+	// Headroom is rounded to the nearest worker, or a single long task would get two.
 	spare := func(busy float64) int { return max(whole(busy), whole(math.Round(busy/occupancy))) }
 	// The mean is still high when a burst is over. So more workers are wanted only if these are nearly full now.
 	wanted := max(min(spare(mean), max(q.Workers, spare(now))), whole(now))
@@ -164,7 +164,7 @@ func (q *queue) forLoad() int {
 	return wanted
 }
 
-// forBacklog returns the workers for a queue whose tasks wait for them. sure says that PerWorker rests on enough tasks.
+// forBacklog returns the workers for a queue whose tasks wait for them. sure is true if PerWorker rests on enough tasks.
 func (q *queue) forBacklog(sure bool) int {
 	// Without knowing what a worker achieves, their number is doubled until it is known.
 	wanted := max(2*q.Workers, 1)
@@ -191,7 +191,7 @@ func (q *queue) forBacklog(sure bool) int {
 			wanted = n
 		}
 	}
-	// The number would otherwise fall with the backlog, and its end would take ever longer.
+	// The target would otherwise fall with the backlog, which would drain ever more slowly.
 	if q.Behind && !q.throttled() {
 		wanted = max(wanted, working)
 	}

@@ -17,7 +17,7 @@ const (
 	busyUnits = 100
 )
 
-// Name is that of a queue.
+// Name identifies a queue.
 type Name struct{ Namespace, Queue string }
 
 // minute counts the minutes since 1970.
@@ -76,7 +76,7 @@ type ring struct {
 	// minutes before first are not known, because there was no room for the queue then.
 	newest, active, first minute
 
-	// The rest is only kept up to date on the keeper: the last count, the last verdict, and the last tick.
+	// The rest is only kept up to date on the history owner: the last count, the last verdict, and the last tick.
 	inUse                              bool // it has tasks or workers
 	count                              Count
 	cause                              lag.Cause
@@ -115,7 +115,8 @@ type Count struct {
 	Concurrency int32
 	Leased      int32
 	Paused      bool
-	// These say whether there are such tasks. Their numbers do not change the rank of a queue, and a ring has no room for them.
+	// These are true if there are such tasks. Their counts do not affect the rank of a queue, and a ring has no room for
+	// them.
 	Held, Delayed, Dead bool
 	// DeadLetters is as in lag.State.
 	DeadLetters bool
@@ -186,7 +187,7 @@ func (b *book) open(name Name, now minute) *ring {
 	return r
 }
 
-// makeRoom gives up the queues that have nothing to do at present, and reports whether there is room now.
+// makeRoom drops the queues that are idle, and reports whether there is room now.
 func (b *book) makeRoom(now minute) bool {
 	b.refused = now
 	// A search for each of many queues that do not fit would take quadratic time.

@@ -168,7 +168,7 @@ func TestBook_survivesAClockThatIsSetBack(t *testing.T) {
 }
 
 func newRecorder(o Options) *Recorder {
-	o.Keeper, o.Logger, o.Queues = func() bool { return true }, slog.New(slog.DiscardHandler), 10_000
+	o.OwnsHome, o.Logger, o.Queues = func() bool { return true }, slog.New(slog.DiscardHandler), 10_000
 	return New(o)
 }
 
@@ -212,7 +212,7 @@ func TestMetric_namesTheQueuesThatWantMostAndSumsUpTheOthers(t *testing.T) {
 	require.Equal(t, map[string]float64{"b": 3, "_other": 2}, got)
 }
 
-// BenchmarkTick is what the keeper does every 15 s for 10,000 busy queues with a full hour.
+// BenchmarkTick is what the owner does every 15 s for 10,000 busy queues with a full hour.
 func BenchmarkTick(b *testing.B) {
 	book, reports := newBook(10_000), adding(100, manyQueues(10_000)...)
 	m := 0

@@ -15,7 +15,6 @@ var silentOf = prometheus.NewDesc("switchyard_matching_silent_tasks",
 	"Leased tasks whose workers give no sign of life. Queues without any have no series. Exported by only one node per cluster.",
 	[]string{"namespace", "queue"}, nil)
 
-// Describe implements prometheus.Collector.
 func (r *Recorder) Describe(ch chan<- *prometheus.Desc) {
 	ch <- wantedOf
 	ch <- silentOf
@@ -27,11 +26,10 @@ type sample struct {
 	value int32
 }
 
-// Collect implements prometheus.Collector.
 func (r *Recorder) Collect(ch chan<- prometheus.Metric) {
 	var wanted, silent []sample
 	r.mu.Lock()
-	if r.o.Keeper() && !r.judged.IsZero() {
+	if r.o.OwnsHome() && !r.judged.IsZero() {
 		for name, ring := range r.book.rings {
 			// A queue that is newer than the last tick has no verdict yet. One that still has workers needs its 0, or
 			// an autoscaler might keep them.
@@ -51,7 +49,7 @@ func (r *Recorder) Collect(ch chan<- prometheus.Metric) {
 // export sends the largest samples of a gauge, and the sum of the others.
 func (r *Recorder) export(ch chan<- prometheus.Metric, gauge *prometheus.Desc, all []sample) {
 	if limit := r.o.MetricQueues; len(all) > limit {
-		// Going by name among equals keeps the same queues each time.
+		// Breaking ties by name keeps the selection stable.
 		slices.SortFunc(all, func(a, b sample) int {
 			return cmp.Or(cmp.Compare(b.value, a.value), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Queue, b.Queue))
 		})

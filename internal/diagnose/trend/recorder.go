@@ -30,8 +30,8 @@ var Home = routing.Root("_all", "_all")
 type Options struct {
 	// Owner finds the owner of a partition; see queues.Peers. It is nil if there are no other nodes.
 	Owner func(routing.Partition) (service v1.MatchingServiceServer, local bool, err error)
-	// Keeper says whether this node owns Home. It must be quick.
-	Keeper func() bool
+	// OwnsHome reports whether this node owns Home, which makes it the history owner. It must be fast.
+	OwnsHome func() bool
 	// Ask makes the partitions of this node call Add soon.
 	Ask func()
 	// Queues is how many queues have a history; with 0, nothing is recorded.
@@ -59,8 +59,8 @@ type Recorder struct {
 	// edition changes when the book gains minutes other than the newest. The other nodes then copy all of it.
 	edition uint64
 
-	// These belong to Run. inherited says that this keeper has fetched what the other nodes knew. copied is the minute
-	// of the last complete copy, and copiedEdition its edition.
+	// These belong to Run. inherited is true if this history owner has fetched what the other nodes knew. copied is the
+	// minute of the last complete copy, and copiedEdition its edition.
 	inherited     bool
 	copied        minute
 	copiedEdition uint64
@@ -83,7 +83,8 @@ const (
 	countLife = 5 * time.Minute
 	// pageQueues is about how many queues one message has.
 	pageQueues = 1000
-	// heirSearch is how many partitions beside Home are looked up to find other nodes, and heirs how many are asked.
+	// heirSearch is how many partitions next to Home are looked up to find other nodes, and heirs how many of these are
+	// asked.
 	heirSearch, heirs = 16, 3
 )
 
@@ -119,7 +120,7 @@ func (r *Recorder) Add(a *v1.QueueActivity) {
 	r.own.add(a)
 }
 
-// send reports the activity of this node's partitions to the keeper.
+// send reports the activity of this node's partitions to the history owner.
 func (r *Recorder) send(ctx context.Context, _ time.Time) {
 	r.ownMu.Lock()
 	own := r.own
@@ -136,22 +137,21 @@ func (r *Recorder) send(ctx context.Context, _ time.Time) {
 }
 
 func (r *Recorder) report(ctx context.Context, req *v1.ReportActivityRequest) error {
-	if _, err := r.ReportActivity(ctx, req); err != errNotKeeper {
+	if _, err := r.ReportActivity(ctx, req); err != errNotOwner {
 		return err
 	}
-	keeper, _, err := r.o.Owner(Home)
+	owner, _, err := r.o.Owner(Home)
 	if err == nil {
-		_, err = keeper.ReportActivity(ctx, req)
+		_, err = owner.ReportActivity(ctx, req)
 	}
 	return err
 }
 
-var errNotKeeper = reason.New(codes.Unavailable, reason.PartitionMoved, nil, "another node keeps the history of queues; retry")
+var errNotOwner = reason.New(codes.Unavailable, reason.PartitionMoved, nil, "another node keeps the history of queues; retry")
 
-// ReportActivity implements v1.MatchingServiceServer.
 func (r *Recorder) ReportActivity(_ context.Context, req *v1.ReportActivityRequest) (*v1.ReportActivityResponse, error) {
-	if !r.o.Keeper() {
-		return nil, errNotKeeper
+	if !r.o.OwnsHome() {
+		return nil, errNotOwner
 	}
 	if r.o.Queues > 0 {
 		r.mu.Lock()
@@ -174,11 +174,11 @@ func (r *Recorder) Counted(began time.Time, all iter.Seq2[Name, Count]) {
 	r.counted = time.Now()
 }
 
-// enter writes the tick that ended at a time into the book, on the keeper.
+// enter writes the tick that ended at a time into the book, on the history owner.
 func (r *Recorder) enter(ctx context.Context, end time.Time) {
-	keeper := r.o.Keeper()
-	// This comes first, so that the tick is added to what the former keeper has of its minute.
-	r.inherited = keeper && (r.inherited || r.o.Owner == nil || r.inherit(ctx))
+	owner := r.o.OwnsHome()
+	// This comes first, so that the tick is added to what the previous owner has of its minute.
+	r.inherited = owner && (r.inherited || r.o.Owner == nil || r.inherit(ctx))
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -186,7 +186,7 @@ func (r *Recorder) enter(ctx context.Context, end time.Time) {
 	r.reports = activities{}
 	now := minuteOf(end)
 	switch {
-	case !keeper:
+	case !owner:
 		r.counted, r.judged = time.Time{}, time.Time{}
 		r.book.forget(now - Minutes)
 	case time.Since(r.counted) > countLife:
@@ -203,7 +203,7 @@ func (r *Recorder) enter(ctx context.Context, end time.Time) {
 }
 
 // inherit fetches the history from other nodes, and reports whether one has answered. A node that has just joined the
-// cluster can be the keeper before it has ever made a copy.
+// cluster can be the history owner before it has ever made a copy.
 func (r *Recorder) inherit(ctx context.Context) (ok bool) {
 	var asked []v1.MatchingServiceServer
 	for n := int32(1); n <= heirSearch && len(asked) < heirs; n++ {
@@ -224,21 +224,21 @@ func (r *Recorder) inherit(ctx context.Context) (ok bool) {
 	return ok
 }
 
-// follow copies from the keeper what is new.
+// follow copies from the history owner what is new.
 func (r *Recorder) follow(ctx context.Context, end time.Time) {
-	if r.o.Keeper() {
+	if r.o.OwnsHome() {
 		return
 	}
-	keeper, _, err := r.o.Owner(Home)
+	owner, _, err := r.o.Owner(Home)
 	if err != nil {
 		return
 	}
 	// The last tick of a minute is entered in the next one.
 	now := minuteOf(end)
 	minutes := int(min(max(now-r.copied, 0)+2, Minutes))
-	edition, err := r.copyFrom(ctx, keeper, minutes)
+	edition, err := r.copyFrom(ctx, owner, minutes)
 	if err == nil && edition != r.copiedEdition && minutes < Minutes {
-		edition, err = r.copyFrom(ctx, keeper, Minutes)
+		edition, err = r.copyFrom(ctx, owner, Minutes)
 	}
 	if err == nil {
 		r.copied, r.copiedEdition = now, edition
@@ -265,7 +265,7 @@ func (r *Recorder) copyFrom(ctx context.Context, node v1.MatchingServiceServer, 
 	return edition, nil
 }
 
-// ReadTrends implements v1.MatchingServiceServer. Any node answers with what it has.
+// ReadTrends returns the history that this node has, whether or not it is the owner.
 func (r *Recorder) ReadTrends(_ context.Context, req *v1.ReadTrendsRequest) (*v1.ReadTrendsResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -288,10 +288,9 @@ func (r *Recorder) ReadTrends(_ context.Context, req *v1.ReadTrendsRequest) (*v1
 	return resp, nil
 }
 
-// RankQueues implements v1.MatchingServiceServer.
 func (r *Recorder) RankQueues(_ context.Context, req *v1.RankQueuesRequest) (*v1.RankQueuesResponse, error) {
-	if !r.o.Keeper() {
-		return nil, errNotKeeper
+	if !r.o.OwnsHome() {
+		return nil, errNotOwner
 	}
 	r.mu.Lock()
 	all := r.book.ranking(req.GetNamespace(), cmp.Or(req.GetLateAfter().AsDuration(), lag.DefaultLateAfter))

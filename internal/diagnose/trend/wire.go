@@ -11,7 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/diagnose/lag"
 )
 
-// WorkerID returns what stands for a worker's identity in a report.
+// WorkerID returns the hash that represents a worker's identity in a report.
 func WorkerID(identity string) uint32 { return uint32(xxhash.Sum64String(identity)) }
 
 // Merge adds the activity of some partitions to that of others of the same queue.

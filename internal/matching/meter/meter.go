@@ -61,8 +61,8 @@ func (m *Meter) Longest() (d int64, ok bool) {
 	return int64(min(Longest(m.mean, m.square), maxSeconds) * 1e9), m.runs >= 5
 }
 
-// Added records a new task. now is a monotonic clock in nanoseconds. key is the fairness key, and may alias a body.
-// blocked says that the task has to wait for a slot of its key.
+// Added records a new task. now is a monotonic clock in nanoseconds. key is the fairness key, and may alias a body. blocked
+// is true if the task has to wait for a slot of its key.
 func (m *Meter) Added(now int64, priority uint8, key []byte, weight float32, blocked bool) {
 	m.turn(now)
 	if blocked {
