@@ -12,7 +12,6 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
-	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -66,8 +65,8 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	resp.DeadLetters, resp.Worked = d.Use.Letters, d.Use.Worked
 	if d.Workers != nil {
 		resp.ReviveRate = d.Rates[partition.StatRedriven] + d.Rates[partition.StatBroughtForward]
-		if resp.Movers = outbox.Movers(r, e.Monotonic()); d.Rates[partition.StatMoved] > 0 {
-			resp.Movers = append(resp.Movers, id.Queue)
+		if d.Rates[partition.StatMoved] > 0 {
+			resp.Movers = []string{id.Queue}
 		}
 		resp.Activity, resp.LeaseExpiryRate = workersProto(*d.Workers), d.Rates[partition.StatLeaseExpired]
 		// This is no report, so the adds are free to be those of the last 30 s without bursts.

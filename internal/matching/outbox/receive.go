@@ -33,26 +33,6 @@ const (
 type inbox struct {
 	sync.Mutex
 	receiver delivery.Receiver
-	// mover is the queue that has last moved tasks here, at movedAt on the monotonic clock. It tells an explanation whose
-	// operations to read. The move sources in the queue's row cannot: they never expire, so every call of an autoscaler would
-	// read the operations of up to 100 queues.
-	mover   string
-	movedAt int64
-}
-
-// moverTime is for how long after its last task a queue counts as moving tasks here. A slow operation has to reach only one
-// partition of a queue in that time.
-const moverTime = int64(time.Minute)
-
-// Movers returns the queue that has lately moved tasks here, if there is one.
-func Movers(p job.Partition, now int64) []string {
-	in := job.State[inbox](p)
-	in.Lock()
-	defer in.Unlock()
-	if in.mover == "" || now-in.movedAt > moverTime {
-		return nil
-	}
-	return []string{in.mover}
 }
 
 func (in *inbox) with(fn func(delivery.Receiver)) {
@@ -156,11 +136,6 @@ func (svc *Service) receive(ctx context.Context, p job.Partition, req *v1.Delive
 	}
 	if len(all) == 0 {
 		return nil, nil
-	}
-	if slices.ContainsFunc(all, func(m Incoming) bool { return m.Kind == rows.MessageMove }) {
-		job.State[inbox](p).with(func(delivery.Receiver) {
-			job.State[inbox](p).mover, job.State[inbox](p).movedAt = source.Queue, svc.Monotonic()
-		})
 	}
 	// A lane has either tasks or notes.
 	switch all[0].Kind {

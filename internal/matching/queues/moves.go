@@ -73,16 +73,15 @@ func (q *Queues) checkResume(ctx context.Context, row *v1.StoredQueue) error {
 		id, row.GetName())
 }
 
-// NoteMoveSource records in the row of a destination that a move to it is about to start. Otherwise its deletion would have
-// to ask every queue of the namespace. What a partition remembers of its last mover would not do: a deletion must also know
-// of a move that has delivered nothing yet, and after a restart.
+// NoteMoveSource records in the row of a destination that a move to it is about to start, as its latest source. Otherwise
+// deleting or explaining the destination would have to ask every queue of the namespace.
 func (q *Queues) NoteMoveSource(ctx context.Context, source routing.Partition, to string) error {
 	row, err := q.GetRow(ctx, source.Namespace, to)
-	if err != nil || slices.Contains(row.GetMoveSources(), source.Queue) {
+	if all := row.GetMoveSources(); err != nil || len(all) > 0 && all[len(all)-1] == source.Queue {
 		return err
 	}
 	_, err = q.ChangeRow(ctx, source.Namespace, to, func(row *v1.StoredQueue) error {
-		all := append(row.GetMoveSources(), source.Queue)
+		all := append(slices.DeleteFunc(slices.Clone(row.GetMoveSources()), func(name string) bool { return name == source.Queue }), source.Queue)
 		row.MoveSources = all[max(len(all)-maxMoveSources, 0):]
 		return nil
 	})
