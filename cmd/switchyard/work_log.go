@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
+
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
 )
 
 // briefAttempts turns what a worker logs about a failed attempt into one short line. The error ends with what the command
@@ -21,15 +23,18 @@ func (h briefAttempts) Handle(ctx context.Context, r slog.Record) error {
 	attrs := map[string]string{}
 	r.Attrs(func(a slog.Attr) bool {
 		attrs[a.Key] = a.Value.String()
+		// The command's own output is on the terminal already.
+		if err, ok := a.Value.Any().(error); ok {
+			if f, ok := errors.AsType[*taskcmd.Failure](err); ok && f.Status != "" {
+				attrs[a.Key] = f.Status
+			}
+		}
 		return true
 	})
 	if attrs["attempt"] == "" || attrs["error"] == "" {
 		return h.Handler.Handle(ctx, r)
 	}
 	why := attrs["error"]
-	if status, _, _ := strings.Cut(why, ": "); strings.HasPrefix(status, "exit status ") || strings.HasPrefix(status, "timed out ") {
-		why = status
-	}
 	// The worker logs failures of one kind less and less often.
 	if n := attrs["not_logged"]; n != "" {
 		why += " (and " + n + " more since the last such line)"

@@ -61,6 +61,8 @@ type Runner struct {
 type Failure struct {
 	// Text says how it ended, followed by the last lines of its standard error.
 	Text string
+	// Status is the first part of Text, such as "exit status 3". It is empty if the command could not be run.
+	Status string
 	// Permanent: it ended with DeadExitCode.
 	Permanent bool
 	// Temporary: it ended with TempFailExitCode.
@@ -145,7 +147,8 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	}
 	switch {
 	case errors.Is(context.Cause(limited), errTimeout):
-		return &Failure{Text: withTail(fmt.Sprintf("timed out after %v", r.Timeout), tail)}
+		status := fmt.Sprintf("timed out after %v", r.Timeout)
+		return &Failure{Text: withTail(status, tail), Status: status}
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err == nil:
@@ -157,7 +160,7 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		text := exit.ProcessState.String() // "exit status 3", "signal: killed"
-		return &Failure{Text: withTail(text, tail), Permanent: r.DeadExitCode >= 0 && exit.ExitCode() == r.DeadExitCode,
+		return &Failure{Text: withTail(text, tail), Status: text, Permanent: r.DeadExitCode >= 0 && exit.ExitCode() == r.DeadExitCode,
 			Temporary: exit.ExitCode() == TempFailExitCode}
 	}
 	if cmd.ProcessState != nil { // it ran: no room for its output, say
