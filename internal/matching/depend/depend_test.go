@@ -19,7 +19,7 @@ var (
 	member   = rows.Address{Queue: "members", ID: routing.TaskID{3}}
 	byParent = rows.Cause{Kind: rows.CauseDependency, ParentQueue: parent.Queue, ParentID: parent.ID}
 
-	cancelled = rows.EndingCancelled.Fate()
+	cancelled = rows.EndingCancelled.Outcome()
 )
 
 // siteWith returns a partition in which the task self is held for its dependencies, and has these rows.
@@ -55,25 +55,25 @@ func TestReceive_aReportDecidesWhatHappensToTheDependent(t *testing.T) {
 	unwatch := []depend.Verb{depend.Unwatch}
 	for name, c := range map[string]struct {
 		wait    rows.Wait
-		report  rows.Fate
+		report  rows.Outcome
 		release bool
 		cause   rows.Cause
 		notes   []depend.Verb
 	}{
-		"last parent completed":     {wait: rows.Wait{Token: token, Open: 1}, report: rows.FateCompleted, release: true},
-		"another parent is left":    {wait: rows.Wait{Token: token, Open: 2}, report: rows.FateCompleted},
-		"the batch is open":         {wait: rows.Wait{Token: token, Open: 1, Batch: true, Size: -1}, report: rows.FateCompleted},
-		"parent died":               {wait: rows.Wait{Token: token, Open: 2}, report: rows.FateDead, cause: byParent},
+		"last parent completed":     {wait: rows.Wait{Token: token, Open: 1}, report: rows.OutcomeCompleted, release: true},
+		"another parent is left":    {wait: rows.Wait{Token: token, Open: 2}, report: rows.OutcomeCompleted},
+		"the batch is open":         {wait: rows.Wait{Token: token, Open: 1, Batch: true, Size: -1}, report: rows.OutcomeCompleted},
+		"parent died":               {wait: rows.Wait{Token: token, Open: 2}, report: rows.OutcomeDead, cause: byParent},
 		"parent cancelled":          {wait: rows.Wait{Token: token, Open: 1}, report: cancelled, cause: byParent},
-		"death ignored":             {wait: rows.Wait{Token: token, Open: 1, IgnoreFailures: true}, report: rows.FateDead, release: true, notes: unwatch},
+		"death ignored":             {wait: rows.Wait{Token: token, Open: 1, IgnoreFailures: true}, report: rows.OutcomeDead, release: true, notes: unwatch},
 		"cancellation ignored":      {wait: rows.Wait{Token: token, Open: 1, IgnoreFailures: true}, report: cancelled, release: true},
-		"only a probe":              {wait: rows.Wait{Token: token, Open: 1}, report: rows.FatePending},
-		"meant for an earlier task": {wait: rows.Wait{Token: token + 1, Open: 1}, report: rows.FateDead, notes: unwatch},
+		"only a probe":              {wait: rows.Wait{Token: token, Open: 1}, report: rows.OutcomePending},
+		"meant for an earlier task": {wait: rows.Wait{Token: token + 1, Open: 1}, report: rows.OutcomeDead, notes: unwatch},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.wait.Seq = seq
 			site := siteWith(t, &c.wait, &rows.Edge{Seq: seq, Token: c.wait.Token, Parent: parent})
-			_, answers, err := depend.Receive(site, []depend.Note{{Verb: depend.Report, To: self, From: parent, Token: token, Fate: c.report}})
+			_, answers, err := depend.Receive(site, []depend.Note{{Verb: depend.Report, To: self, From: parent, Token: token, Outcome: c.report}})
 			require.NoError(t, err)
 			e := answers[0].Effect
 			require.Equal(t, []any{c.release, c.cause, c.notes}, []any{e.Release, causeOf(e.Failure), verbsOf(e.Notes)})
@@ -111,43 +111,43 @@ func TestReceive_answersTheNotesOfABatch(t *testing.T) {
 
 func TestRegistration_decidesTheFirstStateFromTheParent(t *testing.T) {
 	for name, c := range map[string]struct {
-		parent rows.Fate
+		parent rows.Outcome
 		ignore bool
 		held   bool
 		cause  rows.Cause
 	}{
-		"pending":            {parent: rows.FatePending, held: true},
-		"completed":          {parent: rows.FateCompleted},
-		"dead":               {parent: rows.FateDead, held: true, cause: byParent},
+		"pending":            {parent: rows.OutcomePending, held: true},
+		"completed":          {parent: rows.OutcomeCompleted},
+		"dead":               {parent: rows.OutcomeDead, held: true, cause: byParent},
 		"cancelled":          {parent: cancelled, cause: byParent},
-		"dead, but ignored":  {parent: rows.FateDead, ignore: true},
+		"dead, but ignored":  {parent: rows.OutcomeDead, ignore: true},
 		"ended, but ignored": {parent: cancelled, ignore: true},
 	} {
 		r := depend.Registration{Needs: depend.Needs{After: []depend.Ref{{Address: parent}}, IgnoreFailures: c.ignore}}
-		r.Learn(depend.Watch, depend.Reply{Verdict: depend.Accepted, Task: parent, Fate: c.parent})
+		r.Learn(depend.Watch, depend.Reply{Verdict: depend.Accepted, Task: parent, Outcome: c.parent})
 		require.Equal(t, []any{c.held, c.held, c.cause}, []any{r.Held(), len(r.Undo()) == 1, causeOf(r.Failure)}, name)
 	}
 }
 
 func TestFollowUp_passesOnWhatHappenedToATask(t *testing.T) {
 	for name, c := range map[string]struct {
-		what    rows.Fate
+		what    rows.Outcome
 		open    int64
 		notes   []depend.Verb
 		watches int
 		release bool
 		cause   rows.Cause
 	}{
-		"died":                    {what: rows.FateDead, open: 1, notes: []depend.Verb{depend.Report}},
+		"died":                    {what: rows.OutcomeDead, open: 1, notes: []depend.Verb{depend.Report}},
 		"cancelled":               {what: cancelled, open: 1, notes: []depend.Verb{depend.Report, depend.Unwatch}, watches: -1},
-		"redriven":                {what: rows.FateRedriven, open: 1},
-		"redriven with no parent": {what: rows.FateRedriven, release: true},
-		"damaged":                 {what: rows.FateDamaged, cause: rows.Cause{Kind: rows.CauseDependency}},
+		"redriven":                {what: rows.OutcomeRedriven, open: 1},
+		"redriven with no parent": {what: rows.OutcomeRedriven, release: true},
+		"damaged":                 {what: rows.OutcomeDamaged, cause: rows.Cause{Kind: rows.CauseDependency}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			plan, _, err := depend.FollowUp(siteWith(t,
 				&rows.Wait{Seq: seq, Open: c.open}, &rows.Edge{Seq: seq, Parent: parent}, &rows.Watch{Seq: seq, ID: self.ID, Token: token, Dependent: member},
-				&rows.Outcome{Number: 5, Seq: seq, ID: self.ID, Fate: c.what}), 0, 100)
+				&rows.OutcomeRow{Number: 5, Seq: seq, ID: self.ID, Outcome: c.what}), 0, 100)
 			require.NoError(t, err)
 			require.Len(t, plan, 1)
 			e := plan[0]

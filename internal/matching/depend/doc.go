@@ -2,7 +2,7 @@
 // returns a Plan, which the partition carries out.
 //
 // A dependent waits for its parents: the tasks in its field after, and the members of its batch. Each pair has two rows,
-// an Edge with the dependent and a Watch with the parent. When a parent dies or ends, the same write stores one Outcome.
+// an Edge with the dependent and a Watch with the parent. When a parent dies or ends, the same write stores one OutcomeRow.
 // FollowUp turns that into a note to each dependent, a page at a time, and the note ends the edge.
 //
 // # Adding

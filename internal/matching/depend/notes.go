@@ -15,7 +15,7 @@ const (
 	Join                    // From is going to be a member of the task's batch
 	Leave                   // the add that joined did not store its task
 	Close                   // the task's batch gets its size
-	Report                  // From, a parent of the task, has died or ended; without a fate, it only asks whether the task waits
+	Report                  // From, a parent of the task, has died or ended; without an outcome, it only asks whether the task waits
 	Find                    // nothing; it asks whether the partition knows the id, and is never mixed with other verbs
 )
 
@@ -23,9 +23,9 @@ const (
 type Note struct {
 	Verb     Verb
 	To, From rows.Address
-	Token    uint64    // of the dependent, for all but Join and Close
-	Fate     rows.Fate // for Report
-	Size     int64     // for Close
+	Token    uint64       // of the dependent, for all but Join and Close
+	Outcome  rows.Outcome // for Report
+	Size     int64        // for Close
 	// IgnoreFailures is set for Watch if a dead task needs no watch.
 	IgnoreFailures bool
 	// Rank and Key are those of the member, for Join.
@@ -36,7 +36,7 @@ type Note struct {
 }
 
 func (n *Note) Fields() []any {
-	return []any{(*uint8)(&n.Verb), &n.To, &n.From, &n.Token, (*uint8)(&n.Fate), &n.Size, &n.IgnoreFailures, &n.Rank, &n.Key}
+	return []any{(*uint8)(&n.Verb), &n.To, &n.From, &n.Token, (*uint8)(&n.Outcome), &n.Size, &n.IgnoreFailures, &n.Rank, &n.Key}
 }
 
 // Verdict says whether a note was accepted.
@@ -60,39 +60,39 @@ const (
 type Reply struct {
 	Verdict Verdict
 	// Task has a different id from the note if its add was merged.
-	Task  rows.Address
-	Fate  rows.Fate
-	Token uint64
-	Rank  int64
-	Size  int64
+	Task    rows.Address
+	Outcome rows.Outcome
+	Token   uint64
+	Rank    int64
+	Size    int64
 }
 
 func (r *Reply) Fields() []any {
-	return []any{(*uint8)(&r.Verdict), &r.Task, (*uint8)(&r.Fate), &r.Token, &r.Rank, &r.Size}
+	return []any{(*uint8)(&r.Verdict), &r.Task, (*uint8)(&r.Outcome), &r.Token, &r.Rank, &r.Size}
 }
 
 // Ended returns the reply for a task that has ended.
 func Ended(verb Verb, task rows.Address, how rows.Ending) Reply {
 	// An earlier try of this Close may have released the final task.
 	if verb == Watch || verb == Close && how == rows.EndingNone {
-		return Reply{Verdict: Accepted, Task: task, Fate: how.Fate()}
+		return Reply{Verdict: Accepted, Task: task, Outcome: how.Outcome()}
 	}
-	return Reply{Verdict: Over, Task: task, Fate: how.Fate()}
+	return Reply{Verdict: Over, Task: task, Outcome: how.Outcome()}
 }
 
 // failure returns the death of a task whose parent has failed. Release 1c08e9f6 parses the error, so it must not change.
-func failure(parent rows.Address, fate rows.Fate) *rows.Death {
+func failure(parent rows.Address, outcome rows.Outcome) *rows.Death {
 	what := "was removed"
-	switch fate {
-	case rows.FateDead:
+	switch outcome {
+	case rows.OutcomeDead:
 		what = "is dead"
-	case rows.FateDeleted:
+	case rows.OutcomeDeleted:
 		what = "was deleted"
-	case rows.EndingCancelled.Fate(), rows.EndingPurged.Fate(), rows.EndingSelected.Fate():
+	case rows.EndingCancelled.Outcome(), rows.EndingPurged.Outcome(), rows.EndingSelected.Outcome():
 		what = "was cancelled"
-	case rows.EndingExpired.Fate():
+	case rows.EndingExpired.Outcome():
 		what = "has expired"
-	case rows.EndingMoved.Fate():
+	case rows.EndingMoved.Outcome():
 		what = "was moved to another queue"
 	}
 	return &rows.Death{

@@ -9,20 +9,20 @@ import (
 
 func unwatch(e *rows.Edge) Note { return Note{Verb: Unwatch, To: e.Parent, Token: e.Token} }
 
-func (s *Site) reportTo(w *rows.Watch, fate rows.Fate) Note {
-	return Note{Verb: Report, To: w.Dependent, From: s.address(w.ID), Token: w.Token, Fate: fate}
+func (s *Site) reportTo(w *rows.Watch, outcome rows.Outcome) Note {
+	return Note{Verb: Report, To: w.Dependent, From: s.address(w.ID), Token: w.Token, Outcome: outcome}
 }
 
 // FollowUp plans the effects of the outcomes numbered from or higher, for about limit rows. next is where the next call
 // starts. The plan is empty if there are no outcomes, or only postponed ones.
 func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error) {
 	p, next := newPlanner(s), from
-	p.check(rows.Each(s.View, s.UID, &rows.Outcome{Number: from}, &rows.Outcome{Number: rows.SeqEnd}, func(o *rows.Outcome) bool {
+	p.check(rows.Each(s.View, s.UID, &rows.OutcomeRow{Number: from}, &rows.OutcomeRow{Number: rows.SeqEnd}, func(o *rows.OutcomeRow) bool {
 		// Any effect may be skipped, so only what came before this page is certain to be done.
 		if len(p.plan) == 0 {
 			next = o.Number
 		}
-		if o.Fate == rows.EndingSelected.Fate() && s.Postpone != nil && s.Postpone(o) {
+		if o.Outcome == rows.EndingSelected.Outcome() && s.Postpone != nil && s.Postpone(o) {
 			if len(p.plan) == 0 {
 				next++
 			}
@@ -30,9 +30,9 @@ func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error
 			return limit > 0
 		}
 		e := p.effect(o.Seq)
-		if o.Fate == rows.FateRedriven || o.Fate == rows.FateDamaged {
+		if o.Outcome == rows.OutcomeRedriven || o.Outcome == rows.OutcomeDamaged {
 			p.review(e, o)
-		} else if !p.tell(e, o, &limit) || o.Fate.Gone() && !p.forget(e, &limit) {
+		} else if !p.tell(e, o, &limit) || o.Outcome.Gone() && !p.forget(e, &limit) {
 			p.put(e, o)
 			return false
 		}
@@ -51,7 +51,7 @@ func Probes(s Site, dead []rows.StoredTask) (notes []Note, err error) {
 		var linked bool
 		if linked, err = links.Has(&dead[i]); linked && err == nil {
 			err = rows.Each(s.View, s.UID, &rows.Watch{Seq: dead[i].Seq}, &rows.Watch{Seq: dead[i].Seq + 1}, func(w *rows.Watch) bool {
-				notes = append(notes, s.reportTo(w, rows.FatePending))
+				notes = append(notes, s.reportTo(w, rows.OutcomePending))
 				return false
 			})
 		}
@@ -60,7 +60,7 @@ func Probes(s Site, dead []rows.StoredTask) (notes []Note, err error) {
 }
 
 // review re-examines a held task that might never get another note.
-func (p *planner) review(e *Effect, o *rows.Outcome) {
+func (p *planner) review(e *Effect, o *rows.OutcomeRow) {
 	f := p.find(o.ID)
 	if f == nil || f.Seq != o.Seq {
 		return
@@ -68,7 +68,7 @@ func (p *planner) review(e *Effect, o *rows.Outcome) {
 	e.Task = f.StoredTask
 	switch w := (&rows.Wait{Seq: o.Seq}); {
 	case !e.held():
-	case o.Fate == rows.FateDamaged:
+	case o.Outcome == rows.OutcomeDamaged:
 		e.Failure = &rows.Death{Error: api.DependencyFailed + ": the record of what the task waits for was damaged", Cause: rows.Cause{Kind: rows.CauseDependency}}
 	default:
 		e.Release = !p.get(w) || w.Left() == 0
@@ -76,20 +76,20 @@ func (p *planner) review(e *Effect, o *rows.Outcome) {
 }
 
 // tell reports an outcome to the task's dependents, and returns whether the limit was enough for all of them.
-func (p *planner) tell(e *Effect, o *rows.Outcome, limit *int) bool {
+func (p *planner) tell(e *Effect, o *rows.OutcomeRow, limit *int) bool {
 	p.check(rows.Each(p.View, p.UID, &rows.Watch{Seq: o.Seq, Token: o.Next}, &rows.Watch{Seq: o.Seq + 1}, func(w *rows.Watch) bool {
 		o.Next = w.Token
 		if *limit--; *limit < 0 {
 			return false
 		}
-		if o.Fate.Gone() {
+		if o.Outcome.Gone() {
 			p.delete(e, w)
 			e.Watches--
 		} else if w.Since > o.Number {
 			// The task may have been redriven before this dependent was added. If not, the reply has said that it is dead.
 			return true
 		}
-		e.Notes = append(e.Notes, p.reportTo(w, o.Fate))
+		e.Notes = append(e.Notes, p.reportTo(w, o.Outcome))
 		return true
 	}))
 	return *limit >= 0
@@ -121,16 +121,16 @@ type LastNotes struct {
 // Next returns the following page, which has no notes at the end. The rows must not change between pages.
 func (l LastNotes) Next(s Site, limit int) (LastNotes, error) {
 	// A completed task must not count as deleted just because its dependents have not been told yet.
-	fates := map[uint64]rows.Fate{}
-	outcomes := rows.Each(s.View, s.UID, &rows.Outcome{}, &rows.Outcome{Number: rows.SeqEnd}, func(o *rows.Outcome) bool {
-		fates[o.Seq] = o.Fate
+	known := map[uint64]rows.Outcome{}
+	outcomes := rows.Each(s.View, s.UID, &rows.OutcomeRow{}, &rows.OutcomeRow{Number: rows.SeqEnd}, func(o *rows.OutcomeRow) bool {
+		known[o.Seq] = o.Outcome
 		return true
 	})
 	next := LastNotes{watch: l.watch, edge: l.edge}
 	// Each scan begins with the last row of the page before.
 	watches := rows.Each(s.View, s.UID, &l.watch, &rows.Watch{Seq: rows.SeqEnd}, func(w *rows.Watch) bool {
 		if next.watch = *w; *w != l.watch {
-			next.Notes = append(next.Notes, s.reportTo(w, max(fates[w.Seq], rows.FateDeleted)))
+			next.Notes = append(next.Notes, s.reportTo(w, max(known[w.Seq], rows.OutcomeDeleted)))
 		}
 		return len(next.Notes) < limit
 	})

@@ -17,7 +17,7 @@ type Site struct {
 	Ordered bool
 	Crowded bool // it has no room for further watches
 	// Postpone, if set, reports whether FollowUp must skip, for now, a task that an operation removed.
-	Postpone func(*rows.Outcome) bool
+	Postpone func(*rows.OutcomeRow) bool
 }
 
 func (s *Site) address(id routing.TaskID) rows.Address {

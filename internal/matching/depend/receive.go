@@ -47,7 +47,7 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 		r.Rank = w.Rank
 	}
 	if e.Task.State == rows.StoredDead {
-		r.Fate = rows.FateDead
+		r.Outcome = rows.OutcomeDead
 	}
 	switch mine := waits && n.Token == w.Token; {
 	case n.Verb == Watch:
@@ -84,7 +84,7 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 // disown answers a report that nobody waits for, from a task that still exists. Its watch is left from an add that was
 // cut short or sent it twice, and would keep the dead task out of its dead-letter queue.
 func disown(e *Effect, n *Note) {
-	if n.Verb == Report && !n.Fate.Gone() {
+	if n.Verb == Report && !n.Outcome.Gone() {
 		e.Notes = append(e.Notes, Note{Verb: Unwatch, To: n.From, Token: n.Token})
 	}
 }
@@ -99,9 +99,9 @@ func (p *planner) watch(e *Effect, n *Note) Verdict {
 		p.put(e, w)
 		e.Watches++
 		// The task's death has been reported already, so nothing else would find out if this add never stores its task.
-		// The fate is left out: by the time the note arrives, the dependent may have been redriven.
+		// The outcome is left out: by the time the note arrives, the dependent may have been redriven.
 		if e.Task.State == rows.StoredDead {
-			e.Notes = append(e.Notes, p.reportTo(w, rows.FatePending))
+			e.Notes = append(e.Notes, p.reportTo(w, rows.OutcomePending))
 		}
 	}
 	return Accepted
@@ -146,23 +146,23 @@ func (p *planner) report(e *Effect, w *rows.Wait, n *Note) {
 		disown(e, n)
 		return
 	}
-	if n.Fate == rows.FatePending || edge.Done {
+	if n.Outcome == rows.OutcomePending || edge.Done {
 		return
 	}
 	// Partitions are purged at their own pace, and a task must not escape by dying or starting first. One that was
 	// redriven, and so has a rows.OwnTime, is spared: it may have been dead during the purge.
-	if n.Fate == rows.EndingPurged.Fate() && n.From.Queue == p.ID.Queue && e.held() && e.Task.Held.At >= 0 {
+	if n.Outcome == rows.EndingPurged.Outcome() && n.From.Queue == p.ID.Queue && e.held() && e.Task.Held.At >= 0 {
 		e.Purge = true
 	}
-	if n.Fate != rows.FateCompleted && !w.IgnoreFailures && e.held() {
-		e.Failure = failure(n.From, n.Fate)
+	if n.Outcome != rows.OutcomeCompleted && !w.IgnoreFailures && e.held() {
+		e.Failure = failure(n.From, n.Outcome)
 	}
 	switch {
-	case n.Fate == rows.FateDead && !w.IgnoreFailures:
+	case n.Outcome == rows.OutcomeDead && !w.IgnoreFailures:
 		// The edge stays, so that the two keep their order if both are redriven.
 		w.Dead = n.From
 		return
-	case n.Fate == rows.FateDead:
+	case n.Outcome == rows.OutcomeDead:
 		e.Notes = append(e.Notes, unwatch(edge))
 	case w.Dead == n.From:
 		w.Dead = rows.Address{}

@@ -66,15 +66,15 @@ func (l *Registration) Learn(verb Verb, r Reply) {
 		l.Refusal = cmp.Or(l.Refusal, &r)
 	case verb == Join:
 		l.final = &r
-	case r.Fate == rows.FateCompleted, l.parents[r.Task]: // Merged adds give one task several ids.
+	case r.Outcome == rows.OutcomeCompleted, l.parents[r.Task]: // Merged adds give one task several ids.
 	default:
-		if r.Fate != rows.FatePending && !l.IgnoreFailures {
-			l.Failure = failure(r.Task, r.Fate)
+		if r.Outcome != rows.OutcomePending && !l.IgnoreFailures {
+			l.Failure = failure(r.Task, r.Outcome)
 		}
-		if r.Fate.Gone() {
+		if r.Outcome.Gone() {
 			return
 		}
-		if r.Fate == rows.FateDead {
+		if r.Outcome == rows.OutcomeDead {
 			if l.IgnoreFailures {
 				return
 			}

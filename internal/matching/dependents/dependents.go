@@ -157,7 +157,7 @@ func (svc *Service) findIDs(ctx context.Context, at routing.Partition, ids []rou
 			if row, ok, err := rows.GetID(ahead, uid, id); err != nil {
 				return nil, err
 			} else if row.Ending == rows.EndingMoved {
-				r = depend.Reply{Verdict: depend.Accepted, Fate: row.Ending.Fate()}
+				r = depend.Reply{Verdict: depend.Accepted, Outcome: row.Ending.Outcome()}
 			} else if ok {
 				r.Verdict = depend.Accepted
 			}

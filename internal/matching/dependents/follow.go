@@ -41,7 +41,7 @@ func (f *follower) round(ctx context.Context, from *uint64) (idle bool, err erro
 	var next uint64
 	err = f.svc.Plan(ctx, f.Partition, func(s depend.Site) (plan depend.Plan, err error) {
 		passed := false
-		s.Postpone = func(o *rows.Outcome) bool {
+		s.Postpone = func(o *rows.OutcomeRow) bool {
 			if f.ended[o.Operation] {
 				return false
 			}

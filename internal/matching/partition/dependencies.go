@@ -110,10 +110,10 @@ func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death) {
 	c.putDead(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: death.Error, Cause: death.Cause})
 }
 
-// noteFate writes one row, however many dependents there are. A background job does the rest.
-func (c *Partition) noteFate(b *Batch, t taskRef, fate rows.Fate) {
+// noteOutcome writes one row, however many dependents there are. A background job does the rest.
+func (c *Partition) noteOutcome(b *Batch, t taskRef, outcome rows.Outcome) {
 	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.ties.Has(rows.TieWaits) {
-		b.Change(rows.Put(c.m.UID, &rows.Outcome{Number: c.m.NextSeq, Seq: t.seq, ID: t.id, Fate: fate, Operation: c.operation}))
+		b.Change(rows.Put(c.m.UID, &rows.OutcomeRow{Number: c.m.NextSeq, Seq: t.seq, ID: t.id, Outcome: outcome, Operation: c.operation}))
 		c.needJob(Job{Kind: FollowUp}, c.m.NextSeq)
 		c.m.NextSeq++
 	}

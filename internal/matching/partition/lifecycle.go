@@ -53,7 +53,7 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.moveClaim(b, t, rows.ClaimDead, 0)
 	// With SkipDead, this may be what unblocks the group.
 	c.wakeKey(b, t.ties)
-	c.noteFate(b, t, rows.FateDead)
+	c.noteOutcome(b, t, rows.OutcomeDead)
 	c.deadLetter(t.seq)
 }
 
@@ -64,14 +64,14 @@ func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64) {
 	c.moveClaim(b, t, rows.ClaimLive, addedAt)
 	c.joinGroup(b, t)
 	// Its parents may all have ended while it was dead, and then no further note would release it.
-	c.noteFate(b, t, rows.FateRedriven)
+	c.noteOutcome(b, t, rows.OutcomeRedriven)
 }
 
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
 func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
 	c.leaveKey(b, t)
 	c.releaseValue(b, t, how == rows.EndingNone)
-	c.noteFate(b, t, how.Fate())
+	c.noteOutcome(b, t, how.Outcome())
 }
 
 // leaveState takes a task out of the state in which a lookup found it. It must not have changed since. The caller gives

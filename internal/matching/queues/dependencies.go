@@ -113,7 +113,7 @@ func (q *Queues) ApplyNotes(ctx context.Context, namespace string, notes []depen
 
 // endsSearch reports whether a reply is from the partition of its task. One that was moved may have come back to another.
 func endsSearch(r *depend.Reply) bool {
-	return r.Verdict != depend.Unknown && r.Fate != rows.EndingMoved.Fate()
+	return r.Verdict != depend.Unknown && r.Outcome != rows.EndingMoved.Outcome()
 }
 
 // locate asks all partitions at once for the tasks of some notes. It does not send the notes themselves, so it can stop

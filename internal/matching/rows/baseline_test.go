@@ -92,8 +92,8 @@ var versionsOfBase = map[string]any{
 	"wait 1":                  &Wait{Seq: 1, Token: 2, Rank: 3, IgnoreFailures: true, Open: 4, Size: 5, Joined: 6, Done: 7, Dead: sampleParent},
 	"edge 1":                  &Edge{Seq: 1, Token: 2, Parent: sampleParent, Joins: 3, Done: true},
 	"watch 1":                 &Watch{Seq: 1, ID: sampleID, Token: 2, Dependent: sampleParent, Since: 3},
-	"outcome 1":               &Outcome{Number: 1, Seq: 2, ID: sampleID, Fate: FateCompleted, Next: 3},
-	"outcome 1, by operation": &Outcome{Number: 1, Seq: 2, ID: sampleID, Fate: EndingSelected.Fate(), Next: 3, Operation: 4},
+	"outcome 1":               &OutcomeRow{Number: 1, Seq: 2, ID: sampleID, Outcome: OutcomeCompleted, Next: 3},
+	"outcome 1, by operation": &OutcomeRow{Number: 1, Seq: 2, ID: sampleID, Outcome: EndingSelected.Outcome(), Next: 3, Operation: 4},
 	"operation 1":             &Operation{ID: "id", Number: 1, EndedAt: 2, Data: "data"},
 	"part of an operation 1":  &OperationPart{Number: 1, Phase: 2, Cursor: "from", End: "to", Pending: "ids", Examined: 3, Changed: 4, Skipped: 5, Done: true},
 	"fires 1": &ScheduleState{
@@ -141,7 +141,7 @@ var writes = map[string]func(*Batch){
 		b.PutKeyTokens(1, "tenant", KeyTokens{0.25, 7, 2})
 	},
 	"keys of records": func(b *Batch) {
-		for _, r := range []Row{&Wait{Seq: 2}, &Edge{Seq: 2, Parent: sampleParent}, &Watch{Seq: 2, Token: 3}, &Outcome{Number: 3, Seq: 2}, &Operation{ID: "id"}, &OperationPart{Number: 3}} {
+		for _, r := range []Row{&Wait{Seq: 2}, &Edge{Seq: 2, Parent: sampleParent}, &Watch{Seq: 2, Token: 3}, &OutcomeRow{Number: 3, Seq: 2}, &Operation{ID: "id"}, &OperationPart{Number: 3}} {
 			b.Change(Delete(1, r))
 		}
 	},

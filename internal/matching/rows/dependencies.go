@@ -94,7 +94,7 @@ type Watch struct {
 	ID        routing.TaskID
 	Token     uint64 // of the dependent
 	Dependent Address
-	// Since is the lowest number of an Outcome that came after the watch.
+	// Since is the lowest number of an OutcomeRow that came after the watch.
 	Since uint64
 }
 
@@ -113,52 +113,52 @@ func HasWatches(v View, uid, from, to uint64) (some bool, err error) {
 	return some, err
 }
 
-// Fate is what happened to a task.
-type Fate uint8
+// Outcome is what happened to a task.
+type Outcome uint8
 
-// The fates. Their numbers are on disk.
+// The outcomes. Their numbers are on disk.
 const (
-	FatePending Fate = iota
-	FateDead
-	FateRedriven
-	FateDamaged // a repair found that the record of its parents was lost
-	FateDeleted // with its queue, or by a repair
-	// FateCompleted is followed by the other endings; see Ending.Fate.
-	FateCompleted
+	OutcomePending Outcome = iota
+	OutcomeDead
+	OutcomeRedriven
+	OutcomeDamaged // a repair found that the record of its parents was lost
+	OutcomeDeleted // with its queue, or by a repair
+	// OutcomeCompleted is followed by the other endings; see Ending.Outcome.
+	OutcomeCompleted
 )
 
-// Fate returns the fate of a task that has ended like this.
-func (e Ending) Fate() Fate { return FateCompleted + Fate(e) }
+// Outcome returns the outcome of a task that has ended like this.
+func (e Ending) Outcome() Outcome { return OutcomeCompleted + Outcome(e) }
 
 // Gone reports whether the task has ended for good.
-func (f Fate) Gone() bool { return f >= FateDeleted }
+func (f Outcome) Gone() bool { return f >= OutcomeDeleted }
 
-// Outcome is a change to a task that has not yet been applied to its watches and edges.
-type Outcome struct {
-	Number uint64 // from the partition's sequence numbers, or 0 from a repair
-	Seq    uint64
-	ID     routing.TaskID
-	Fate   Fate
-	Next   uint64 // the token of the first watch that has not been dealt with
+// OutcomeRow is a change to a task that has not yet been applied to its watches and edges.
+type OutcomeRow struct {
+	Number  uint64 // from the partition's sequence numbers, or 0 from a repair
+	Seq     uint64
+	ID      routing.TaskID
+	Outcome Outcome
+	Next    uint64 // the token of the first watch that has not been dealt with
 	// Operation is the number of the operation that removed the task. It is stored only for EndingSelected.
 	Operation uint64
 }
 
-// remover is the tail of an Outcome. It is a nested record so that its fields can depend on the fate, which is read first.
-type remover Outcome
+// remover is the tail of an OutcomeRow. It is a nested record so that its fields can depend on the outcome, which is read first.
+type remover OutcomeRow
 
 func (o *remover) Fields() []any {
-	if o.Fate != EndingSelected.Fate() {
+	if o.Outcome != EndingSelected.Outcome() {
 		return nil
 	}
 	return []any{&o.Operation}
 }
 
-func (o *Outcome) Fields() []any {
-	return []any{&o.Number, &o.Seq, &o.ID, (*uint8)(&o.Fate), &o.Next, (*remover)(o)}
+func (o *OutcomeRow) Fields() []any {
+	return []any{&o.Number, &o.Seq, &o.ID, (*uint8)(&o.Outcome), &o.Next, (*remover)(o)}
 }
 
-func (o *Outcome) Key(uid uint64) (keyspace.Space, []byte) {
+func (o *OutcomeRow) Key(uid uint64) (keyspace.Space, []byte) {
 	return SpaceOutcomes, binary.BigEndian.AppendUint64(appendSeqKey(nil, uid, o.Number), o.Seq)
 }
 
@@ -202,7 +202,7 @@ func (c *checker) intact(r Row, consequence string) bool {
 }
 
 func (c *checker) outcome(key, _ []byte) {
-	if c.intact(&Outcome{}, "") {
+	if c.intact(&OutcomeRow{}, "") {
 		// Outcomes use up sequence numbers, which a rebuilt meta row must not hand out again.
 		c.seqOf(key[:16], 16)
 	}
@@ -221,7 +221,7 @@ func (c *checker) watch(_, _ []byte) {
 	pending, err := hasOutcomes(c, c.UID, 1)
 	if c.err = cmp.Or(c.err, err); !pending {
 		// How the task ended is no longer certain. Its dependents can be redriven, but running them cannot be undone.
-		c.needOutcome(&Outcome{Seq: w.Seq, ID: w.ID, Fate: FateDeleted}, "is gone, but others wait for it", "count it as failed")
+		c.needOutcome(&OutcomeRow{Seq: w.Seq, ID: w.ID, Outcome: OutcomeDeleted}, "is gone, but others wait for it", "count it as failed")
 	}
 }
 
@@ -240,12 +240,12 @@ func (c *checker) waiting(id routing.TaskID) {
 	f, _, err := FindTask(c, c.UID, id)
 	if err == nil && f.Held.Reasons&HeldByDependency != 0 && c.get(SpaceWaits, waitsKey(c.UID, kindWait, f.Seq)) == nil {
 		// Releasing the task might run it before its parents. As a dead task, it waits for a person to decide.
-		c.needOutcome(&Outcome{Seq: f.Seq, ID: id, Fate: FateDamaged}, "has lost its dependencies", "make it dead")
+		c.needOutcome(&OutcomeRow{Seq: f.Seq, ID: id, Outcome: OutcomeDamaged}, "has lost its dependencies", "make it dead")
 	}
 }
 
 // needOutcome leaves a remedy to the next owner, which can reach other partitions.
-func (c *checker) needOutcome(o *Outcome, problem, remedy string) {
+func (c *checker) needOutcome(o *OutcomeRow, problem, remedy string) {
 	// The damage remains until an owner acts, and a second check must not report it again.
 	if put := Put(c.UID, o); c.get(put.Space, put.Key) == nil {
 		c.report(fmt.Sprintf("task %v %s", o.ID, problem), remedy)
