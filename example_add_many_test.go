@@ -10,8 +10,7 @@ import (
 )
 
 func ExampleClient_AddMany() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

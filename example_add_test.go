@@ -9,8 +9,7 @@ import (
 )
 
 func ExampleClient_Add() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

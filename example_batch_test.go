@@ -10,8 +10,7 @@ import (
 
 // A report is written when all invoices are, and is mailed after that.
 func ExampleBatch() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

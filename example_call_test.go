@@ -12,8 +12,7 @@ import (
 // A call waits for the answer of whichever worker takes it. Unlike a task it is not stored: when nobody answers in
 // time, the caller gets an error and decides what to do.
 func ExampleClient_Call() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

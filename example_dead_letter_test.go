@@ -12,8 +12,7 @@ import (
 
 // A dead-letter queue lets another worker deal with the tasks that have failed for good.
 func ExampleQueueConfig_deadLetterQueue() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

@@ -11,8 +11,7 @@ import (
 
 // Dead tasks are kept with their last error. Once the cause is fixed, they are made ready again.
 func ExampleQueues_RedriveDead() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

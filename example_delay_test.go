@@ -11,8 +11,7 @@ import (
 
 // A reminder that is sent tomorrow, and is pointless after a week. It is cancelled before that.
 func ExampleClient_Cancel() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

@@ -11,8 +11,7 @@ import (
 
 // A reminder that was planned for tomorrow is sent now.
 func ExampleClient_Reschedule() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

@@ -10,8 +10,7 @@ import (
 
 // Errors that differ only in numbers, IDs, addresses and quoted names form a group, which leads to its tasks and their attempts.
 func ExampleQueues_ErrorGroups() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

@@ -11,8 +11,7 @@ import (
 
 // A task has not started, and nobody knows why.
 func ExampleClient_Explain() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

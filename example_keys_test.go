@@ -11,8 +11,7 @@ import (
 // In an ordered queue, the tasks of one key run one after the other, however many workers there are. To limit a key
 // without keeping its order, set KeyConcurrency instead.
 func ExampleTask_key() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

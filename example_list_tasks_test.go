@@ -11,8 +11,7 @@ import (
 
 // A filter finds tasks whose IDs are not known.
 func ExampleClient_Tasks() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)
@@ -42,8 +41,7 @@ func ExampleClient_Tasks() {
 
 // Each page says how many tasks were looked at, so a long search can show its progress.
 func ExampleClient_TaskPage() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

@@ -12,8 +12,7 @@ import (
 
 // An operation changes all tasks that match a filter. A dry run counts them first.
 func ExampleQueues_UpdateTasks() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)
@@ -49,8 +48,7 @@ func ExampleQueues_UpdateTasks() {
 
 // The tasks of a worker that has died need not wait until their leases expire.
 func ExampleQueues_UpdateTasks_release() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

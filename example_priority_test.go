@@ -11,8 +11,7 @@ import (
 // One customer adds many tasks, another one only one. With fairness keys they take turns, and a task of
 // priority 1 goes before all of them.
 func ExampleTask_fairness() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

@@ -9,8 +9,7 @@ import (
 )
 
 func ExampleQueues_Explain() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)
@@ -32,8 +31,7 @@ func ExampleQueues_Explain() {
 }
 
 func ExampleQueues_Top() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

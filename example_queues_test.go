@@ -10,8 +10,7 @@ import (
 )
 
 func ExampleQueues() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

@@ -10,8 +10,7 @@ import (
 
 // A program declares its schedules whenever it starts.
 func ExampleSchedules() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

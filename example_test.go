@@ -8,23 +8,8 @@ import (
 	"github.com/switchyard-dev/switchyard"
 )
 
-// exampleServer runs a server in this process for an example. A real program
-// dials the address of a server that runs elsewhere.
-func exampleServer() (address string, stop func()) {
-	address, end, err := startNode()
-	if err != nil {
-		log.Fatal(err)
-	}
-	return address, func() {
-		if err := end(); err != nil {
-			log.Fatal(err)
-		}
-	}
-}
-
 func Example() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

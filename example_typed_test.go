@@ -13,8 +13,7 @@ func ExampleHandle() {
 		Name  string `json:"name"`
 		Times int    `json:"times"`
 	}
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

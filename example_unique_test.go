@@ -11,8 +11,7 @@ import (
 
 // A webhook that arrives twice within an hour is processed once.
 func ExampleKeepFirstFor() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)
@@ -35,8 +34,7 @@ func ExampleKeepFirstFor() {
 
 // Many edits lead to one email, ten minutes after the last edit and at most an hour after the first.
 func ExampleDebounce() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

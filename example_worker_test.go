@@ -11,8 +11,7 @@ import (
 )
 
 func ExampleWorker() {
-	address, stop := exampleServer()
-	defer stop()
+	address := exampleServer()
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		log.Fatal(err)

@@ -1,4 +1,4 @@
-package switchyard_test
+package sdk_test
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func TestReal_acceptExpiredCompletesAfterTheLease(t *testing.T) {
 	work(t, client, switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
 		// A lease that is short from the start could expire before the handler runs.
 		_, err := client.TaskService().ExtendLeases(ctx, &v1.ExtendLeasesRequest{Queue: "q", Extensions: []*v1.ExtendLeasesRequest_Extension{
-			{LeaseToken: switchyard.LeaseTokenOf(job), LeaseTime: durationpb.New(100 * time.Millisecond)},
+			{LeaseToken: leaseTokenOf(job), LeaseTime: durationpb.New(100 * time.Millisecond)},
 		}})
 		<-running.Done()
 		return err

@@ -1,4 +1,4 @@
-package switchyard_test
+package sdk_test
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"go.uber.org/goleak"
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -58,6 +60,13 @@ func connect(t testing.TB, change ...func(*server.Config)) *switchyard.Client {
 		}
 	})
 	return client
+}
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// leaseTokenOf lets a test change a lease behind the worker's back.
+func leaseTokenOf(j *switchyard.Job) []byte {
+	return reflect.ValueOf(j).Elem().FieldByName("token").Bytes()
 }
 
 func within(t testing.TB) context.Context {
