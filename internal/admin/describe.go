@@ -101,7 +101,7 @@ func (s *Service) describeStore(info router.Info) *v1.DescribeStoreResponse {
 		Unreachable: uint32(info.Buckets.Unreachable), Unknown: uint32(info.Buckets.Unknown),
 	}
 	for _, a := range info.Alerts {
-		resp.Alerts = append(resp.Alerts, &v1.StoreAlert{Level: a.Level.String(), Code: a.Code.String(), ReplicaSet: a.ReplicaSet, Text: a.Text})
+		resp.Alerts = append(resp.Alerts, &v1.StoreAlert{Level: a.Level.String(), Code: a.Code.String(), ReplicaSet: a.ReplicaSet, Member: a.Member, Text: a.Text})
 	}
 	target := targetCounts(info)
 	for i := range info.ReplicaSets {

@@ -27,7 +27,7 @@ const (
 
 // about reports whether an alert has a code and is about a member.
 func about(a *v1.StoreAlert, code string, m *v1.ReplicaStatus) bool {
-	return a.GetCode() == code && strings.HasPrefix(a.GetText(), "member "+m.GetId()+" ")
+	return a.GetCode() == code && a.GetMember() == m.GetId()
 }
 
 // Lags reports whether a member is so far behind its master that there is an alert.
@@ -48,7 +48,7 @@ func (c *clusterState) alerts() (alerts []clusterAlert) {
 				switch {
 				case about(a, codeLag, m):
 					said.Lead = m.GetId() + " is " + show.Plural(int64(m.GetLag()), "command") + " behind"
-					said.Text = " its master " + s.GetMaster() + "." + c.diskOf(m.GetId()) + " Until it has caught up, " + s.GetName() + " can lose one member less."
+					said.Text = " its master " + s.GetMaster() + "." + c.diskOf(m.GetId()) + " Until it catches up, " + s.GetName() + " tolerates one fewer failure."
 				case about(a, codeDown, m) && m.GetError() != "":
 					said.Lead, said.Text, said.Detail = m.GetId()+" does not answer", " at "+m.GetAddress()+". It is a member of "+s.GetName()+".", m.GetError()
 				}

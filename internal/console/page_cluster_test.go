@@ -22,7 +22,7 @@ func TestCluster_explainsMovesAndASlowReplica(t *testing.T) {
 		Rebalancing: &v1.DescribeRebalancingResponse{Phase: "moving"},
 		Store: &v1.DescribeStoreResponse{
 			Level: "yellow", BucketCount: 10, ReadWrite: 10,
-			Alerts: []*v1.StoreAlert{{Level: "yellow", Code: shard.HighReplicationLag.String(), ReplicaSet: "s1", Text: "member n11 is 2s (1200 commands) behind its master"}},
+			Alerts: []*v1.StoreAlert{{Level: "yellow", Code: shard.HighReplicationLag.String(), ReplicaSet: "s1", Member: "n11", Text: "member n11 is 2s (1200 commands) behind its master"}},
 			ReplicaSets: []*v1.ReplicaSetStatus{{
 				Name: "s1", Master: "n1", Bootstrapped: true, Target: new(uint32(5)), Buckets: map[string]uint32{"ACTIVE": 7, "SENDING": 2},
 				Members: []*v1.ReplicaStatus{{Id: "n1", State: "master"}, {Id: "n11", State: "replica", Lag: 1200}},
@@ -34,7 +34,7 @@ func TestCluster_explainsMovesAndASlowReplica(t *testing.T) {
 	}
 	c.arrange()
 	require.Equal(t, "One replica is behind, all buckets are in service", c.Heading())
-	require.Equal(t, "n11 is 1,200 commands behind its master n1. Its disk needs 6.8 ms for a sync, the others 0.4 ms. Until it has caught up, s1 can lose one member less.",
+	require.Equal(t, "n11 is 1,200 commands behind its master n1. Its disk needs 6.8 ms for a sync, the others 0.4 ms. Until it catches up, s1 tolerates one fewer failure.",
 		c.Alerts[0].Lead+c.Alerts[0].Text)
 	require.Equal(t, []string{"Active", "Catching up"}, []string{c.State(c.Cluster.Nodes[0]), c.State(c.Cluster.Nodes[1])})
 	require.Equal(t, "s2", c.Receivers())

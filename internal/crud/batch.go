@@ -54,8 +54,7 @@ func WriteMany(ctx context.Context, c *store.Client, requests map[int]table.Requ
 		if o.Error == "" {
 			delete(failed, o.Position)
 		} else {
-			err := errors.New(o.Error)
-			failed[o.Position] = received{err, kindOf(err)}
+			failed[o.Position] = received{errors.New(o.Error), kindFromText(o.Error)}
 		}
 	}
 	return failed

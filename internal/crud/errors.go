@@ -1,6 +1,7 @@
 package crud
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -9,17 +10,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/table"
 )
 
-var kinds = []error{table.ErrNotFound, table.ErrDuplicate, table.ErrSchema, table.ErrInvalid}
-
-func announces(err, kind error) bool { return strings.HasPrefix(err.Error()+":", kind.Error()+":") }
-
-// SendError prepares the error of a function for the network, which carries only its text: an
-// error that wraps one of package table has to begin with it.
+// SendError makes an error of package table begin with the text of its kind, which is how clients
+// of earlier releases recognise it.
 func SendError(err error) error {
-	for _, kind := range kinds {
-		if errors.Is(err, kind) && !announces(err, kind) {
-			return fmt.Errorf("%v: %w", kind, err)
-		}
+	if kind := kindOf(err); kind != nil && kindFromText(err.Error()) != kind {
+		return fmt.Errorf("%v: %w", kind, err)
 	}
 	return err
 }
@@ -27,17 +22,24 @@ func SendError(err error) error {
 // ReceiveError lets errors.Is find the error of package table in the error of a call.
 func ReceiveError(err error) error {
 	if remote, ok := errors.AsType[*storage.RemoteError](err); ok {
-		if kind := kindOf(remote); kind != nil {
+		if kind := cmp.Or(table.Kinds[remote.Kind], kindFromText(remote.Error())); kind != nil {
 			return received{err, kind}
 		}
 	}
 	return err
 }
 
-// kindOf returns the error of package table with which the text of an error begins, or nil.
+// kindOf returns the first error of package table that err wraps, or nil.
 func kindOf(err error) error {
-	for _, kind := range kinds {
-		if announces(err, kind) {
+	kind, _ := errors.AsType[storage.KindedError](err)
+	return kind
+}
+
+// kindFromText is the fallback for errors without a code: those from nodes of earlier releases, and
+// those in the result of a batch, whose format is fixed.
+func kindFromText(text string) error {
+	for _, kind := range table.Kinds {
+		if strings.HasPrefix(text+":", kind.Error()+":") {
 			return kind
 		}
 	}

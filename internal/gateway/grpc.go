@@ -267,12 +267,18 @@ func (in *received) decode(data []byte) {
 	}
 	// No limit applies to unknown fields, so they must not be stored or passed on.
 	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, in.message.(proto.Message)); err != nil {
-		if text := err.Error(); strings.Contains(text, "UTF-8") {
+		if _, ok := errors.AsType[invalidUTF8](err); ok {
 			in.err = errNotUTF8
 		} else {
-			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot decode the request: %s", text)
+			in.err = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot decode the request: %v", err)
 		}
 	}
+}
+
+// invalidUTF8 is how package proto marks that error.
+type invalidUTF8 interface {
+	error
+	InvalidUTF8() bool
 }
 
 var errNotUTF8 = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,

@@ -1014,8 +1014,10 @@ type StoreAlert struct {
 	// Name of an error of the store.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
 	// Replica set that has the problem, if there is one.
-	ReplicaSet    string `protobuf:"bytes,3,opt,name=replica_set,json=replicaSet,proto3" json:"replica_set,omitempty"`
-	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	ReplicaSet string `protobuf:"bytes,3,opt,name=replica_set,json=replicaSet,proto3" json:"replica_set,omitempty"`
+	Text       string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// Member that is lagging, unreachable or has a warning, if the alert is about one.
+	Member        string `protobuf:"bytes,5,opt,name=member,proto3" json:"member,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1074,6 +1076,13 @@ func (x *StoreAlert) GetReplicaSet() string {
 func (x *StoreAlert) GetText() string {
 	if x != nil {
 		return x.Text
+	}
+	return ""
+}
+
+func (x *StoreAlert) GetMember() string {
+	if x != nil {
+		return x.Member
 	}
 	return ""
 }
@@ -4831,14 +4840,15 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x17RemoveReplicaSetRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x1a\n" +
 	"\x18RemoveReplicaSetResponse\"\x16\n" +
-	"\x14DescribeStoreRequest\"k\n" +
+	"\x14DescribeStoreRequest\"\x83\x01\n" +
 	"\n" +
 	"StoreAlert\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\tR\x05level\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1f\n" +
 	"\vreplica_set\x18\x03 \x01(\tR\n" +
 	"replicaSet\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\x91\x04\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x16\n" +
+	"\x06member\x18\x05 \x01(\tR\x06member\"\x91\x04\n" +
 	"\x10ReplicaSetStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x16\n" +

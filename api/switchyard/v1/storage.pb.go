@@ -219,7 +219,9 @@ type StorageError struct {
 	Cause       *StorageError `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`
 	Text        string        `protobuf:"bytes,8,opt,name=text,proto3" json:"text,omitempty"`
 	// A serialised google.rpc.Status, when the error has one.
-	Status        []byte `protobuf:"bytes,9,opt,name=status,proto3" json:"status,omitempty"`
+	Status []byte `protobuf:"bytes,9,opt,name=status,proto3" json:"status,omitempty"`
+	// The kind of a function's error, if it has one. Releases up to 1c08e9f6 do not send it.
+	Kind          string `protobuf:"bytes,10,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -315,6 +317,13 @@ func (x *StorageError) GetStatus() []byte {
 		return x.Status
 	}
 	return nil
+}
+
+func (x *StorageError) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
 }
 
 // StorageCall is one call.
@@ -1243,7 +1252,9 @@ type StorageInfoResponse struct {
 	// Moving average of the duration of a sync of its log. Absent if there has been none.
 	SyncTime *durationpb.Duration `protobuf:"bytes,34,opt,name=sync_time,json=syncTime,proto3" json:"sync_time,omitempty"`
 	// How long ago it became master, for the last few times since it started, oldest first.
-	Elected       []*durationpb.Duration `protobuf:"bytes,35,rep,name=elected,proto3" json:"elected,omitempty"`
+	Elected []*durationpb.Duration `protobuf:"bytes,35,rep,name=elected,proto3" json:"elected,omitempty"`
+	// The code of package shard that classifies warning. Releases up to 1c08e9f6 do not send it.
+	WarningCode   int32 `protobuf:"varint,36,opt,name=warning_code,json=warningCode,proto3" json:"warning_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1521,6 +1532,13 @@ func (x *StorageInfoResponse) GetElected() []*durationpb.Duration {
 		return x.Elected
 	}
 	return nil
+}
+
+func (x *StorageInfoResponse) GetWarningCode() int32 {
+	if x != nil {
+		return x.WarningCode
+	}
+	return 0
 }
 
 // AppliedMark says that a member had applied a command some time ago.
@@ -4672,7 +4690,7 @@ var File_switchyard_v1_storage_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x1bswitchyard/v1/storage.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\"\x8c\x02\n" +
+	"\x1bswitchyard/v1/storage.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\"\xa0\x02\n" +
 	"\fStorageError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06bucket\x18\x02 \x01(\rR\x06bucket\x12\x1f\n" +
@@ -4683,7 +4701,9 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x121\n" +
 	"\x05cause\x18\a \x01(\v2\x1b.switchyard.v1.StorageErrorR\x05cause\x12\x12\n" +
 	"\x04text\x18\b \x01(\tR\x04text\x12\x16\n" +
-	"\x06status\x18\t \x01(\fR\x06status\"\xb8\x01\n" +
+	"\x06status\x18\t \x01(\fR\x06status\x12\x12\n" +
+	"\x04kind\x18\n" +
+	" \x01(\tR\x04kind\"\xb8\x01\n" +
 	"\vStorageCall\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06bucket\x18\x02 \x01(\rR\x06bucket\x122\n" +
@@ -4768,7 +4788,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"\xe3\v\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"\x86\f\n" +
 	"\x13StorageInfoResponse\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x1d\n" +
@@ -4812,7 +4832,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\tfunctions\x18  \x03(\tR\tfunctions\x121\n" +
 	"\x06uptime\x18! \x01(\v2\x19.google.protobuf.DurationR\x06uptime\x126\n" +
 	"\tsync_time\x18\" \x01(\v2\x19.google.protobuf.DurationR\bsyncTime\x123\n" +
-	"\aelected\x18# \x03(\v2\x19.google.protobuf.DurationR\aelected\x1a:\n" +
+	"\aelected\x18# \x03(\v2\x19.google.protobuf.DurationR\aelected\x12!\n" +
+	"\fwarning_code\x18$ \x01(\x05R\vwarningCode\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a>\n" +

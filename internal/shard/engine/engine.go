@@ -283,7 +283,8 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// WarningLowSpace begins a Status.Warning about the free space of the disk.
+// WarningLowSpace begins a Status.Warning about the free space of the disk. Routers of earlier
+// releases classify warnings by this text and the two below, so they must not change.
 const WarningLowSpace = "low space: "
 
 // These values of Status.Warning are those of a healthy member that is waiting for its data.
@@ -300,8 +301,9 @@ type Status struct {
 	DiskStalled bool
 	// Err is why the engine failed, nil in other states.
 	Err error
-	// Warning is something that an operator should look at soon, or empty.
-	Warning string
+	// Warning is something that an operator should look at soon, or empty. WarningCode classifies it.
+	Warning     string
+	WarningCode shard.Code
 	// Member is this member's id, and Master that of the master, empty when not known.
 	Member, Master string
 	// Term is the number of the latest election that this member knows of.

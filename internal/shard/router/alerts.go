@@ -42,7 +42,12 @@ type inspector struct {
 }
 
 func (i *inspector) alert(l Level, code shard.Code, set, format string, args ...any) {
-	i.info.Alerts = append(i.info.Alerts, Alert{l, code, set, fmt.Sprintf(format, args...)})
+	i.info.Alerts = append(i.info.Alerts, Alert{Level: l, Code: code, ReplicaSet: set, Text: fmt.Sprintf(format, args...)})
+}
+
+// memberAlert adds an alert whose text continues "member ID".
+func (i *inspector) memberAlert(l Level, code shard.Code, set, member, format string, args ...any) {
+	i.info.Alerts = append(i.info.Alerts, Alert{l, code, set, "member " + member + fmt.Sprintf(format, args...), member})
 }
 
 // set adds a replica set and its alerts.
@@ -106,7 +111,7 @@ func (i *inspector) members(f inspection) (answering int) {
 			continue // it has its alert already
 		}
 		if m.Err != nil {
-			i.alert(Yellow, shard.UnreachableReplica, f.Name, "member %s at %s does not answer: %v", m.ID, m.Address, m.Err)
+			i.memberAlert(Yellow, shard.UnreachableReplica, f.Name, m.ID, " at %s does not answer: %v", m.Address, m.Err)
 			continue
 		}
 		answering++
@@ -126,16 +131,10 @@ func (i *inspector) members(f inspection) (answering int) {
 			if m.LagTime >= lagOrange {
 				level = Orange
 			}
-			i.alert(level, shard.HighReplicationLag, f.Name, "member %s is %v (%d commands) behind its master", m.ID, m.LagTime.Round(100*time.Millisecond), m.Lag)
+			i.memberAlert(level, shard.HighReplicationLag, f.Name, m.ID, " is %v (%d commands) behind its master", m.LagTime.Round(100*time.Millisecond), m.Lag)
 		}
 		if m.Warning != "" && f.Belongs(m.ID) { // a node that does not belong has its alert already
-			code := shard.StoreFailed
-			if m.Warning == engine.WarningNoGroup || m.Warning == engine.WarningCatchingUp {
-				code = shard.LowRedundancy
-			} else if strings.HasPrefix(m.Warning, engine.WarningLowSpace) {
-				code = shard.DiskFull
-			}
-			i.alert(Yellow, code, f.Name, "member %s: %s", m.ID, m.Warning)
+			i.memberAlert(Yellow, m.WarningCode, f.Name, m.ID, ": %s", m.Warning)
 		}
 		for _, a := range m.Alerts {
 			i.alert(min(Level(a.GetLevel()), Red), shard.Code(a.GetCode()), f.Name, "member %s: %s", m.ID, a.GetText())

@@ -94,9 +94,28 @@ func TestInfo_reportsLowSpaceAsDiskFull(t *testing.T) {
 	i := &inspector{distance: func(Member) int { return 0 }}
 	i.members(inspection{ReplicaSetInfo: ReplicaSetInfo{
 		Name: "s", Master: "a", Group: []*v1.StorageMember{{Id: "a", Voter: true}},
-		Members: []MemberInfo{{Member: Member{ID: "a"}, State: engine.Master, Warning: engine.WarningLowSpace + "1 MiB left"}},
+		Members: []MemberInfo{{Member: Member{ID: "a"}, State: engine.Master, Warning: engine.WarningLowSpace + "1 MiB left", WarningCode: shard.DiskFull}},
 	}})
-	if all := i.info.Alerts; len(all) != 1 || all[0].Code != shard.DiskFull {
+	if all := i.info.Alerts; len(all) != 1 || all[0].Code != shard.DiskFull || all[0].Member != "a" {
 		t.Errorf("the alerts are %v", all)
+	}
+}
+
+func TestWarningCode_usesTheTextOnlyForEarlierReleases(t *testing.T) {
+	for _, c := range []struct {
+		text       string
+		sent, want shard.Code
+	}{
+		{"", 0, 0},
+		{"any words", shard.DiskFull, shard.DiskFull},
+		{"low space: 1 MiB left", shard.StoreFailed, shard.StoreFailed},
+		{"low space: 1 MiB left", 0, shard.DiskFull},
+		{"this member is not part of a group yet: it was neither bootstrapped nor added by a master", 0, shard.LowRedundancy},
+		{"this member started without data and has no vote until it has caught up", 0, shard.LowRedundancy},
+		{"any words", 0, shard.StoreFailed},
+	} {
+		if got := warningCode(&v1.StorageInfoResponse{Warning: c.text, WarningCode: int32(c.sent)}); got != c.want {
+			t.Errorf("%q with code %v: got %v, want %v", c.text, c.sent, got, c.want)
+		}
 	}
 }

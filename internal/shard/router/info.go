@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -58,6 +59,8 @@ type Alert struct {
 	ReplicaSet string
 	// Text describes the problem and, where possible, what to do.
 	Text string
+	// Member is the member that is lagging, unreachable or has a warning, if the alert is about one.
+	Member string
 }
 
 // Info is the condition of the store.
@@ -171,8 +174,9 @@ type MemberInfo struct {
 	Lag uint64
 	// LagTime is for how long, at least, the master has had a command that this member lacks.
 	LagTime time.Duration
-	// Warning is a problem of its engine that an operator should look at, or empty.
-	Warning string
+	// Warning is a problem of its engine that an operator should look at, or empty. WarningCode classifies it.
+	Warning     string
+	WarningCode shard.Code
 	// Alerts are the other problems that it reports.
 	Alerts []*v1.StorageAlert
 	// Functions are the sorted names of the users' functions that it has.
@@ -290,7 +294,7 @@ func inspect(ctx context.Context, s *replicaSet) inspection {
 		out.Members[i].Group = info.GetGroup()
 		out.Members[i].Applied = info.GetApplied()
 		out.Members[i].Incomplete = info.GetIncomplete()
-		out.Members[i].Warning, out.Members[i].Alerts = info.GetWarning(), info.GetAlerts()
+		out.Members[i].Warning, out.Members[i].WarningCode, out.Members[i].Alerts = info.GetWarning(), warningCode(info), info.GetAlerts()
 		out.Members[i].Functions = info.GetFunctions()
 		out.Members[i].Uptime, out.Members[i].SyncTime = info.GetUptime().AsDuration(), info.GetSyncTime().AsDuration()
 		for _, ago := range info.GetElected() {
@@ -388,7 +392,7 @@ func (m *member) inspect(ctx context.Context) (info *v1.StorageInfoResponse, ran
 
 func engineStatus(info *v1.StorageInfoResponse) engine.Status {
 	st := engine.Status{
-		State: engine.State(info.GetEngineState()), Warning: info.GetWarning(), Group: info.GetGroup(),
+		State: engine.State(info.GetEngineState()), Warning: info.GetWarning(), WarningCode: warningCode(info), Group: info.GetGroup(),
 		Applied: info.GetApplied(), Logged: info.GetLogged(), InFlight: int(info.GetInFlight()), InFlightBytes: info.GetInFlightBytes(),
 		SnapshotAt: info.GetSnapshotAt(), LogBytes: info.GetLogBytes(), StateBytes: info.GetStateBytes(),
 	}
@@ -396,4 +400,18 @@ func engineStatus(info *v1.StorageInfoResponse) engine.Status {
 		st.Err = &shard.Error{Code: shard.StoreFailed, ReplicaSet: info.GetReplicaSet(), Reason: t}
 	}
 	return st
+}
+
+// warningCode returns the code of a member's warning. As a fallback for members of releases that
+// send only the text, it recognises their texts.
+func warningCode(info *v1.StorageInfoResponse) shard.Code {
+	switch text := info.GetWarning(); {
+	case info.GetWarningCode() != 0 || text == "":
+		return shard.Code(info.GetWarningCode())
+	case text == engine.WarningNoGroup, text == engine.WarningCatchingUp:
+		return shard.LowRedundancy
+	case strings.HasPrefix(text, engine.WarningLowSpace):
+		return shard.DiskFull
+	}
+	return shard.StoreFailed
 }

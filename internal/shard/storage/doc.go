@@ -47,4 +47,8 @@
 //	observe.go                          listeners for bucket states, and the history behind replication lag
 //	level.go, inspect.go                the feature level; whether this program can use stored data
 //	metadata.go, members.go             the replica set: names, weight, lock, members
+//
+// These files stay one package because calls, moves, splits and comparisons are all steps of one state
+// machine: they share the bucket table, its locks and the transaction of a command. Separating them would
+// export that state without hiding anything.
 package storage

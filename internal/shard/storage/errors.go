@@ -28,6 +28,12 @@ func cut(s string) string {
 	return strings.ToValidUTF8(s, "?")
 }
 
+// KindedError is an error whose kind reaches the caller; see RemoteError.Kind.
+type KindedError interface {
+	error
+	StoreErrorKind() string
+}
+
 // EncodeError converts an error for transmission. A *shard.Error keeps all its fields, an error
 // with a gRPC status keeps that, and of any other error the text is kept.
 func EncodeError(err error) *v1.StorageError { return encodeError(err, maxCauses) }
@@ -49,6 +55,9 @@ func encodeError(err error, depth int) *v1.StorageError {
 		return out
 	}
 	out := &v1.StorageError{Text: cut(err.Error())}
+	if e, ok := errors.AsType[KindedError](err); ok {
+		out.Kind = cut(e.StoreErrorKind())
+	}
 	if e, ok := errors.AsType[*shard.Error](err); ok && depth > 0 {
 		out.Cause = encodeError(e, depth-1)
 		return out
@@ -91,7 +100,7 @@ func decodeError(e *v1.StorageError, depth int) error {
 			Destination: e.GetDestination(), Master: e.GetMaster(), Reason: e.GetReason(), Err: cause,
 		}
 	}
-	r := &RemoteError{text: e.GetText(), cause: cause}
+	r := &RemoteError{Kind: e.GetKind(), text: e.GetText(), cause: cause}
 	if len(e.GetStatus()) > 0 {
 		var s spb.Status
 		// A status of OK would turn the error into a success when it is passed on.
@@ -106,6 +115,9 @@ func decodeError(e *v1.StorageError, depth int) error {
 // the same text as there. errors.Is recognises the end of a context in it, and package reason finds
 // its reason.
 type RemoteError struct {
+	// Kind is the result of the original error's StoreErrorKind method, or empty.
+	Kind string
+
 	text   string
 	cause  error
 	status *status.Status

@@ -217,7 +217,7 @@ func TestRoom_theReserveLetsAFullDiskStart(t *testing.T) {
 		t.Error("the start did not take the reserve")
 	}
 	await.True(t, "the disk is called full", e.NoRoom)
-	if s := e.Status(); !strings.Contains(s.Warning, "rejecting new tasks") {
+	if s := e.Status(); !strings.Contains(s.Warning, "rejecting new tasks") || s.WarningCode != shard.DiskFull {
 		t.Errorf("the status is %+v", s)
 	}
 	mustCall(t, e, "add", "a") // the engine itself refuses nothing

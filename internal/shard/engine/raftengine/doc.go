@@ -99,4 +99,7 @@
 //
 // nextChange decides on the changes. TestMembers_everyOrderOfEvents explores the protocol, and
 // TestMembers_holes shows what it cannot cope with.
+//
+// These files stay one package because the log, the rows, snapshots and repairs must agree on what is durable,
+// and do so through the private state of one Engine. The parts that stand alone are packages wal and raftrpc.
 package raftengine

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
@@ -28,12 +29,14 @@ func (e *Engine) Status() engine.Status {
 		s.State = engine.Master
 	case len(s.Members) == 0:
 		s.State, s.Voteless = engine.Starting, true
-		s.Warning = engine.WarningNoGroup
+		s.Warning, s.WarningCode = engine.WarningNoGroup, shard.LowRedundancy
 	default:
-		s.Warning = e.outside()
+		s.Warning, s.WarningCode = e.outside()
 		s.Voteless = s.Warning != ""
 		if s.Master == "" && !s.Voteless {
-			s.Warning = e.refusalWarning()
+			if s.Warning = e.refusalWarning(); s.Warning != "" {
+				s.WarningCode = shard.StoreFailed
+			}
 		}
 	}
 	s.Incomplete = s.Voteless
@@ -43,15 +46,20 @@ func (e *Engine) Status() engine.Status {
 	disk := e.stallWarning()
 	s.DiskStalled = disk != ""
 	if disk = cmp.Or(disk, e.roomWarning()); disk != "" {
-		s.Warning = disk
+		s.Warning, s.WarningCode = disk, shard.DiskFull
+		if s.DiskStalled {
+			s.WarningCode = shard.StoreFailed
+		}
 	}
 	if bad := e.badTable.Load(); bad != nil && disk == "" {
-		s.Warning = *bad + "; see docs/operations.md#a-table-of-the-rows-is-damaged"
+		s.Warning, s.WarningCode = *bad+"; see docs/operations.md#a-table-of-the-rows-is-damaged", shard.StoreFailed
 	}
 	if w := e.damageWarning(); w != "" {
 		// The disk comes first, because it may be why the damage is not repaired.
 		if disk != "" {
 			w = disk + "; " + w
+		} else {
+			s.WarningCode = shard.StoreFailed
 		}
 		s.Warning, s.Incomplete = w, true
 		if e.meta.Load().Damage == "" || e.ail.part != partAll {
@@ -78,16 +86,16 @@ func (e *Engine) copy() string {
 }
 
 // outside says why this member has no vote although it should, or returns "".
-func (e *Engine) outside() string {
+func (e *Engine) outside() (string, shard.Code) {
 	for _, s := range e.servers() {
 		if string(s.ID) == e.Identity() {
 			if s.Suffrage != raft.Voter && raftrpc.WantsVote(s) {
-				return engine.WarningCatchingUp
+				return engine.WarningCatchingUp, shard.LowRedundancy
 			}
-			return ""
+			return "", 0
 		}
 	}
-	return "this member is no longer part of its group"
+	return "this member is no longer part of its group", shard.StoreFailed
 }
 
 // memberList returns the members, with what the master knows about them.

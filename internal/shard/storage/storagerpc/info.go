@@ -33,7 +33,7 @@ func (s *Server) info(seen Storage) *v1.StorageInfoResponse {
 	resp := &v1.StorageInfoResponse{
 		ReplicaSet: s.storage.ReplicaSet(), ClusterId: s.storage.ClusterID(), BucketCount: seen.BucketCount(),
 		Member: s.opts.Member, Master: master, Term: term, Group: group,
-		EngineState: uint32(st.State), Warning: st.Warning, Incomplete: st.Incomplete,
+		EngineState: uint32(st.State), Warning: st.Warning, WarningCode: int32(st.WarningCode), Incomplete: st.Incomplete,
 		Applied: st.Applied, Logged: st.Logged, SnapshotAt: st.SnapshotAt,
 		LogBytes: st.LogBytes, StateBytes: max(s.storage.Size(), st.StateBytes),
 		InFlight: int64(st.InFlight), InFlightBytes: st.InFlightBytes,
