@@ -12,7 +12,7 @@
 //	attempts  uid seq slot                one of the last attempts that ended badly: times, worker, error
 //	timers    uid time seq                a task that waits for a time: attempt, last error
 //	when      uid seq                     the time under which the task is in timers
-//	dead      uid seq                     a dead task: attempts, error, time of death
+//	dead      uid seq                     a dead task: attempts, error, time of death, cause
 //	held      uid seq                     a task that waits for other tasks: reasons, attempt, last error
 //	keys      uid key                     how many tasks a key has, and how many of them have slots
 //	lines     uid key lane pass seq       the id of a task that stands in the line of its key
@@ -41,8 +41,8 @@
 // again. A body is rewritten only if an add with its unique value replaces it, or if the task goes between the line of
 // its key and the backlog.
 //
-// "Key" has three meanings here: the key of a row (row_keys.go), a task's fairness key (position.go), and the task's own
-// key, which limits concurrency or forms an ordered group (key_*.go).
+// "Key" has three meanings here: the key of a row (spaces.go), a task's fairness key (Position), and the task's own
+// key, which limits concurrency or forms an ordered group (keys.go).
 //
 // Check finds rows that break these rules, and says how to fix them. A new space needs a line in spaces.go.
 //
