@@ -331,12 +331,18 @@ func (l *errorList) Heading() string {
 	case l.Tasks.N == 0:
 		return "No " + state + " tasks"
 	}
-	errors := tally{int64(len(l.Groups) + l.Hidden), l.Others > 0}
-	kinds := strings.Replace(errors.Tasks(), "task", "error", 1)
-	if !errors.AtLeast {
-		kinds = strings.Replace(kinds, show.Count(errors.N), word(int(errors.N)), 1)
+	tasks := show.Plural(l.Tasks.N, state+" task")
+	if l.Tasks.AtLeast {
+		tasks = l.Tasks.String() + " " + state + " tasks"
 	}
-	return strings.Replace(l.Tasks.Tasks(), "task", state+" task", 1) + ", " + kinds
+	switch n := len(l.Groups) + l.Hidden; {
+	case l.Others > 0:
+		return tasks + ", " + tally{int64(n), true}.String() + " errors"
+	case n == 1:
+		return tasks + ", one error"
+	default:
+		return tasks + ", " + word(n) + " errors"
+	}
 }
 
 // Failing, Quiet, Resolved and Ignored tell the status.
