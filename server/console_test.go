@@ -60,7 +60,7 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 		"queues":       {"Together at least"},
 		"queues?all=1": {"Together at least"},
 		"tasks":        {leftOut, "or more match", "/console/task?id="},
-		"dead":         {leftOut, "No dead task was found"},
+		"dead":         {leftOut, "No dead tasks found"},
 		"schedules":    {leftOut, "name=leap"},
 		"workers":      {leftOut, "Reprioritising tasks of", "operation/stop"},
 	}
