@@ -24,8 +24,8 @@ func TestPurgeWith_sendsNoPurgeToAServerThatWouldRemoveDeadLetters(t *testing.T)
 
 func TestTaskInfo_hasTheDeathOfTheServer(t *testing.T) {
 	require.Nil(t, taskInfoOf(&v1.Task{}).Death)
-	require.Equal(t, DeathFailed, taskInfoOf(&v1.Task{Death: &v1.Death{Cause: v1.Death_CAUSE_FAILED}}).Death.Cause)
-	death := &v1.Death{Queue: "q", Attempts: 2, Error: "e", Cause: v1.Death_CAUSE_DEPENDENCY_FAILED, Dependency: &v1.TaskRef{Id: "id", Queue: "parents"}}
+	require.Equal(t, DeathFailed, taskInfoOf(&v1.Task{Death: &v1.Death{Cause: v1.DeathCause_DEATH_CAUSE_FAILED}}).Death.Cause)
+	death := &v1.Death{Queue: "q", Attempts: 2, Error: "e", Cause: v1.DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED, Dependency: &v1.TaskRef{Id: "id", Queue: "parents"}}
 	require.Equal(t, &Death{Queue: "q", Attempts: 2, Error: "e", Cause: DeathDependencyFailed, Dependency: TaskRef{ID: "id", Queue: "parents"}},
 		taskInfoOf(&v1.Task{Death: death}).Death)
 }

@@ -285,7 +285,7 @@ func deathOf(d *v1.Death) *Death {
 	}
 	return &Death{
 		Queue: d.GetQueue(), Attempts: int(d.GetAttempts()), Error: d.GetError(),
-		Cause:      DeathCause(strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "CAUSE_"))),
+		Cause:      DeathCause(strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "DEATH_CAUSE_"))),
 		Dependency: TaskRef{ID: d.GetDependency().GetId(), Queue: d.GetDependency().GetQueue()},
 	}
 }

@@ -16,7 +16,7 @@ import (
 const includeFailedDependents = "include-failed-dependents"
 
 func failedDependent(t *v1.Task) bool {
-	return t.GetDeath().GetCause() == v1.Death_CAUSE_DEPENDENCY_FAILED
+	return t.GetDeath().GetCause() == v1.DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED
 }
 
 // failedDependentsOf returns the first failed dependents of a selection.

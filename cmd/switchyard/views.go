@@ -309,7 +309,7 @@ func viewTask(t *v1.Task) taskView {
 		LeaseTime: viewSeconds(t.GetLeaseTime()), Retry: viewRetry(t.GetRetry()),
 	}
 	if d := t.GetDeath(); d != nil {
-		cause := strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "CAUSE_"))
+		cause := strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "DEATH_CAUSE_"))
 		v.Death = &deathView{d.GetQueue(), d.GetAttempts(), d.GetError(), cause, d.GetDependency().GetQueue(), d.GetDependency().GetId()}
 	}
 	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {

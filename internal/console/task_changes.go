@@ -262,7 +262,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 			// A trial names its tasks by ID, which the server takes as consent to run them without their dependencies.
 			if c.action == v1.TaskAction_TASK_ACTION_MOVE && len(f.tasks) > 0 {
 				f.tasks = slices.DeleteFunc(slices.Clone(f.tasks), func(t *v1.Task) bool {
-					return t.GetDeath().GetCause() == v1.Death_CAUSE_DEPENDENCY_FAILED
+					return t.GetDeath().GetCause() == v1.DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED
 				})
 				if len(f.tasks) == 0 {
 					return count, nil, invalid("these tasks died because a dependency failed, and would run without it; to move them anyway, go back and tick them")

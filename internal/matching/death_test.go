@@ -46,10 +46,10 @@ func TestDeath_hasItsCauseAtEveryLevel_butStoresItOnlyFromTheNewOne(t *testing.T
 			requireDeathsIn := func(queue string) {
 				time.Sleep(10 * time.Second)
 				d := f.get(queue, child.Id).GetDeath()
-				require.Equal(t, []any{"from", v1.Death_CAUSE_DEPENDENCY_FAILED, int32(0), "parents", parent.Id},
+				require.Equal(t, []any{"from", v1.DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED, int32(0), "parents", parent.Id},
 					[]any{d.GetQueue(), d.GetCause(), d.GetAttempts(), d.GetDependency().GetQueue(), d.GetDependency().GetId()})
 				d = f.get(queue, imitator.Id).GetDeath()
-				require.Equal(t, []any{"from", v1.Death_CAUSE_FAILED, int32(1)}, []any{d.GetQueue(), d.GetCause(), d.GetAttempts()})
+				require.Equal(t, []any{"from", v1.DeathCause_DEATH_CAUSE_FAILED, int32(1)}, []any{d.GetQueue(), d.GetCause(), d.GetAttempts()})
 				require.Nil(t, d.GetDependency())
 				require.Equal(t, []bool{typed, typed}, []bool{f.storedCause(queue, child.Id), f.storedCause(queue, imitator.Id)})
 				f.requireSound(queue)

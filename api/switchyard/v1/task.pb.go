@@ -223,6 +223,58 @@ func (HoldReason) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
 }
 
+// DeathCause classifies the death of a task.
+type DeathCause int32
+
+const (
+	DeathCause_DEATH_CAUSE_UNSPECIFIED DeathCause = 0
+	// Its last attempt failed, or the server could not deliver or read it. The error has the details.
+	DeathCause_DEATH_CAUSE_FAILED DeathCause = 1
+	// A task that it depends on died or was removed. In another queue it would run without that task.
+	DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED DeathCause = 2
+)
+
+// Enum value maps for DeathCause.
+var (
+	DeathCause_name = map[int32]string{
+		0: "DEATH_CAUSE_UNSPECIFIED",
+		1: "DEATH_CAUSE_FAILED",
+		2: "DEATH_CAUSE_DEPENDENCY_FAILED",
+	}
+	DeathCause_value = map[string]int32{
+		"DEATH_CAUSE_UNSPECIFIED":       0,
+		"DEATH_CAUSE_FAILED":            1,
+		"DEATH_CAUSE_DEPENDENCY_FAILED": 2,
+	}
+)
+
+func (x DeathCause) Enum() *DeathCause {
+	p := new(DeathCause)
+	*p = x
+	return p
+}
+
+func (x DeathCause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (DeathCause) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_task_proto_enumTypes[3].Descriptor()
+}
+
+func (DeathCause) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_task_proto_enumTypes[3]
+}
+
+func (x DeathCause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use DeathCause.Descriptor instead.
+func (DeathCause) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
+}
+
 type Unique_Mode int32
 
 const (
@@ -267,11 +319,11 @@ func (x Unique_Mode) String() string {
 }
 
 func (Unique_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[3].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[4].Descriptor()
 }
 
 func (Unique_Mode) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[3]
+	return &file_switchyard_v1_task_proto_enumTypes[4]
 }
 
 func (x Unique_Mode) Number() protoreflect.EnumNumber {
@@ -322,11 +374,11 @@ func (x Attempt_Outcome) String() string {
 }
 
 func (Attempt_Outcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[4].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[5].Descriptor()
 }
 
 func (Attempt_Outcome) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[4]
+	return &file_switchyard_v1_task_proto_enumTypes[5]
 }
 
 func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
@@ -336,57 +388,6 @@ func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
 // Deprecated: Use Attempt_Outcome.Descriptor instead.
 func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
-}
-
-type Death_Cause int32
-
-const (
-	Death_CAUSE_UNSPECIFIED Death_Cause = 0
-	// Its last attempt failed, or the server could not deliver or read it. The error has the details.
-	Death_CAUSE_FAILED Death_Cause = 1
-	// A task that it depends on died or was removed. In another queue it would run without that task.
-	Death_CAUSE_DEPENDENCY_FAILED Death_Cause = 2
-)
-
-// Enum value maps for Death_Cause.
-var (
-	Death_Cause_name = map[int32]string{
-		0: "CAUSE_UNSPECIFIED",
-		1: "CAUSE_FAILED",
-		2: "CAUSE_DEPENDENCY_FAILED",
-	}
-	Death_Cause_value = map[string]int32{
-		"CAUSE_UNSPECIFIED":       0,
-		"CAUSE_FAILED":            1,
-		"CAUSE_DEPENDENCY_FAILED": 2,
-	}
-)
-
-func (x Death_Cause) Enum() *Death_Cause {
-	p := new(Death_Cause)
-	*p = x
-	return p
-}
-
-func (x Death_Cause) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (Death_Cause) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[5].Descriptor()
-}
-
-func (Death_Cause) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[5]
-}
-
-func (x Death_Cause) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use Death_Cause.Descriptor instead.
-func (Death_Cause) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21, 0}
 }
 
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
@@ -2295,9 +2296,9 @@ type Death struct {
 	// "payloads", like the header that it comes from.
 	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Number of attempts that it had there.
-	Attempts int32       `protobuf:"varint,2,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	Error    string      `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
-	Cause    Death_Cause `protobuf:"varint,4,opt,name=cause,proto3,enum=switchyard.v1.Death_Cause" json:"cause,omitempty"`
+	Attempts int32      `protobuf:"varint,2,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Error    string     `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	Cause    DeathCause `protobuf:"varint,4,opt,name=cause,proto3,enum=switchyard.v1.DeathCause" json:"cause,omitempty"`
 	// For DEPENDENCY_FAILED: the dependency, if it is known.
 	Dependency    *TaskRef `protobuf:"bytes,5,opt,name=dependency,proto3" json:"dependency,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2355,11 +2356,11 @@ func (x *Death) GetError() string {
 	return ""
 }
 
-func (x *Death) GetCause() Death_Cause {
+func (x *Death) GetCause() DeathCause {
 	if x != nil {
 		return x.Cause
 	}
-	return Death_CAUSE_UNSPECIFIED
+	return DeathCause_DEATH_CAUSE_UNSPECIFIED
 }
 
 func (x *Death) GetDependency() *TaskRef {
@@ -3920,19 +3921,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_payload_format\"\x88\x02\n" +
+	"\x0f_payload_format\"\xb8\x01\n" +
 	"\x05Death\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\x05R\battempts\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\x120\n" +
-	"\x05cause\x18\x04 \x01(\x0e2\x1a.switchyard.v1.Death.CauseR\x05cause\x126\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12/\n" +
+	"\x05cause\x18\x04 \x01(\x0e2\x19.switchyard.v1.DeathCauseR\x05cause\x126\n" +
 	"\n" +
 	"dependency\x18\x05 \x01(\v2\x16.switchyard.v1.TaskRefR\n" +
-	"dependency\"M\n" +
-	"\x05Cause\x12\x15\n" +
-	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x10\n" +
-	"\fCAUSE_FAILED\x10\x01\x12\x1b\n" +
-	"\x17CAUSE_DEPENDENCY_FAILED\x10\x02\"f\n" +
+	"dependency\"f\n" +
 	"\x0eGetTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -4042,7 +4039,12 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x1bHOLD_REASON_KEY_CONCURRENCY\x10\x01\x12\x15\n" +
 	"\x11HOLD_REASON_GROUP\x10\x02\x12\x1a\n" +
 	"\x16HOLD_REASON_DEPENDENCY\x10\x03\x12\x19\n" +
-	"\x15HOLD_REASON_RUN_AGAIN\x10\x042\xfd\a\n" +
+	"\x15HOLD_REASON_RUN_AGAIN\x10\x04*d\n" +
+	"\n" +
+	"DeathCause\x12\x1b\n" +
+	"\x17DEATH_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12DEATH_CAUSE_FAILED\x10\x01\x12!\n" +
+	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\xfd\a\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
@@ -4077,9 +4079,9 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(TaskState)(0),                        // 1: switchyard.v1.TaskState
 	(HoldReason)(0),                       // 2: switchyard.v1.HoldReason
-	(Unique_Mode)(0),                      // 3: switchyard.v1.Unique.Mode
-	(Attempt_Outcome)(0),                  // 4: switchyard.v1.Attempt.Outcome
-	(Death_Cause)(0),                      // 5: switchyard.v1.Death.Cause
+	(DeathCause)(0),                       // 3: switchyard.v1.DeathCause
+	(Unique_Mode)(0),                      // 4: switchyard.v1.Unique.Mode
+	(Attempt_Outcome)(0),                  // 5: switchyard.v1.Attempt.Outcome
 	(*RetryPolicy)(nil),                   // 6: switchyard.v1.RetryPolicy
 	(*TaskSpec)(nil),                      // 7: switchyard.v1.TaskSpec
 	(*TaskRef)(nil),                       // 8: switchyard.v1.TaskRef
@@ -4144,7 +4146,7 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	9,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	8,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	8,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	3,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
+	4,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
 	50, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
 	50, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
 	50, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
@@ -4169,7 +4171,7 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	16, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
 	51, // 35: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
 	51, // 36: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	4,  // 37: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	5,  // 37: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
 	48, // 38: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	1,  // 39: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
 	51, // 40: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
@@ -4185,7 +4187,7 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	51, // 50: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
 	51, // 51: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
 	27, // 52: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	5,  // 53: switchyard.v1.Death.cause:type_name -> switchyard.v1.Death.Cause
+	3,  // 53: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
 	8,  // 54: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
 	26, // 55: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
 	1,  // 56: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState

@@ -225,7 +225,7 @@ func letterOf(ctx context.Context, row *v1.StoredQueue, task *v1.Task) *forecast
 	if !access.Viewer(ctx).May(access.Payloads, row.GetNamespace(), row.GetName()) {
 		origin = ""
 	}
-	return &forecast.Letter{Origin: origin, Key: task.GetKey(), OfDependency: death.GetCause() == v1.Death_CAUSE_DEPENDENCY_FAILED}
+	return &forecast.Letter{Origin: origin, Key: task.GetKey(), OfDependency: death.GetCause() == v1.DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED}
 }
 
 // deathOf returns what matters for the redrive of a dead task. An error only costs a part of the advice.

@@ -65,7 +65,7 @@ func deathProto(f *rows.Found, queue string) *v1.Death {
 	if !ok {
 		return nil
 	}
-	out := &v1.Death{Queue: cmp.Or(d.Queue, queue), Attempts: d.Attempts, Error: d.Error, Cause: v1.Death_Cause(d.Cause.Kind)}
+	out := &v1.Death{Queue: cmp.Or(d.Queue, queue), Attempts: d.Attempts, Error: d.Error, Cause: v1.DeathCause(d.Cause.Kind)}
 	if d.Cause.ParentQueue != "" {
 		out.Dependency = &v1.TaskRef{Id: d.Cause.ParentID.String(), Queue: d.Cause.ParentQueue}
 	}

@@ -20,7 +20,7 @@ type Death struct {
 	Cause    Cause
 }
 
-// CauseKind classifies a death. The numbers are on disk, and match v1.Death_Cause.
+// CauseKind classifies a death. The numbers are on disk, and match v1.DeathCause.
 type CauseKind uint8
 
 // The kinds of causes.
