@@ -56,7 +56,7 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	const leftOut = "Out of reach, and left out here: "
 	pages := map[string][]string{
-		"":             {"Half of the store cannot be reached", "not known", "has no master, because its only member", "logo l-red"},
+		"":             {"Half of the store cannot be reached", ">unknown<", "has no master, because its only member", "logo l-red"},
 		"queues":       {"Together at least"},
 		"queues?all=1": {"Together at least"},
 		"tasks":        {leftOut, "or more match", "/console/task?id="},
