@@ -35,7 +35,7 @@ func (c *Client) wrapAdd(add AddFunc) AddFunc {
 func (c *Client) addWrapped(ctx context.Context, queue string, task Task) (AddResult, error) {
 	results, err := c.wrapAdd(func(ctx context.Context, queue string, tasks []Task) ([]AddResult, error) {
 		if len(tasks) != 1 {
-			return nil, fmt.Errorf("switchyard: middleware has turned one task into %d", len(tasks))
+			return nil, fmt.Errorf("switchyard: middleware turned one task into %d", len(tasks))
 		}
 		result, err := c.add(ctx, queue, &tasks[0])
 		if err != nil {
@@ -47,7 +47,7 @@ func (c *Client) addWrapped(ctx context.Context, queue string, task Task) (AddRe
 	case err != nil:
 		return AddResult{}, err
 	case len(results) != 1:
-		return AddResult{}, fmt.Errorf("switchyard: middleware has returned %d results for one task", len(results))
+		return AddResult{}, fmt.Errorf("switchyard: middleware returned %d results for one task", len(results))
 	}
 	return results[0], nil
 }

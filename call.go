@@ -85,7 +85,7 @@ func (c *Client) Call(ctx context.Context, queue string, call Call) (_ []byte, e
 // are in the order of the tasks. Results of rejected tasks have no ID.
 func (c *Client) AddSticky(ctx context.Context, queue, worker string, tasks ...Task) ([]AddResult, error) {
 	if worker == "" {
-		return nil, errors.New("switchyard: the name of the worker is empty; a sticky queue belongs to a worker")
+		return nil, errors.New("switchyard: a sticky queue needs a worker name")
 	}
 	return c.wrapAdd(func(ctx context.Context, queue string, tasks []Task) ([]AddResult, error) {
 		return c.addSticky(ctx, queue, worker, tasks)

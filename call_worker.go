@@ -80,7 +80,7 @@ func NewCallWorker(client *Client, queue string, handler CallHandler, opts CallW
 // polling cannot succeed. Run can be called again after it has returned.
 func (w *CallWorker) Run(ctx context.Context) error {
 	if w.opts.Concurrency < 1 || w.opts.PollWait < 0 || w.opts.StopTimeout < 0 {
-		return fmt.Errorf("switchyard: invalid options of the call worker: %+v", w.opts)
+		return fmt.Errorf("switchyard: invalid call worker options: %+v", w.opts)
 	}
 	// Running handlers outlive ctx by the stop timeout.
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -216,7 +216,7 @@ func (w *CallWorker) serve(ctx context.Context, c *callWithDeadline) {
 func (w *CallWorker) run(ctx context.Context, call *IncomingCall) (payload []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			w.log.write(slog.LevelError, "panic "+call.Kind, "the handler of a call panicked", "kind", call.Kind, "panic", p, "stack", string(debug.Stack()))
+			w.log.write(slog.LevelError, "panic "+call.Kind, "a call handler panicked", "kind", call.Kind, "panic", p, "stack", string(debug.Stack()))
 			payload, err = nil, errors.New("the handler panicked")
 		}
 	}()

@@ -30,17 +30,17 @@ var (
 	ErrTaskLeased           = sentinel(reason.TaskLeased, "a worker holds the task")
 	ErrQueueFull            = sentinel(reason.QueueFull, "the queue has reached its maximum length")
 	ErrTaskMoved            = sentinel(reason.TaskMoved, "the task was moved to another queue")
-	ErrBatchClosed          = sentinel(reason.BatchClosed, "the batch has all its members, has another size, or is over")
-	ErrTooManyDependents    = sentinel(reason.TooManyDependents, "too many tasks wait for those of one partition")
+	ErrBatchClosed          = sentinel(reason.BatchClosed, "the batch is full, has a different size, or has ended")
+	ErrTooManyDependents    = sentinel(reason.TooManyDependents, "too many tasks depend on tasks in one partition")
 	ErrTaskDead             = sentinel(reason.TaskDead, "the task is dead")
 	ErrPayloadTooLarge      = sentinel(reason.PayloadTooLarge, "the payload is too large")
-	ErrDiskFull             = sentinel(reason.DiskFull, "the disks of the store are nearly full")
-	ErrQuotaExceeded        = sentinel(reason.QuotaExceeded, "a quota of the namespace is used up")
+	ErrDiskFull             = sentinel(reason.DiskFull, "the store's disks are nearly full")
+	ErrQuotaExceeded        = sentinel(reason.QuotaExceeded, "a namespace quota is exhausted")
 	ErrOverloaded           = sentinel(reason.Overloaded, "the server is overloaded")
 
 	// ErrLeaseLost is also the cause of the cancellation when a job's context
 	// ends because its lease was lost.
-	ErrLeaseLost = sentinel(reason.LeaseLost, "the lease of the task is lost")
+	ErrLeaseLost = sentinel(reason.LeaseLost, "the task's lease was lost")
 )
 
 // ErrWorkerStopped is the cause of the cancellation when a job's context ends

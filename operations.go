@@ -18,7 +18,7 @@ import (
 // Errors of operations, for comparisons with errors.Is.
 var (
 	ErrOperationNotFound = sentinel(reason.OperationNotFound, "the operation does not exist")
-	ErrOperationExists   = sentinel(reason.OperationExists, "a different request has started an operation with this ID")
+	ErrOperationExists   = sentinel(reason.OperationExists, "this operation ID was already used for a different request")
 	ErrTooManyOperations = sentinel(reason.TooManyOperations, "the queue has too many operations")
 	ErrQueueNotPaused    = sentinel(reason.QueueNotPaused, "an ordered queue must be paused for a move")
 )

@@ -95,9 +95,9 @@ func (o *dialOptions) check() error {
 	case o.apiKeyErr != nil:
 		return fmt.Errorf("switchyard: %w", o.apiKeyErr)
 	case o.timeout <= 0:
-		return fmt.Errorf("switchyard: the timeout is %v; it must be more than 0", o.timeout)
+		return fmt.Errorf("switchyard: the timeout is %v; it must be positive", o.timeout)
 	case o.maxMessage <= 0:
-		return fmt.Errorf("switchyard: the maximum message size is %d; it must be more than 0", o.maxMessage)
+		return fmt.Errorf("switchyard: the maximum message size is %d; it must be positive", o.maxMessage)
 	case o.sharing.MaxTasks < 0 || o.sharing.MaxBytes < 0 || o.sharing.MaxRequests < 0:
 		return fmt.Errorf("switchyard: the limits %+v must not be negative", o.sharing)
 	}

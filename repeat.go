@@ -34,7 +34,7 @@ func (c *Client) repeats(err error, try int) bool {
 		}
 		now := time.Now().UnixNano()
 		if last := c.outageLogged.Load(); now-last > int64(outageLogEvery) && c.outageLogged.CompareAndSwap(last, now) {
-			c.opts.logger.Warn("the servers refuse writes; retrying calls until their contexts end", "err", err)
+			c.opts.logger.Warn("the servers are rejecting writes; retrying calls until their contexts end", "err", err)
 		}
 	}
 	return true

@@ -15,7 +15,7 @@ import (
 // Errors of schedules, for errors.Is.
 var (
 	ErrScheduleNotFound = sentinel(reason.ScheduleNotFound, "the schedule does not exist")
-	ErrScheduleOverlap  = sentinel(reason.ScheduleOverlap, "the previous task of the schedule has not ended")
+	ErrScheduleOverlap  = sentinel(reason.ScheduleOverlap, "the schedule's previous task has not finished")
 )
 
 // Schedule adds a task to its queue at regular times. It needs either Cron or

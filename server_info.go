@@ -13,8 +13,8 @@ import (
 // Errors of Client.ServerInfo, for comparisons with errors.Is.
 var (
 	ErrFeatureNotEnabled = sentinel(reason.FeatureNotEnabled, "the feature needs a higher feature level")
-	ErrUnknownFeature    = sentinel(reason.UnknownFeature, "the server does not have the feature")
-	ErrUnknownMethod     = sentinel(reason.UnknownMethod, "the server does not have the call")
+	ErrUnknownFeature    = sentinel(reason.UnknownFeature, "the server does not support the feature")
+	ErrUnknownMethod     = sentinel(reason.UnknownMethod, "the server does not support the call")
 )
 
 // ServerInfo says what a server can do.

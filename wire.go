@@ -311,7 +311,7 @@ func (r *addResponse) decodeWire(data []byte) error {
 	return nil
 }
 
-var errResultCount = errors.New("switchyard: the number of results in the server's answer does not match the request")
+var errResultCount = errors.New("switchyard: the server returned the wrong number of results")
 
 // addOutcome is a result of AddTasksResponse.
 type addOutcome struct {

@@ -335,7 +335,7 @@ func (w *Worker) report(op string, job *Job, err error) {
 	}
 	text := "the server rejected the result of a task"
 	if op == "extend" {
-		text = "the lease of a task is lost"
+		text = "a task's lease was lost"
 	}
 	w.log.write(slog.LevelWarn, text, text, "op", op, "id", job.ID, "kind", job.Kind, "error", err)
 }

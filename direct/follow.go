@@ -82,7 +82,7 @@ func (f *follower) run(ctx context.Context) {
 		case failed := <-f.failures:
 			if time.Since(logged) >= logEvery {
 				logged = time.Now()
-				f.log.Warn("calls to a matching node fail; asking the cluster for its nodes", "node", failed.target, "err", failed.err)
+				f.log.Warn("calls to a matching node are failing; refreshing the list of nodes", "node", failed.target, "err", failed.err)
 			}
 		}
 		f.refresh(ctx)

@@ -265,7 +265,7 @@ func (c Config) Validate() error {
 		return errors.New("tls: set both cert and key")
 	}
 	if c.DataDir == "" && !c.Memory {
-		return errors.New("data_dir: it is empty; set a directory, or set memory: true")
+		return errors.New("data_dir: required; set a directory, or set memory: true")
 	}
 	if c.Durability != DurabilityFsync && c.Durability != DurabilityInterval {
 		return fmt.Errorf("durability: %q is unknown; use fsync or interval", c.Durability)

@@ -58,7 +58,7 @@ func (c Config) validateAccess() error {
 		case err != nil || u.Host == "" || u.Scheme != "https" && (u.Scheme != "http" || !IsLoopback(u.Host)):
 			return fmt.Errorf("access.oidc.issuer: %q is not an https URL", o.Issuer)
 		case o.Audience == "":
-			return errors.New("access.oidc.audience: it is empty; set it, so that tokens for other services are refused")
+			return errors.New("access.oidc.audience: required, so that tokens for other services are rejected")
 		case !slices.ContainsFunc(c.Access.Rules, func(r AccessRule) bool { return r.Claim != "" }):
 			return errors.New("access.rules: no rule has a claim, so tokens would have no rights")
 		}
@@ -96,7 +96,7 @@ func (c Config) grantOf(r AccessRule) (access.Grant, error) {
 		grant.Rights |= right
 	}
 	if grant.Rights&access.Admin != 0 && (r.Namespace != "" && r.Namespace != "*" || len(r.Queues) > 0) {
-		return grant, errors.New("the right admin cannot be limited to a namespace or to queues; use manage")
+		return grant, errors.New("the admin right cannot be limited to a namespace or to queues; use manage")
 	}
 	return grant, grant.Check()
 }

@@ -130,7 +130,7 @@ func (c SpreadConfig) gradual() (routing.Gradual[int], error) {
 		*t.to = at
 	}
 	if g.End.Before(g.Start) {
-		return g, errors.New("end: it must not be before start")
+		return g, errors.New("end: must not be before start")
 	}
 	return g, nil
 }
@@ -177,7 +177,7 @@ func (c Config) validateCluster() error {
 		return nil
 	}
 	if len(c.Roles) == 0 {
-		return errors.New("roles: it is empty; use one or more of frontend, matching and storage")
+		return errors.New("roles: required; use one or more of frontend, matching and storage")
 	}
 	if err := c.validateNames(); err != nil {
 		return err
@@ -187,7 +187,7 @@ func (c Config) validateCluster() error {
 		return err
 	}
 	if n := len(cl.Secret); n > 0 && n < membership.MinSecret {
-		return fmt.Errorf("cluster.secret: it has %d bytes, but needs at least %d", n, membership.MinSecret)
+		return fmt.Errorf("cluster.secret: too short (%d bytes); it needs at least %d", n, membership.MinSecret)
 	}
 	// Half a configuration must not end in a cluster without encryption.
 	if t := cl.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "" || t.CA == "") {
@@ -231,10 +231,10 @@ func (c Config) validateNames() error {
 		{"cluster.replica_set", cl.ReplicaSet, c.has(RoleStorage), membership.MaxName},
 	} {
 		if n.needed && n.value == "" {
-			return fmt.Errorf("%s: it is empty, but a node of a cluster needs it", n.name)
+			return fmt.Errorf("%s: required in a cluster", n.name)
 		}
 		if len(n.value) > n.limit {
-			return fmt.Errorf("%s: it has %d bytes, but at most %d are allowed", n.name, len(n.value), n.limit)
+			return fmt.Errorf("%s: too long (%d bytes); at most %d are allowed", n.name, len(n.value), n.limit)
 		}
 		if i := strings.IndexFunc(n.value, notInName); i >= 0 {
 			return fmt.Errorf("%s: %q contains %q; use only letters, digits and . _ -", n.name, n.value, n.value[i:i+1])
@@ -259,16 +259,16 @@ func (cl ClusterConfig) validateAddresses() error {
 			return fmt.Errorf("%s: %w", a.name, err)
 		}
 		if len(a.value) > membership.MaxAddress {
-			return fmt.Errorf("%s: it has %d bytes, but at most %d are allowed", a.name, len(a.value), membership.MaxAddress)
+			return fmt.Errorf("%s: too long (%d bytes); at most %d are allowed", a.name, len(a.value), membership.MaxAddress)
 		}
 	}
 	// Without an address to advertise, the others get the one at which this node listens. An
 	// address like 0.0.0.0 means something else on each machine.
 	if cl.Advertise == "" && anyHost(cl.Listen) {
-		return fmt.Errorf("cluster.advertise: it is empty; set the address at which other nodes reach this one, because they cannot connect to %q", cl.Listen)
+		return fmt.Errorf("cluster.advertise: required; set the address at which other nodes reach this one, because they cannot connect to %q", cl.Listen)
 	}
 	if cl.GossipAdvertise == "" && anyHost(cl.Gossip) {
-		return fmt.Errorf("cluster.gossip_advertise: it is empty; set the address at which other nodes reach this one, because they cannot connect to %q", cl.Gossip)
+		return fmt.Errorf("cluster.gossip_advertise: required; set the address at which other nodes reach this one, because they cannot connect to %q", cl.Gossip)
 	}
 	for _, s := range cl.Seeds {
 		if err := checkAddress(s); err != nil {

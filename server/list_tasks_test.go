@@ -42,9 +42,9 @@ func TestHTTP_tasksAreFilteredByTheParametersOfTheURL(t *testing.T) {
 	}
 	// A condition that is ignored would select too many tasks.
 	for query, want := range map[string]string{
-		"filter.kind=x":                           "no parameter",
-		"filter.key[a]=x":                         "no parameter",
-		"filter.headers[a[b]=x":                   "no parameter",
+		"filter.kind=x":                           "unknown parameter",
+		"filter.key[a]=x":                         "unknown parameter",
+		"filter.headers[a[b]=x":                   "unknown parameter",
 		"filter.headers=x":                        "[NAME]=VALUE",
 		"filter.headers[a]=1&filter.headers[a]=2": "twice",
 		"filter.addedAfter=yesterday":             "a time such as",

@@ -217,7 +217,7 @@ func TestCluster_rolesOnNodesOfTheirOwn(t *testing.T) {
 	defer cancel()
 	_, err := v1.NewTaskServiceClient(connect(t, c.nodes["match1"].Server)).AddTasks(ctx, &v1.AddTasksRequest{Queue: "q", Tasks: []*v1.TaskSpec{{Kind: "k"}}})
 	if reason.Of(err) != reason.NotReady {
-		t.Errorf("a node without the role frontend answers %v", err)
+		t.Errorf("a node without the frontend role answers %v", err)
 	}
 }
 

@@ -124,7 +124,7 @@ func (s *Server) reload() ([]Change, error) {
 	if next.Log.Level != old.Log.Level {
 		h, ok := s.logger.Handler().(leveledHandler)
 		if !ok {
-			return nil, errors.New("log.level is decided by the program that runs this node")
+			return nil, errors.New("log.level is controlled by the program that embeds this node")
 		}
 		level, _ := next.Log.level() // validated above
 		// Above the level audit, the log loses the audit events, beginning with this reload's.

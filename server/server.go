@@ -224,7 +224,7 @@ func (s *Server) Ready() error {
 }
 
 var errNoFrontend = reason.New(codes.Unavailable, reason.NotReady, nil,
-	"this node does not have the role frontend; connect to a node that has it")
+	"this node does not have the frontend role; connect to a node that has it")
 
 var errStopping = reason.New(codes.Unavailable, reason.ShuttingDown, nil, "the node is shutting down")
 

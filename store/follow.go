@@ -35,7 +35,7 @@ func (c *Client) follow() {
 	for c.pause(lookRest, nil, nil) && c.pause(lookEvery, changed, c.wanted) {
 		changed = c.route.Changed() // before the look: what changes during it is a reason for the next one
 		if err := c.look(); err != nil && c.ctx.Err() == nil {
-			c.options.Logger.Warn("cannot update the view of the cluster: no node answers", "err", err)
+			c.options.Logger.Warn("cannot update the view of the cluster: no node is responding", "err", err)
 		}
 		c.mu.Lock()
 		close(c.looked)

@@ -148,7 +148,7 @@ func (g *Grant) Check() error {
 	}
 	for _, q := range g.Queues {
 		if q == "" || strings.Contains(strings.TrimSuffix(q, "*"), "*") {
-			return fmt.Errorf("%q is not the name of a queue or a prefix with * at its end", q)
+			return fmt.Errorf("%q is not a queue name or a prefix that ends in *", q)
 		}
 	}
 	return nil

@@ -53,10 +53,10 @@ func ParseKey(text string) (id string, err error) {
 	id, secret, ok := strings.Cut(rest, "_")
 	checkLen := keyText.EncodedLen(4)
 	if !ok || len(id) != keyText.EncodedLen(keyIDBytes) || len(secret) != keyText.EncodedLen(keySecretBytes)+checkLen {
-		return "", fmt.Errorf("%w: its length is wrong", errNoKey)
+		return "", fmt.Errorf("%w: wrong length", errNoKey)
 	}
 	if body := text[:len(text)-checkLen]; check(body) != text[len(body):] {
-		return "", fmt.Errorf("%w: it contains a wrong character", errNoKey)
+		return "", fmt.Errorf("%w: invalid character", errNoKey)
 	}
 	return id, nil
 }

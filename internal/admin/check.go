@@ -203,7 +203,7 @@ func (c *check) member(set *router.ReplicaSetInfo, m *router.MemberInfo) *v1.Sto
 		f.Repair = "start its node; if the node is lost permanently, remove it with: switchyard shard remove-member " + set.Name + " " + m.ID
 	case m.State == engine.Failed:
 		f.Text = "its store has failed: " + m.Warning
-		f.Repair = "see the log of its node, and docs/operations.md"
+		f.Repair = "see its node's log, and docs/operations.md"
 	case memberState(set, m) == memberNone:
 		f.Severity, f.Kind, f.Text = severityWarning, kindStranger, "its node is running, but it is not a member of the replica set"
 		f.Repair = "add it with: switchyard shard add-member " + set.Name + " " + m.ID + "; or stop the node"
@@ -352,7 +352,7 @@ func judgeOwner(b shard.BucketID, p *places) *v1.StoreFinding {
 		switch at.state {
 		case shard.Receiving:
 			f.Kind = kindMoving
-			f.Text = fmt.Sprintf("its move from %s to %s does not finish", at.peer, at.set)
+			f.Text = fmt.Sprintf("its move from %s to %s is stuck", at.peer, at.set)
 			f.Repair = fmt.Sprintf("it finishes when both masters answer; if %s is lost permanently, keep the rows that have arrived with: switchyard shard force-create BUCKETS %s", at.peer, at.set)
 			return f
 		case shard.Sent:

@@ -27,7 +27,7 @@ func (c *check) files(ctx context.Context, set *router.ReplicaSetInfo) (damaged 
 		case ctx.Err() != nil:
 			return false, ctx.Err()
 		case err != nil:
-			f.Kind, f.Text, f.Repair = kindNotChecked, "its files could not be verified: "+err.Error(), "see the log of its node, then run the check again"
+			f.Kind, f.Text, f.Repair = kindNotChecked, "its files could not be verified: "+err.Error(), "see its node's log, then run the check again"
 		case rows != "":
 			damaged = true
 			f.Text = "a table of its rows or its log is damaged, so the members were not compared: " + rows

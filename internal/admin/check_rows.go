@@ -63,7 +63,7 @@ func (c *check) deepSet(ctx context.Context, set string) error {
 			}
 			missing = append(missing, id)
 			err := c.report(&v1.StoreFinding{Severity: severityError, Kind: kindNotChecked, ReplicaSet: set, Member: id,
-				Text: "it did not report its rows", Repair: "it may be behind, or have stopped because of damage; see the log of its node, then run the check again"})
+				Text: "it did not report its rows", Repair: "it may be behind, or have stopped because of damage; see its node's log, then run the check again"})
 			if err != nil {
 				return err
 			}

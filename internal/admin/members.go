@@ -27,7 +27,7 @@ func (s *Service) AddReplica(ctx context.Context, req *v1.AddReplicaRequest) (*v
 		case !ok:
 			return nil, misconfigured(req.GetReplicaSet(), "node %s does not exist; see: switchyard cluster members", req.GetNode())
 		case !n.Roles.Has(membership.Storage):
-			return nil, misconfigured(req.GetReplicaSet(), "node %s does not have the role storage", n.Name)
+			return nil, misconfigured(req.GetReplicaSet(), "node %s does not have the storage role", n.Name)
 		case n.ReplicaSet != req.GetReplicaSet():
 			return nil, misconfigured(req.GetReplicaSet(), "node %s is configured for replica set %s", n.Name, n.ReplicaSet)
 		case n.InternalAddress == "":

@@ -36,7 +36,7 @@ func TestMembers_comeGoAndHandOver(t *testing.T) {
 		{Name: "z1", ClusterID: localsets.ClusterID, Roles: membership.Storage, ReplicaSet: "z", InternalAddress: "127.0.0.1:1"},
 	}
 	c = serve(t, c.Cluster, o)
-	for node, says := range map[string]string{"f1": "role storage", "z1": "replica set z"} {
+	for node, says := range map[string]string{"f1": "storage role", "z1": "replica set z"} {
 		_, err := c.client.AddReplica(ctx, &v1.AddReplicaRequest{ReplicaSet: "a", Node: node})
 		wantReason(t, err, codes.InvalidArgument, shard.InvalidConfig, says)
 	}

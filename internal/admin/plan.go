@@ -61,7 +61,7 @@ func group(nodes []membership.Node) (map[string][]membership.Node, error) {
 		}
 		switch other := addresses[n.InternalAddress]; {
 		case n.ReplicaSet == "":
-			return nil, misconfigured("", "node %s has the role storage but no replica set; set cluster.replica_set", n.Name)
+			return nil, misconfigured("", "node %s has the storage role but no replica set; set cluster.replica_set", n.Name)
 		case n.InternalAddress == "":
 			return nil, misconfigured(n.ReplicaSet, "node %s does not publish an address for other nodes; set cluster.advertise", n.Name)
 		case other != "":
@@ -90,7 +90,7 @@ func checkWanted(w Wanted, sets map[string][]membership.Node) error {
 	case w.ReplicaSets < 0 || w.Members < 0:
 		return misconfigured("", "the expected numbers must not be negative, but are %d replica sets of %d members", w.ReplicaSets, w.Members)
 	case len(sets) == 0:
-		return misconfigured("", "no node with the role storage is running")
+		return misconfigured("", "no node with the storage role is running")
 	case w.ReplicaSets != 0 && len(sets) != w.ReplicaSets:
 		return misconfigured("", "expected %d replica sets, but found %d: %s; see: switchyard cluster members", w.ReplicaSets, len(sets), strings.Join(names, ", "))
 	}

@@ -150,7 +150,7 @@ func (j *comparison) readAll(ctx context.Context, limit chan struct{}) {
 			if err != nil {
 				j.unread = append(j.unread, &v1.StoreFinding{
 					Severity: severityError, Kind: kindNotChecked, ReplicaSet: j.set, Member: id, Text: "its rows could not be read: " + err.Error(),
-					Repair: "see the log of its node, then run the check again",
+					Repair: "see its node's log, then run the check again",
 				})
 			}
 			return nil

@@ -23,7 +23,7 @@ func newLimit(of, setting string, bytes int64, refused *prometheus.CounterVec) l
 	return limit{
 		share: bytes / shares, refused: refused.WithLabelValues(of),
 		err: reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"setting": setting, "limit": strconv.FormatInt(bytes, 10)},
-			"this %s has used up its memory for requests and responses; retry later, or send less at once", of),
+			"this %s has reached its memory limit for requests and responses; retry later, or send smaller requests", of),
 	}
 }
 

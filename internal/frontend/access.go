@@ -79,12 +79,12 @@ func (f *Frontend) authorize(ctx context.Context, m *method.Method, req any) (*a
 		meta["queue"] = cut(queue, 255)
 	}
 	return id, reason.New(codes.PermissionDenied, reason.AccessDenied, meta,
-		"the %s %q does not have the right %q %s", id.Credential, id.Name, right, where)
+		"the %s %q does not have the %q right %s", id.Credential, id.Name, right, where)
 }
 
 // errLapsed has metadata that tells a worker to poll again, since it may have a newer key by now.
 var errLapsed = reason.New(codes.Unauthenticated, reason.Unauthenticated, map[string]string{"lapsed": "true"},
-	"the caller lost its access while it waited: its API key was revoked or has expired, or the server now needs one")
+	"access was lost while waiting: the API key was revoked or has expired, or the server now requires one")
 
 // abandoned returns an error if the caller of a call that has waited is gone or has lost its access.
 func (c *call) abandoned(ctx context.Context, req any) error {

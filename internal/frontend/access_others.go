@@ -48,5 +48,5 @@ func needOn(id *access.Identity, right access.Right, namespace, queue, field str
 		return nil
 	}
 	return reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": right.String(), "field": field, "queue": cut(queue, 255)},
-		"%s needs the right %q on queue %q, which the %s %q does not have", field, right, shorten(queue), id.Credential, id.Name)
+		"%s needs the %q right on queue %q, which the %s %q does not have", field, right, shorten(queue), id.Credential, id.Name)
 }

@@ -179,7 +179,7 @@ func (l *limits) checkAnswer(a *v1.AnswerCallsRequest_Answer) error {
 		return err
 	}
 	if len(a.Payload) > l.PayloadBytes {
-		return tooLarge(reason.PayloadTooLarge, "payload", l.PayloadBytes, "the payload of the answer has %d bytes, but at most %d are allowed", len(a.Payload), l.PayloadBytes)
+		return tooLarge(reason.PayloadTooLarge, "payload", l.PayloadBytes, "the answer's payload has %d bytes, but at most %d are allowed", len(a.Payload), l.PayloadBytes)
 	}
 	a.Error = cut(a.Error, l.ErrorBytes)
 	return checkFormat(a.GetPayloadFormat(), a.Payload)

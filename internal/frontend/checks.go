@@ -198,7 +198,7 @@ func checkToken(token []byte) error {
 	case len(token) == 0:
 		return invalid(reason.InvalidLeaseToken, "lease_token", "the lease token is empty; copy it from the polled task")
 	case len(token) > maxTokenBytes:
-		return invalid(reason.InvalidLeaseToken, "lease_token", "the lease token with %d bytes is not from this server; copy it unchanged from the polled task", len(token))
+		return invalid(reason.InvalidLeaseToken, "lease_token", "the lease token (%d bytes) is invalid; copy it unchanged from the polled task", len(token))
 	}
 	return nil
 }
@@ -230,7 +230,7 @@ func (l *limits) page(size *int32, token string) error {
 			"page_size is %d; it must be between 1 and %d", *size, l.PageSize)
 	}
 	if len(token) > maxPageTokenBytes {
-		return invalid(reason.InvalidPageToken, "page_token", "the page token is not from this server; copy it unchanged from the previous response")
+		return invalid(reason.InvalidPageToken, "page_token", "the page token is invalid; copy it unchanged from the previous response")
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (f *Frontend) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGrou
 
 func checkErrorGroup(field, id string) error {
 	if !errorgroup.ValidID(id) {
-		return invalid(reason.InvalidErrorGroup, field, "%s is not the ID of an error group, which has %d hexadecimal digits in lower case; "+
+		return invalid(reason.InvalidErrorGroup, field, "%s must be an error group ID of %d lowercase hex digits; "+
 			"ListErrorGroups and switchyard queue errors show them", field, errorgroup.IDLength)
 	}
 	return nil

@@ -183,7 +183,7 @@ func (f *Frontend) begin(ctx context.Context, m *method.Method, req any) (contex
 	}
 	if n := counter.Add(1); n > limit && n > limit+f.reserve(ctx) {
 		counter.Add(-1)
-		return ctx, c, overloaded("in_flight_"+what, limit, "the node already has %d %s in progress, which is its limit; retry later", limit, what)
+		return ctx, c, overloaded("in_flight_"+what, limit, "the node has reached its limit of %d %s in progress; retry later", limit, what)
 	}
 	c.counter = counter
 	if waits && c.identity.Valid != nil {
@@ -218,7 +218,7 @@ func (c *call) hold(n int64) error {
 	limit := c.f.limits.Load().InFlightBytes
 	if c.f.bytes.Add(n) > limit {
 		c.f.bytes.Add(-n)
-		return overloaded("in_flight_bytes", limit, "the node is already storing %d bytes of tasks, which is its limit; retry later", limit)
+		return overloaded("in_flight_bytes", limit, "the node has reached its limit of %d bytes of tasks being stored; retry later", limit)
 	}
 	c.bytes = n
 	return nil
@@ -229,7 +229,7 @@ func (c *call) hold(n int64) error {
 func (c *call) end(err *error) {
 	if p := recover(); p != nil {
 		c.f.logger.Error("call panicked", "method", c.method.Short, "panic", p, "stack", string(debug.Stack()))
-		*err = reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the log of the server", c.method.Short)
+		*err = reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the server's log", c.method.Short)
 	}
 	if c.cancel != nil {
 		c.cancel()

@@ -40,7 +40,7 @@ func (l *limits) checkFilter(f *v1.TaskFilter) error {
 	}
 	// A newer client may send a condition that this server does not know. Ignoring it would select too many tasks.
 	if len(f.ProtoReflect().GetUnknown()) > 0 {
-		return invalid(reason.InvalidFilter, "filter", "the filter has a condition that this server does not know; upgrade the server")
+		return invalid(reason.InvalidFilter, "filter", "the filter has a condition that this server does not support; upgrade the server")
 	}
 	for _, s := range f.States {
 		if _, ok := v1.TaskState_name[int32(s)]; !ok || s == v1.TaskState_TASK_STATE_UNSPECIFIED {

@@ -24,7 +24,7 @@ func (f *Frontend) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) 
 		}
 		// A newer client may mean something by them that narrows or softens the change.
 		if len(req.ProtoReflect().GetUnknown()) > 0 {
-			return invalid(reason.InvalidRequest, "", "the request has a field that this server does not know; upgrade the server")
+			return invalid(reason.InvalidRequest, "", "the request has a field that this server does not support; upgrade the server")
 		}
 		if req.IncludeFailedDependents != nil {
 			if err := f.require(feature.DeathCauses); err != nil {
@@ -72,7 +72,7 @@ func (l *limits) checkSelection(req *v1.UpdateTasksRequest) error {
 // checkAction makes sure that the action has its argument, and that there is none for another action.
 func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 	if req.Action == v1.TaskAction_TASK_ACTION_UNSPECIFIED {
-		return invalid(reason.InvalidRequest, "action", "the request has no action; set it to what should be done to the tasks")
+		return invalid(reason.InvalidRequest, "action", "action is required")
 	}
 	if _, ok := v1.TaskAction_name[int32(req.Action)]; !ok {
 		return invalidEnum(reason.InvalidRequest, "action", req.Action)
@@ -96,11 +96,11 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 	case req.Priority < 0 || req.Priority > 5:
 		return invalid(reason.InvalidPriority, "priority", "priority is %d; it must be between 1 and 5", req.Priority)
 	case req.Action == v1.TaskAction_TASK_ACTION_RELEASE && req.RateLimit != 0:
-		return invalid(reason.InvalidRequest, "rate_limit", "a release cannot have a rate limit, because a worker could go on with the rest of a group meanwhile")
+		return invalid(reason.InvalidRequest, "rate_limit", "a release cannot have a rate limit, because a worker could continue with the rest of a group in the meantime")
 	case req.IncludeFailedDependents != nil && req.Action != v1.TaskAction_TASK_ACTION_MOVE:
 		return invalid(reason.InvalidRequest, "include_failed_dependents", "include_failed_dependents is only for the action %v", v1.TaskAction_TASK_ACTION_MOVE)
 	case req.ToQueue != "" && req.ToQueue == req.Queue:
-		return invalid(reason.InvalidRequest, "to_queue", "to_queue is the queue that the tasks are in; name another one")
+		return invalid(reason.InvalidRequest, "to_queue", "to_queue must differ from the source queue")
 	}
 	return cmp.Or(l.checkStart(req.RunAt, req.Delay, time.Now()), l.checkOtherQueue("to_queue", req.ToQueue))
 }

@@ -134,7 +134,7 @@ func (f *Frontend) EndWorkerPolls(ctx context.Context, req *v1.EndWorkerPollsReq
 			return err
 		}
 		if req.Identity == "" {
-			return invalid(reason.InvalidIdentity, "identity", "the identity is missing; set it to the identity of the worker whose polls should end")
+			return invalid(reason.InvalidIdentity, "identity", "identity is required; set it to the worker whose polls should end")
 		}
 		return f.limits.Load().checkIdentity(req.Identity)
 	})

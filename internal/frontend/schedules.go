@@ -99,7 +99,7 @@ func checkTimes(s *v1.ScheduleSpec) error {
 	case (s.GetCron() == "") == (s.GetEvery() == nil):
 		return invalid(reason.InvalidSchedule, "cron", "a schedule needs exactly one of cron and every")
 	case s.Every != nil && s.TimeZone != "":
-		return invalid(reason.InvalidSchedule, "time_zone", "an interval does not follow a time zone; use cron for times of day")
+		return invalid(reason.InvalidSchedule, "time_zone", "time_zone applies only to cron; use cron for times of day")
 	case len(s.Cron) > maxCronBytes:
 		return tooLarge(reason.InvalidSchedule, "cron", maxCronBytes, "cron has %d bytes, but at most %d are allowed", len(s.Cron), maxCronBytes)
 	case s.StartAt != nil && s.EndAt != nil && s.EndAt.AsTime().Before(s.StartAt.AsTime()):
@@ -136,12 +136,12 @@ func (l *limits) checkTemplate(s *v1.ScheduleSpec) error {
 	case t == nil:
 		return invalid(reason.InvalidSchedule, "task", "the schedule has no task")
 	case t.Id != "" || t.RunAt != nil || t.Delay != nil:
-		return invalid(reason.InvalidSchedule, "task", "the task of a schedule gets its id and its time from each fire; remove id, run_at and delay")
+		return invalid(reason.InvalidSchedule, "task", "a scheduled task gets its ID and time from each run; remove id, run_at and delay")
 	case len(t.After) > 0 || t.Batch != nil || t.BatchSize != 0:
-		return invalid(reason.InvalidSchedule, "task", "the task of a schedule cannot have dependencies or a batch; let its handler add such tasks")
+		return invalid(reason.InvalidSchedule, "task", "a scheduled task cannot have dependencies or a batch; let its handler add such tasks")
 	case t.Unique != nil && s.Overlap > v1.ScheduleSpec_OVERLAP_ALLOW:
 		// A merged task has no id of its own, so the next fire could not find it.
-		return invalid(reason.InvalidSchedule, "overlap", "both overlap and the task's unique value say what happens to a second task; use one of them")
+		return invalid(reason.InvalidSchedule, "overlap", "overlap cannot be combined with a unique value on the task; use one of them")
 	}
 	return l.checkTask(s.Task, time.Now())
 }

@@ -200,11 +200,11 @@ func (l *limits) checkIdentity(identity string) error {
 func (l *limits) checkSticky(worker string) error {
 	if len(worker) > min(l.IdentityBytes, maxTokenBytes/2) {
 		return tooLarge(reason.InvalidIdentity, "sticky_worker", l.IdentityBytes,
-			"the name of the worker has %d bytes, but at most %d are allowed", len(worker), min(l.IdentityBytes, maxTokenBytes/2))
+			"the worker name has %d bytes, but at most %d are allowed", len(worker), min(l.IdentityBytes, maxTokenBytes/2))
 	}
 	for i := 0; i < len(worker); i++ {
 		if charClass[worker[i]]&charControl != 0 {
-			return invalid(reason.InvalidIdentity, "sticky_worker", "the name of the worker %q contains a control character", shorten(worker))
+			return invalid(reason.InvalidIdentity, "sticky_worker", "the worker name %q contains a control character", shorten(worker))
 		}
 	}
 	return nil

@@ -56,14 +56,14 @@ func (g Gate) AdminOnly(ctx context.Context) error {
 	if from.sameMachine() {
 		meta = map[string]string{"address": from.local.String(), "admin_address": g.AdminAddress}
 	}
-	return reason.New(codes.PermissionDenied, reason.AdminOnly, meta, "this is served only on the node's admin address (the setting admin.listen)")
+	return reason.New(codes.PermissionDenied, reason.AdminOnly, meta, "this call is available only on the node's admin address (admin.listen)")
 }
 
 // keysWait bounds how long a call waits until the node knows the API keys.
 const keysWait = time.Second
 
 var errKeysUnknown = reason.New(codes.Unavailable, reason.NotReady, nil,
-	"this node does not know the API keys yet, because it has not reached the store")
+	"this node has not loaded the API keys yet, because it has not reached the store")
 
 // directory returns the API keys. A node that has just started knows them as soon as it reaches the
 // store, which the call needs anyway.
@@ -104,7 +104,7 @@ func (g Gate) Identify(ctx context.Context) (*access.Identity, error) {
 }
 
 var errKeyUnconfirmed = reason.New(codes.Unavailable, reason.NotReady, nil,
-	"this node does not know the API key, and cannot look it up in the store now; retry")
+	"cannot verify the API key because the store is unavailable; retry")
 
 // bearer returns the key or token of a call, and whether it has an authorization header at all.
 // All protocols put that into the metadata of gRPC.
@@ -253,11 +253,11 @@ func (g Gate) authorize(ctx context.Context, m *method.Method) (*access.Identity
 	id, err := g.Identify(ctx)
 	if errors.Is(err, errKeysUnknown) && !g.closed() {
 		return nil, reason.New(codes.Unavailable, reason.NotReady, nil,
-			"this node has not reached the store yet, so it takes operators' commands only from its own machine, or with the key of access.root_key_file")
+			"this node has not reached the store yet, so it accepts operator commands only from its own machine or with the key in access.root_key_file")
 	}
 	if err == nil && !id.Has(m.Right) {
 		err = reason.New(codes.PermissionDenied, reason.AccessDenied, map[string]string{"right": m.Right.String()},
-			"the %s %q does not have the right %q", id.Credential, id.Name, m.Right)
+			"the %s %q does not have the %q right", id.Credential, id.Name, m.Right)
 	}
 	if audit.Refusal(err) {
 		g.AuditCall(ctx, id, m.Short, nil)(err)

@@ -286,7 +286,7 @@ var errNotUTF8 = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
 
 func panicked(logger *slog.Logger, name string, p any) error {
 	logger.Error("call panicked", "method", name, "panic", p, "stack", string(debug.Stack()))
-	return reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the log of the server", name)
+	return reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the server's log", name)
 }
 
 // recoverStream turns a panic in a streaming method into an INTERNAL error, and counts refusals.

@@ -294,9 +294,9 @@ func writeErrorBody(w http.ResponseWriter, logger *slog.Logger, body ErrorBody) 
 // writeRoutingError answers a request that no call has.
 func writeRoutingError(w http.ResponseWriter, r *http.Request, logger *slog.Logger, code int) {
 	OriginOf(r.Context()).Account.Waste(0)
-	message := "nothing was found at " + r.URL.Path + "; see /openapi.json for all calls"
+	message := "no route for " + r.URL.Path + "; see /openapi.json for all calls"
 	if code == http.StatusMethodNotAllowed {
-		message = r.Method + " is not a method of " + r.URL.Path + "; see /openapi.json for all calls"
+		message = r.Method + " is not allowed for " + r.URL.Path + "; see /openapi.json for all calls"
 	}
 	body := ErrorBody{Status: code, Code: rpccode.Code_UNIMPLEMENTED.String(), Reason: reason.UnknownMethod, Message: message}
 	if code == http.StatusBadRequest {

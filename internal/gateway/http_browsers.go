@@ -17,7 +17,7 @@ import (
 var (
 	errCrossOrigin = reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "requests from web pages of other origins are not allowed")
 	errUnknownHost = reason.New(codes.PermissionDenied, reason.AccessDenied, nil,
-		"the node does not know the name in the Host header; use its IP address, or add the name to access.hosts")
+		"unknown name in the Host header; use the node's IP address, or add the name to access.hosts")
 	errNotJSON = reason.New(codes.InvalidArgument, reason.InvalidRequest, nil,
 		"the request needs the header Content-Type: application/json")
 )

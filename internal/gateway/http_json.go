@@ -182,7 +182,7 @@ func readPayload(all []jsonField) ([]jsonField, error) {
 			continue
 		}
 		if used != "" {
-			return nil, &fieldError{m.key, fmt.Errorf("%s is set too; a payload is in one of payload, text and json", used)}
+			return nil, &fieldError{m.key, fmt.Errorf("%s is also set; use only one of payload, text and json", used)}
 		}
 		used = m.key
 		var payload []byte
@@ -268,7 +268,7 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 		}
 		f := fieldOf(t.Descriptor(), m.key)
 		if f == nil {
-			return &fieldError{"", fmt.Errorf("there is no field %.100q", m.key)}
+			return &fieldError{"", fmt.Errorf("unknown field %.100q", m.key)}
 		}
 		path, value := m.key, m.value
 		var items []json.RawMessage
@@ -283,6 +283,12 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 		if f.Enum() != nil && (!f.IsList() || items != nil) {
 			return &fieldError{path, fmt.Errorf("%.100s is not %s", value, expected(f))}
 		}
+		if f.Message() != nil && f.Message().FullName() == "google.protobuf.Duration" {
+			return &fieldError{path, fmt.Errorf(`%.100s is not a valid duration; use seconds, such as "300s"`, value)}
+		}
+		if f.Message() != nil && f.Message().FullName() == "google.protobuf.Timestamp" {
+			return &fieldError{path, fmt.Errorf("%.100s is not %s", value, expected(f))}
+		}
 		if f.Message() == nil || f.IsMap() || f.Message().ParentFile().Package() != t.Descriptor().ParentFile().Package() {
 			return &fieldError{path, plainError(err)}
 		}
@@ -295,8 +301,9 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 	return &fieldError{"", plainError(err)}
 }
 
-// position is what protojson writes before an error. It would be the place within a part of the document.
-var position = regexp.MustCompile(`^(proto:\s*)?(syntax error\s*)?(\(line \d+:\d+\):\s*)?`)
+// position matches the prefix of protojson's errors, whose line and column refer to a fragment of the document.
+// In some builds, protojson writes a no-break space.
+var position = regexp.MustCompile(`^(proto:[\s\x{a0}]*)?(syntax error\s*)?(\(line \d+:\d+\):\s*)?`)
 
 func plainError(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {

@@ -49,3 +49,13 @@ func TestHTTP_largeResponsesHaveTheSameJSONAsSmallOnes(t *testing.T) {
 		require.Equal(t, string(want), string(got))
 	}
 }
+
+func TestHTTP_invalidValuesAreExplainedWithoutProtobufTerms(t *testing.T) {
+	for task, want := range map[string]string{
+		`{"delay":"5m"}`:       `tasks[0].delay: "5m" is not a valid duration; use seconds, such as "300s"`,
+		`{"runAt":"tomorrow"}`: `tasks[0].runAt: "tomorrow" is not a time such as 2030-01-02T15:04:05Z`,
+		`{"kind":5}`:           `tasks[0].kind: invalid value for string field kind: 5`,
+	} {
+		require.EqualError(t, jsonMarshaler{}.Unmarshal([]byte(`{"tasks":[`+task+`]}`), &v1.AddTasksRequest{}), want)
+	}
+}

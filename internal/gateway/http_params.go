@@ -33,12 +33,12 @@ func useAll(next runtime.HandlerFunc, logger *slog.Logger) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, path map[string]string) {
 		query, err := url.ParseQuery(r.URL.RawQuery)
 		if err != nil {
-			writeError(w, r, logger, unusable("query", "the URL's parameters cannot be read: %v", err))
+			writeError(w, r, logger, unusable("query", "invalid query string: %v", err))
 			return
 		}
 		for name := range query {
 			if _, twice := path[name]; twice {
-				writeError(w, r, logger, unusable(name, "%s is in the URL's path, so it cannot be a parameter too", name))
+				writeError(w, r, logger, unusable(name, "%s is already in the path, so it cannot also be a query parameter", name))
 				return
 			}
 		}
@@ -78,7 +78,7 @@ func (a *answerOfQuery) WriteHeader(status int) {
 	for name := range a.query {
 		a.refused = true
 		clear(a.query)
-		writeError(a.ResponseWriter, a.request, a.logger, unusable(name, "the method has no parameter %.100q", name))
+		writeError(a.ResponseWriter, a.request, a.logger, unusable(name, "unknown parameter %.100q", name))
 	}
 	if !a.refused {
 		a.ResponseWriter.WriteHeader(status)
@@ -118,7 +118,7 @@ func (q strictQuery) read(m proto.Message, values url.Values, filter *utilities.
 		}
 		field, path := fieldAt(m.ProtoReflect().Descriptor(), fieldName)
 		if field == nil || entry != "" && !field.IsMap() {
-			return nil, unusable(name, "the method has no parameter %.100q", name)
+			return nil, unusable(name, "unknown parameter %.100q", name)
 		}
 		if entry != "" {
 			path += "." + entry
@@ -238,7 +238,7 @@ func maskByNames(update *v1.UpdateQueueRequest, data []byte, inURL []string) err
 	}
 	if len(data) > 0 {
 		if err := json.Unmarshal(data, &body); err != nil {
-			return unusable("config", "config cannot be read: %v", err)
+			return unusable("config", "invalid config: %v", err)
 		}
 	}
 	named := settingsNamed(update.GetConfig().ProtoReflect().Descriptor(), "", body.Config)

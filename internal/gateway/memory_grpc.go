@@ -87,7 +87,7 @@ func meterStreaming(limits api.Limits, g Gate) grpc.StreamServerInterceptor {
 		if from.streaming.Add(1) > limit {
 			from.Account.Waste(0)
 			return reason.New(codes.ResourceExhausted, reason.Overloaded, nil,
-				"this connection already has %d streaming calls, which is its limit; end one, or use another connection", limit)
+				"this connection has reached its limit of %d streaming calls; close one, or use another connection", limit)
 		}
 		s := &meteredStream{stream, received{cost: costOf(info.FullMethod, limits), account: from.Account}}
 		defer s.in.release()

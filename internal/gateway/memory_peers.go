@@ -36,7 +36,7 @@ func RegisterPartitions(s grpc.ServiceRegistrar, engine PartitionServer, memoryB
 }
 
 var errPeerBehind = reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"setting": "connections.memory_bytes"},
-	"the owner of the partition has used up its memory for responses to other nodes; retry later")
+	"the partition's owner is out of memory for responses to other nodes; retry later")
 
 // peerAnswer returns the receiver and the size of a large response to a poll. n is 0 for any other response.
 func peerAnswer(ctx context.Context, resp any) (to string, n int) {

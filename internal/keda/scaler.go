@@ -91,7 +91,7 @@ func (s Scaler) GetMetricSpec(ctx context.Context, ref *externalscaler.ScaledObj
 	if text, ok := ref.GetScalerMetadata()[keyPerReplica]; ok {
 		var err error
 		if target, err = strconv.ParseInt(text, 10, 32); err != nil || target < 1 {
-			return nil, invalid(keyPerReplica, "a whole number from 1 on")
+			return nil, invalid(keyPerReplica, "a positive integer")
 		}
 	}
 	spec := &externalscaler.MetricSpec{MetricName: metricName, TargetSize: target, TargetSizeFloat: float64(target)}
@@ -129,5 +129,5 @@ func (s Scaler) wanted(ctx context.Context, ref *externalscaler.ScaledObjectRef)
 
 // invalid does not repeat the value, which may be a misplaced secret.
 func invalid(key, want string) error {
-	return reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"field": key}, "%s in the metadata of the trigger must be %s", key, want)
+	return reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"field": key}, "%s in the trigger's metadata must be %s", key, want)
 }

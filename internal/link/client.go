@@ -165,7 +165,7 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 		_, err = io.ReadFull(x.in, answer)
 	}
 	if !stop() {
-		return nil, gstatus.Error(codes.Unavailable, "link: the server did not answer in time")
+		return nil, gstatus.Error(codes.Unavailable, "link: the server did not respond in time")
 	}
 	if err != nil || string(answer) != Preface {
 		nc.Close()
@@ -230,7 +230,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	}
 	data, err := c.opts.Codec.Marshal(args)
 	if err != nil {
-		return gstatus.Errorf(codes.Internal, "link: the request cannot be encoded: %v", err)
+		return gstatus.Errorf(codes.Internal, "link: cannot encode the request: %v", err)
 	}
 	if n := data.Len(); n > c.opts.MaxMessage {
 		data.Free()
@@ -352,7 +352,7 @@ func (x *clientConn) read() {
 			if p := x.take(f.call); p != nil {
 				err := x.c.opts.Codec.Unmarshal(mem.BufferSlice{f.body}, p.reply)
 				if err != nil {
-					err = gstatus.Errorf(codes.Internal, "link: the answer cannot be read: %v", err)
+					err = gstatus.Errorf(codes.Internal, "link: cannot decode the response: %v", err)
 				}
 				p.done <- err
 			}
@@ -374,7 +374,7 @@ func (x *clientConn) read() {
 func decodeError(b []byte) error {
 	var s status.Status
 	if err := proto.Unmarshal(b, &s); err != nil {
-		return gstatus.Errorf(codes.Internal, "link: the error cannot be read: %v", err)
+		return gstatus.Errorf(codes.Internal, "link: cannot decode the error: %v", err)
 	}
 	if codes.Code(s.GetCode()) == codes.OK {
 		return gstatus.Error(codes.Internal, "link: an error without a code")

@@ -61,7 +61,7 @@ func swap(tx *storage.Tx, args []byte) ([]byte, error) {
 			return nil, err
 		}
 		if n >= maxNamespaces {
-			return nil, reason.New(codes.ResourceExhausted, reason.QuotaExceeded, nil, "there are already %d namespaces, which is the limit; delete one", n)
+			return nil, reason.New(codes.ResourceExhausted, reason.QuotaExceeded, nil, "the limit of %d namespaces has been reached; delete one", n)
 		}
 	}
 	return []byte{1}, tx.Put(space, hash, name, r.Rest)

@@ -187,7 +187,7 @@ func (t *tenant) undecided() error {
 		return t.failure
 	}
 	return reason.New(codes.Unavailable, reason.NotReady, map[string]string{"namespace": t.name},
-		"the quotas of namespace %q cannot be checked, because a part of the store does not answer; retry", t.name)
+		"the quotas of namespace %q cannot be checked, because part of the store is unreachable; retry", t.name)
 }
 
 // refuse counts a refusal and returns its error.

@@ -148,7 +148,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, tr *raftrpc.
 		return nil, err
 	}
 	if err := reg.Register(e); err != nil {
-		return nil, errors.Join(fmt.Errorf("metrics of the store: %w", err), e.Close(ctx))
+		return nil, errors.Join(fmt.Errorf("cannot register the store metrics: %w", err), e.Close(ctx))
 	}
 	return e, nil
 }

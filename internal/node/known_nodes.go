@@ -48,7 +48,7 @@ func (k *knownNodes) update(change func()) {
 	defer k.mu.Unlock()
 	change()
 	if err := k.save(); err != nil {
-		k.logger.Warn("the list of the other nodes could not be saved; the next start relies on cluster.seeds", "err", err)
+		k.logger.Warn("cannot save the list of nodes; the next start will rely on cluster.seeds", "err", err)
 	}
 }
 

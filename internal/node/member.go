@@ -102,7 +102,7 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 		return nil, err
 	}
 	n := &Member{config: c, logger: logger, quotas: quotas}
-	n.outlook.Store(&outlook{waits: "this node has just started to look for it"})
+	n.outlook.Store(&outlook{waits: "this node has just started"})
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close(ctx))
@@ -250,7 +250,7 @@ func (n *Member) openStorage(ctx context.Context, p Prepared, link storage.Link,
 		return errors.Join(err, tr.Close())
 	}
 	if err := reg.Register(n.Storage.Collector()); err != nil {
-		return fmt.Errorf("metrics of the store: %w", err)
+		return fmt.Errorf("cannot register the store metrics: %w", err)
 	}
 	n.server, err = storagerpc.NewServer(storagerpc.ServerOptions{
 		Storage: n.Storage, Member: c.Name, Level: &n.level, NodeFunctions: matching.FunctionPrefix, Logger: n.logger,
@@ -293,7 +293,7 @@ func (n *Member) join(ctx context.Context, known *knownNodes, security transport
 		Help: "Seconds by which the clock of this node is ahead of the active nodes; negative if it is behind.",
 	}, func() float64 { return n.Members.ClockAhead().Seconds() }))
 	if err != nil {
-		return fmt.Errorf("metrics of the cluster: %w", err)
+		return fmt.Errorf("cannot register the cluster metrics: %w", err)
 	}
 	return nil
 }
@@ -309,7 +309,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 		Help: "Number of matching nodes that place partitions differently than this one, because matching.spread is not the same.",
 	}, func() float64 { return float64(n.peers.Disagreeing()) }))
 	if err != nil {
-		return fmt.Errorf("metrics of the cluster: %w", err)
+		return fmt.Errorf("cannot register the cluster metrics: %w", err)
 	}
 	o := n.config.Matching
 	o.Router, o.Peers, o.Owns, o.Level = n.Router, n.peers, n.peers.Owns, &n.level

@@ -53,7 +53,7 @@ func (n *Member) checkFit(ctx context.Context, security transport, nodes []membe
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(o membership.Node) bool { return !o.Roles.Has(membership.Storage) })
 	if len(nodes) == 0 {
 		n.unfit.Store(nil)
-		return errors.New("waiting for a node with the role storage")
+		return errors.New("waiting for a node with the storage role")
 	}
 	err := security.reachMost(ctx, n.config.Name, nodes)
 	if err == nil && n.config.Roles.Has(membership.Matching) {

@@ -43,7 +43,7 @@ func (n *Member) reachStatus() error {
 		if err := n.Members.Refusal(); err != nil {
 			return reason.New(codes.Unavailable, reason.NotReady, nil, "the node has not joined the cluster: %v", err)
 		}
-		return reason.New(codes.Unavailable, reason.NotReady, nil, "the node has not reached any other node of the cluster yet; it tries the addresses in cluster.seeds and the nodes that it knew before. If none of them is running, add a running node to cluster.seeds and restart this one")
+		return reason.New(codes.Unavailable, reason.NotReady, nil, "the node has not reached any other node yet; it is trying cluster.seeds and previously known nodes. If none of them is running, add a running node to cluster.seeds and restart this one")
 	}
 	for b := shard.BucketID(1); b <= shard.BucketID(n.Router.BucketCount()); b++ {
 		if _, err := n.Router.Route(b); err == nil {

@@ -32,7 +32,7 @@ func TestAbsence_isNotedAfterMoreThanAnElection(t *testing.T) {
 func TestTransport_needsACertificateWithTheRolesOfTheNode(t *testing.T) {
 	files := grpctest.NewCertificates(t)
 	_, err := newTransport(certs.Files(files), []string{"other"}, nil)
-	require.ErrorContains(t, err, "does not name the role")
+	require.ErrorContains(t, err, "does not have the other role")
 }
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -48,7 +48,7 @@ func (n *Member) watchRemoval(ctx context.Context, asked func()) {
 				remaining = nil
 			} else if time.Since(logged) > time.Minute {
 				logged = time.Now()
-				n.logger.Warn("the replica set of this node was removed from the store; keep its data directory", "replicaset", n.config.ReplicaSet, "err", err)
+				n.logger.Warn("this node's replica set was removed from the store; keep its data directory", "replicaset", n.config.ReplicaSet, "err", err)
 			}
 		}
 		asked()

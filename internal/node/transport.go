@@ -45,7 +45,7 @@ func newTransport(c certs.Files, roles []string, logger *slog.Logger) (transport
 	}
 	for _, role := range roles {
 		if !slices.Contains(certs.Roles(own), role) {
-			return transport{}, fmt.Errorf("cluster.tls: %s does not name the role %s; it needs the URI %s, which \"switchyard cert node\" adds", c.Cert, role, certs.NodeURI(roles...))
+			return transport{}, fmt.Errorf("cluster.tls: %s does not have the %s role; it needs the URI %s, which \"switchyard cert node\" adds", c.Cert, role, certs.NodeURI(roles...))
 		}
 	}
 	server := source.Server(certs.ServerOptions{
@@ -66,7 +66,7 @@ func newTransport(c certs.Files, roles []string, logger *slog.Logger) (transport
 // verifyNode refuses certificates of clients, which the same authority may have signed.
 func verifyNode(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) == 0 || certs.Roles(s.PeerCertificates[0]) == nil {
-		return errors.New("not a node certificate: it names no roles")
+		return errors.New("not a node certificate: it has no roles")
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func checkRole(ctx context.Context, call *tap.Info) (context.Context, error) {
 	if c := gateway.OriginOf(ctx).Certificate; c != nil && slices.Contains(certs.Roles(c), membership.Storage.String()) {
 		return ctx, nil
 	}
-	return ctx, reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "the certificate does not name the role storage")
+	return ctx, reason.New(codes.PermissionDenied, reason.AccessDenied, nil, "the certificate does not have the storage role")
 }
 
 // nodeCreds dial other nodes with the certificates that the files have at that moment.

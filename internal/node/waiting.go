@@ -91,7 +91,7 @@ func (n *Member) lookAround(ctx context.Context) {
 				now.place = n.outlook.Load().place // until somebody says otherwise
 			}
 			if now.place == placeGone && n.outlook.Load().place != placeGone {
-				n.logger.Warn("the replica set of this node was removed from the store; stop this node", "replicaset", n.config.ReplicaSet)
+				n.logger.Warn("this node's replica set was removed from the store; stop this node", "replicaset", n.config.ReplicaSet)
 			}
 			n.outlook.Store(&now)
 		}
@@ -246,7 +246,7 @@ func waitsFor(info router.Info, own string) situation {
 		slices.Sort(silent)
 		return situation{text: "waiting for nodes that may have data but do not answer: " + strings.Join(silent, ", ")}
 	case len(info.ReplicaSets) == 0:
-		return situation{text: "waiting for a node with the role storage"}
+		return situation{text: "waiting for a node with the storage role"}
 	}
 	return situation{"no running node has data", "if this is a new cluster and all nodes are running, create the store with: switchyard cluster bootstrap"}
 }

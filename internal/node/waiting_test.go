@@ -19,7 +19,7 @@ func TestWaitsFor_namesBootstrapOnlyWhenNobodyCanHaveData(t *testing.T) {
 		"all are new":            {[]router.ReplicaSetInfo{{Name: "s1", Members: []router.MemberInfo{up}}}, "cluster bootstrap"},
 		"one has damaged data":   {[]router.ReplicaSetInfo{{Name: "s1", Members: []router.MemberInfo{up}, Remains: router.Remains{Damaged: []string{"n1"}}}}, "data on n1 is damaged"},
 		"one does not answer":    {[]router.ReplicaSetInfo{{Name: "s1", Members: []router.MemberInfo{up, down}}}, "do not answer: n2"},
-		"nobody stores":          {nil, "role storage"},
+		"nobody stores":          {nil, "storage role"},
 		"the majority is gone":   {[]router.ReplicaSetInfo{{Name: "s1", Members: []router.MemberInfo{up}, Remains: left}}, "master of replica set s1: 1 of 3"},
 		"an election":            {[]router.ReplicaSetInfo{{Name: "s1", Remains: router.Remains{Holders: []string{"n1", "n2"}, Voters: 3, Present: 2}}}, "2 of 3 members answer"},
 		"another set is at work": {[]router.ReplicaSetInfo{{Name: "a", Master: "a1", Remains: left}, {Name: "s1", Remains: left}}, "master of replica set s1"},

@@ -46,11 +46,11 @@ const (
 )
 
 var (
-	errFirst   = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "the first key must have the right admin, so that somebody can manage keys even without other credentials")
-	errLast    = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "this is the last key with the right admin; create another one first, or revoke all keys together")
-	errClosed  = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "somebody else has just created the first API key, so this call needs one")
+	errFirst   = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "the first key must have the right admin, so that keys can be managed without other credentials")
+	errLast    = reason.New(codes.FailedPrecondition, reason.AccessNeedsAdmin, nil, "this is the last key with the admin right; create another one first, or revoke all keys together")
+	errClosed  = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the first API key was just created, so this call now needs one")
 	errNoKey   = reason.New(codes.NotFound, reason.AccessKeyNotFound, nil, "there is no key with this ID")
-	errTooMany = reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "there are already %d keys, which is the limit", maxKeys)
+	errTooMany = reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "the limit of %d keys has been reached", maxKeys)
 )
 
 // Register adds the functions to a store's registry.

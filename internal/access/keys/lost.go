@@ -82,7 +82,7 @@ func (s *Service) revokeAll(ctx context.Context) error {
 // back, because this node may have missed a revocation. The caller holds s.mu.
 func (s *Service) stayClosed(ctx context.Context) {
 	if !s.lost {
-		s.opts.Logger.Error("the API keys have vanished from the store without being revoked; this node accepts only those that it remembers; "+
+		s.opts.Logger.Error("the API keys are missing from the store but were not revoked; this node accepts only the cached ones; "+
 			"with one of them or access.root_key_file, create new keys, starting with: switchyard access key add NAME --can admin",
 			"bucket", s.bucket(), "remembered", len(s.entries))
 	}

@@ -42,7 +42,7 @@ func (s *Service) keepStoringUses(ctx context.Context) {
 			return
 		}
 		if err := s.StoreUses(ctx); err != nil {
-			s.opts.Logger.Debug("cannot store the last uses of API keys; will retry", "err", err)
+			s.opts.Logger.Debug("cannot record when API keys were last used; will retry", "err", err)
 		}
 	}
 }

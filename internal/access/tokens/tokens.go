@@ -41,7 +41,7 @@ var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
 }
 
-var errNoKeys = reason.New(codes.Unavailable, reason.NotReady, nil, "the node cannot get the keys of the token's issuer; see its log")
+var errNoKeys = reason.New(codes.Unavailable, reason.NotReady, nil, "cannot fetch the token issuer's signing keys; see the node's log")
 
 // Options of New. All are required.
 type Options struct {
@@ -192,7 +192,7 @@ func (v *Verifier) Follow(ctx context.Context) {
 		if err != nil {
 			byID = old.byID
 			if (first || old.fresh) && ctx.Err() == nil {
-				v.opts.Logger.Warn("cannot get the keys of the OIDC issuer; those known stay in use", "issuer", v.opts.Issuer, "err", err)
+				v.opts.Logger.Warn("cannot fetch the OIDC issuer's signing keys; using the cached ones", "issuer", v.opts.Issuer, "err", err)
 			}
 		}
 		v.current.Store(newKeySet(byID, err == nil))

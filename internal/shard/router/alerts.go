@@ -125,7 +125,7 @@ func (i *inspector) members(f inspection) (answering int) {
 		}
 		switch {
 		case m.State == engine.Failed && f.Master != "":
-			i.alert(Orange, shard.UnreachableReplica, f.Name, "the store of member %s has failed; see the log of its node", m.ID)
+			i.alert(Orange, shard.UnreachableReplica, f.Name, "the store of member %s has failed; see its node's log", m.ID)
 		case m.LagTime >= lagYellow && f.Belongs(m.ID) && !m.Incomplete: // the others have their alerts
 			level := Yellow
 			if m.LagTime >= lagOrange {
@@ -216,7 +216,7 @@ func (i *inspector) noMaster(f inspection, answering int) {
 		return
 	case f.Masterless >= longElection/2 && slices.ContainsFunc(f.Members, func(m MemberInfo) bool { return m.Warning != "" }):
 		// They may refuse each other, which no election ends.
-		i.alert(Red, shard.MissingMaster, f.Name, "it has no master, although %d of %d voting members answer; the warnings of its members say why", r.Present, r.Voters)
+		i.alert(Red, shard.MissingMaster, f.Name, "it has no master, although %d of %d voting members answer; see its members' warnings", r.Present, r.Voters)
 		return
 	// The majority is present with its data, so an election should have succeeded long ago.
 	case f.Masterless >= longElection:
@@ -228,7 +228,7 @@ func (i *inspector) noMaster(f inspection, answering int) {
 		if len(f.Remains.Holders) == 0 && answering == len(f.Members) {
 			i.alert(Orange, shard.MissingMaster, f.Name, "it has no master, and none of its nodes has data; it is not part of the store yet")
 		} else if answering <= len(f.Members)/2 {
-			i.alert(Red, shard.MissingMaster, f.Name, "it has no master, because only %d of its %d members answer; its buckets can at most be read from replicas", answering, len(f.Members))
+			i.alert(Red, shard.MissingMaster, f.Name, "it has no master, because only %d of its %d members answer; its buckets can only be read from replicas", answering, len(f.Members))
 		} else {
 			i.alert(Orange, shard.MissingMaster, f.Name, "it currently has no master; it should elect one within seconds")
 		}

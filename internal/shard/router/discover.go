@@ -238,9 +238,9 @@ func (r *Router) watch(ctx context.Context, s *replicaSet, m *member) {
 		}
 		// Only the first failure is logged, not each attempt while the member is down.
 		if up, _ := m.isUp(); up {
-			r.opts.Logger.Warn("a member of a replica set does not answer", "replicaset", s.name, "member", m.ID, "address", m.Address, "err", err)
+			r.opts.Logger.Warn("a replica set member is not responding", "replicaset", s.name, "member", m.ID, "address", m.Address, "err", err)
 		} else if errors.Is(err, shard.InvalidConfig) && pause.First() {
-			r.opts.Logger.Error("a member of a replica set cannot be used", "replicaset", s.name, "member", m.ID, "address", m.Address, "err", err)
+			r.opts.Logger.Error("a replica set member is unusable", "replicaset", s.name, "member", m.ID, "address", m.Address, "err", err)
 		}
 		s.lost(m, err)
 		if m.local != nil {

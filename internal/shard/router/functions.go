@@ -40,7 +40,7 @@ func (i *inspector) functions() {
 		for _, m := range set.Members {
 			// A member that did not answer has listed no functions, which does not mean that it lacks them.
 			if missing := MissingFunctions(m.Functions, all); m.Err == nil && missing != "" {
-				i.alert(Yellow, shard.FunctionNotFound, set.Name, "node %s lacks functions that other nodes have (%s), so calls of them can fail; run the same program on all storage nodes", m.ID, missing)
+				i.alert(Yellow, shard.FunctionNotFound, set.Name, "node %s lacks functions that other nodes have (%s), so calls to them can fail; run the same program on all storage nodes", m.ID, missing)
 			}
 		}
 	}
