@@ -23,7 +23,6 @@ func WithDirect(conn grpc.ClientConnInterface) DialOption {
 // that knows no others.
 type directConn struct{ grpc.ClientConnInterface }
 
-// Invoke implements grpc.ClientConnInterface.
 func (d directConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	own, isOwn := reply.(wireResponse)
 	if !isOwn {

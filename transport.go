@@ -67,7 +67,6 @@ func (k apiKey) authorization(ctx context.Context) (string, error) {
 	return "Bearer " + key, err
 }
 
-// GetRequestMetadata implements credentials.PerRPCCredentials.
 func (k apiKey) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	value, err := k.authorization(ctx)
 	return map[string]string{"authorization": value}, err
@@ -89,7 +88,6 @@ type linkOrGRPC struct {
 // linkRetry is how long gRPC is used before link is tried again.
 const linkRetry = 30 * time.Second
 
-// Invoke implements grpc.ClientConnInterface.
 func (l *linkOrGRPC) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if until := l.grpcUntil.Load(); until == 0 || time.Now().UnixNano() >= until {
 		err := l.link.Invoke(ctx, method, args, reply, opts...)
@@ -105,7 +103,6 @@ func (l *linkOrGRPC) Invoke(ctx context.Context, method string, args, reply any,
 	return l.grpc.Invoke(ctx, method, args, reply, opts...)
 }
 
-// NewStream implements grpc.ClientConnInterface.
 func (l *linkOrGRPC) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return l.grpc.NewStream(ctx, desc, method, opts...)
 }

@@ -44,7 +44,6 @@ func newCodec() codec { return codec{encoding.GetCodecV2(grpcproto.Name)} }
 // Name is part of the content type.
 func (codec) Name() string { return grpcproto.Name }
 
-// Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	request, ok := v.(wireRequest)
 	if !ok {
@@ -61,7 +60,6 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.NewBuffer(buf, pool)}, nil
 }
 
-// Unmarshal implements encoding.CodecV2.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	response, ok := v.(wireResponse)
 	if !ok {

@@ -190,7 +190,7 @@ type Worker struct {
 	// fatal gets the error that ends Run.
 	fatal chan error
 	pulse pulse
-	// shorter pokes the keeper when leases became shorter.
+	// shorter pokes the lease renewer when leases became shorter.
 	shorter  chan struct{}
 	minLease atomic.Int64
 
@@ -245,8 +245,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	stopResults := w.results.start(base)
 	defer stopResults()
 	w.seats = make([]seat, w.opts.Concurrency)
-	stopKeeper := w.startKeeper()
-	defer stopKeeper()
+	stopRenewer := w.startRenewer()
+	defer stopRenewer()
 
 	for i := range w.seats {
 		w.handlers.Add(1)

@@ -11,7 +11,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// The keeper looks after leases: one goroutine for all seats, so that a task
+// The lease renewer looks after leases: one goroutine for all seats, so that a task
 // that ends soon costs no timer. It extends the leases of running tasks when a
 // third of their time is over and hands back tasks that wait too long.
 
@@ -22,8 +22,8 @@ type extension struct {
 	lease time.Duration
 }
 
-// startKeeper starts the keeper and returns the function that ends it.
-func (w *Worker) startKeeper() (stop func()) {
+// startRenewer starts the lease renewer and returns the function that ends it.
+func (w *Worker) startRenewer() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { w.keep(ctx, &wg) })
@@ -44,7 +44,7 @@ func untilExtension(lease time.Duration) time.Duration { return min(lease/3, lon
 // shortestLease is the shortest that servers grant.
 const shortestLease = 100 * time.Millisecond
 
-// noteLease makes the keeper look often enough for leases of that length.
+// noteLease makes the lease renewer look often enough for leases of that length.
 func (w *Worker) noteLease(lease time.Duration) {
 	lease = max(lease, shortestLease)
 	for {
@@ -63,7 +63,7 @@ func (w *Worker) noteLease(lease time.Duration) {
 	}
 }
 
-// keepInterval is how often the keeper looks: ten times in the shortest lease.
+// keepInterval is how often the lease renewer looks: ten times in the shortest lease.
 func (w *Worker) keepInterval() time.Duration {
 	lease := time.Duration(w.minLease.Load())
 	if lease == 0 {

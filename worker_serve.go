@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// seat is the place of one handler: what runs there, for the keeper of leases.
+// seat is the place of one handler: what runs there, for the lease renewer.
 type seat struct {
 	mu     sync.Mutex
 	job    *Job // nil between two jobs

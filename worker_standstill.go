@@ -7,7 +7,7 @@ import (
 
 // pulse finds out for how long the process stood still: it was stopped, or its machine slept. An answer that
 // arrived meanwhile looks as if it had just come, though the leases in it may be over and their tasks with
-// other workers. The keeper beats ten times in the shortest lease, and once a second at least.
+// other workers. The lease renewer beats ten times in the shortest lease, and once a second at least.
 type pulse struct {
 	mu       sync.Mutex
 	last     time.Time     // of the wall clock, since the other one stands still while the machine sleeps
@@ -41,7 +41,7 @@ func (p *pulse) note(now time.Time) {
 func (p *pulse) stoodStill(start, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.note(now.Round(0)) // this goroutine may be running again before the keeper
+	p.note(now.Round(0)) // this goroutine may be running again before the lease renewer
 	// The end of a standstill is noticed a little late, so a request that was sent after it may seem to lie within it.
 	return max(min(p.to.Sub(p.from), p.to.Sub(start.Round(0))), 0)
 }

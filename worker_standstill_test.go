@@ -34,7 +34,7 @@ func (l leasing) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.Cal
 	return reply.(*pollResponse).decodeWire(data)
 }
 
-// The keeper does not run in these tests: its beats are made by hand, and are missing while the process is frozen.
+// The lease renewer does not run in these tests: its beats are made by hand, and are missing while the process is frozen.
 func TestWorker_frozenDuringAPollStartsNoTaskWhoseLeaseIsOver(t *testing.T) {
 	for name, test := range map[string]struct {
 		lease  time.Duration
@@ -76,7 +76,7 @@ func TestPulse_aPollFromAfterAStandstillIsNotOld(t *testing.T) {
 	var p pulse
 	frozen := time.Now()
 	p.beat(frozen, time.Second)
-	sent := frozen.Add(time.Minute) // before the keeper runs again
+	sent := frozen.Add(time.Minute) // before the lease renewer runs again
 	if old := p.stoodStill(sent, sent.Add(time.Millisecond)); old > time.Millisecond {
 		t.Errorf("the answer counts as %v old", old)
 	}

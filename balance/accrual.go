@@ -167,10 +167,8 @@ func (c *consecutive) Failure(time.Duration) (time.Duration, bool) {
 
 func (c *consecutive) Revived(time.Duration) { c.failures, c.count = 0, 0 }
 
-// Spotless implements Forgiving.
 func (c *consecutive) Spotless() bool { return c.failures == 0 }
 
-// CatchUp implements Forgiving.
 func (c *consecutive) CatchUp(uint64, time.Duration, time.Duration) {}
 
 // spotless is the rate from which failures count as forgotten.
@@ -206,10 +204,8 @@ func (p *rateByCount) Failure(time.Duration) (time.Duration, bool) {
 
 func (p *rateByCount) Revived(time.Duration) { p.seen, p.rate, p.count = 0, 0, 0 }
 
-// Spotless implements Forgiving.
 func (p *rateByCount) Spotless() bool { return p.seen >= p.window && p.rate >= spotless }
 
-// CatchUp implements Forgiving.
 func (p *rateByCount) CatchUp(successes uint64, _, _ time.Duration) {
 	if successes > 0 {
 		p.rate = 1
@@ -280,7 +276,6 @@ func (p *rateByTime) Revived(now time.Duration) {
 	p.counts, p.slice = [parts]int{}, int64(now/(p.window/parts))
 }
 
-// Spotless implements Forgiving.
 func (p *rateByTime) Spotless() bool { return !p.started || p.rate >= spotless }
 
 // CatchUp implements Forgiving. It takes the successes as evenly spread.
@@ -314,7 +309,6 @@ func (p *rateByTime) CatchUp(successes uint64, then, now time.Duration) {
 
 type anyOf []FailurePolicy
 
-// Spotless implements Forgiving.
 func (a anyOf) Spotless() bool {
 	for _, p := range a {
 		if f, ok := p.(Forgiving); !ok || !f.Spotless() {
@@ -324,7 +318,6 @@ func (a anyOf) Spotless() bool {
 	return true
 }
 
-// CatchUp implements Forgiving.
 func (a anyOf) CatchUp(successes uint64, then, now time.Duration) {
 	for _, p := range a {
 		if f, ok := p.(Forgiving); ok {

@@ -199,7 +199,6 @@ func (p Peer) check() error {
 	return nil
 }
 
-// Name implements Policy.
 func (P2C) Name() string        { return "p2c" }
 func (Heap) Name() string       { return "heap" }
 func (RoundRobin) Name() string { return "round_robin" }

@@ -216,7 +216,6 @@ func MarkNever(w http.ResponseWriter) { w.Header().Set(retry.SignalKey, retry.Ne
 // Match it with retry.Is. The caller of the request gets the response, never this error.
 type StatusError int
 
-// Error implements error.
 func (s StatusError) Error() string { return "httpclient: status " + strconv.Itoa(int(s)) }
 
 // StatusCode returns the HTTP status code.
@@ -226,7 +225,6 @@ func (s StatusError) StatusCode() int { return int(s) }
 // retried.
 type Error struct{ err error }
 
-// Error implements error.
 func (e *Error) Error() string { return e.err.Error() }
 
 // Unwrap returns the error of the last attempt.
@@ -235,5 +233,4 @@ func (e *Error) Unwrap() error { return e.err }
 // Timeout reports whether the last attempt timed out, for url.Error.Timeout.
 func (e *Error) Timeout() bool { return os.IsTimeout(e.err) }
 
-// RetrySignal implements retry.Signaller.
 func (e *Error) RetrySignal() retry.Signal { return retry.Never }

@@ -34,7 +34,6 @@ func (a *attempt) outcome() retry.Outcome {
 	return o
 }
 
-// RoundTrip implements http.RoundTripper.
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL == nil {
 		closeBody(r)

@@ -90,17 +90,12 @@ type Observer interface {
 // NoObserver is an Observer that does nothing.
 type NoObserver struct{}
 
-// Attempt implements Observer.
 func (NoObserver) Attempt(Class, error, time.Duration) {}
 
-// Partial implements Observer.
 func (NoObserver) Partial(float64) {}
 
-// Logical implements Observer.
 func (NoObserver) Logical(Class, error, time.Duration, Tries) {}
 
-// Count implements Observer.
 func (NoObserver) Count(Count) {}
 
-// Measure implements Observer.
 func (NoObserver) Measure(Measure, float64) {}

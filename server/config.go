@@ -285,9 +285,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// validateRanges checks the settings that are numbers. The lowest value is the least with which a
-// node works. The highest is far beyond any sensible one, and is there to catch a slip such as a
-// wrong unit before it exhausts the machine.
+// validateRanges checks the numeric settings. Each minimum is the least that works. Each maximum is far above any
+// sensible value, and catches mistakes such as a wrong unit.
 func (c Config) validateRanges() error {
 	return cmp.Or(
 		between("sync_interval", c.SyncInterval, time.Millisecond, time.Minute),

@@ -202,7 +202,7 @@ func (c Config) validateCluster() error {
 	return cl.validateSecurity()
 }
 
-// validateSecurity refuses ports through which a stranger could join the cluster or change its data.
+// validateSecurity refuses ports through which an unauthenticated client could join the cluster or change its data.
 func (cl ClusterConfig) validateSecurity() error {
 	const otherwise = ", or set cluster.allow_insecure if you trust everybody on the network"
 	encrypted := cl.TLS != TLSConfig{}

@@ -69,7 +69,7 @@ func (s *Server) newConsole(g gateway.Options) (*console.Console, error) {
 	return console.New(o)
 }
 
-// turnAway closes the connections of a listener until that is closed itself.
+// turnAway closes every connection that l accepts, until l is closed.
 func turnAway(l net.Listener) error {
 	for {
 		c, err := l.Accept()

@@ -18,9 +18,9 @@ type DataFormat struct {
 	NeedsMigration bool
 }
 
-// CheckDataFormat makes the checks with which a node begins: it returns an error, and says what to do, if this version
-// cannot use a data directory. It changes nothing, and does not look for damage. The log may call functions of your own
-// (see package store); they are not checked.
+// CheckDataFormat runs the checks that a node runs at startup. If this version cannot use the data directory, the
+// error says what to do. It changes nothing and does not look for damage. Your own functions in the log (see package
+// store) are not checked.
 func CheckDataFormat(dir string) (DataFormat, error) {
 	registry := node.Functions(namespaces.New(nil), nil)
 	store := storage.NewInspector(registry)

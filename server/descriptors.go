@@ -14,8 +14,8 @@ const maxClusterConns = 16384
 // shares are the file descriptors of the store's tables, and of the connections to each listener.
 type shares struct{ store, public, admin, cluster, gossip int }
 
-// descriptors divides the file descriptors that the process may have. The store gets its share
-// first: whoever connects to whichever port, the log can be written.
+// descriptors divides the process's file descriptors. The store gets its share first, so that no number of
+// connections can keep it from writing its log.
 func (c Config) descriptors() shares {
 	limit := int(min(descriptorLimit(), 1<<30))
 	s := shares{store: max(minStoreFiles, min(maxStoreFiles, limit/4)), admin: max(1, min(adminConns, limit/16))}

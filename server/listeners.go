@@ -122,8 +122,8 @@ func (s *Server) ClusterAddr() string {
 	return ""
 }
 
-// refuseOpen returns an error if other machines can reach a node that has no credentials. A node
-// that has yet to learn the keys from its cluster starts, and the gate keeps strangers out.
+// refuseOpen returns an error if other machines can reach a node that has no credentials. A node that has yet to load
+// its cluster's keys may start, because the gate rejects unauthenticated clients.
 func (s *Server) refuseOpen(g gateway.Gate) error {
 	for _, l := range s.listeners {
 		if !l.Anonymous && g.Open() {
@@ -173,8 +173,8 @@ func (s *Server) openPorts(memory []*budget.Pool) (ports []*port.Port, err error
 		o := port.Options{
 			Listener: l, Tag: l, TLS: s.tls, HelloTimeout: gateway.HelloTimeout, Budget: memory[i],
 			MaxConns: conns.public, MaxConnsPerAddress: min(s.config.Connections.PerAddress, conns.public), Distrust: true,
-			MaxStrangers: int(max(s.config.Connections.MemoryBytes/unauthenticatedBytes, gateway.MinUnauthenticated)),
-			Logger:       s.logger, Registerer: s.registry,
+			MaxUnauthenticated: int(max(s.config.Connections.MemoryBytes/unauthenticatedBytes, gateway.MinUnauthenticated)),
+			Logger:             s.logger, Registerer: s.registry,
 		}
 		if l.Reserved || l.Console {
 			o.MaxConns, o.MaxConnsPerAddress, o.Registerer = conns.admin, conns.admin, nil

@@ -42,7 +42,7 @@ func TestMemory_headersCountWhileAPollWaits(t *testing.T) {
 	}
 }
 
-func TestMemory_callsOfStrangersCountUntilTheyEnd(t *testing.T) {
+func TestMemory_callsOfUnauthenticatedCountUntilTheyEnd(t *testing.T) {
 	s := start(t, newTinyCore(), nil)
 	conn := connect(t, s)
 	health, request := healthpb.NewHealthClient(conn), &healthpb.HealthCheckRequest{}

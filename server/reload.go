@@ -31,7 +31,7 @@ func reloadable(name string) bool {
 	return strings.HasPrefix(name, "limits.") || strings.HasPrefix(name, "rebalancer.")
 }
 
-// boundToData has the settings for which a restart is not enough, with what it takes instead.
+// boundToData has the settings that even a restart cannot change, with the advice to give.
 var boundToData = map[string]string{
 	"bucket_count":        "can only be doubled, see: switchyard shard split --help",
 	"cluster.id":          "is fixed for a data directory",
@@ -159,7 +159,6 @@ func (s *Server) registerOperators(r grpc.ServiceRegistrar) {
 	}
 }
 
-// ReloadConfig implements v1.ClusterServiceServer.
 func (o operators) ReloadConfig(context.Context, *v1.ReloadConfigRequest) (*v1.ReloadConfigResponse, error) {
 	changes, err := o.server.reloadAndLog()
 	return changesProto(changes), reloadError(err)

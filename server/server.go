@@ -203,7 +203,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	return s, nil
 }
 
-// stopCore stops a core within timeout, but gives it minStopTime.
+// stopCore stops a core within timeout, or minStopTime if that is longer.
 func stopCore(c node.Core, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), max(timeout, minStopTime))
 	defer cancel()
@@ -321,7 +321,8 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// look takes over the state of the store, and returns why the node is not ready.
+// look reads the core's status, passes it to the frontend and the health check, and returns why the node is not
+// ready.
 func (s *Server) look() error {
 	err := s.core.Status()
 	if err == nil && !s.config.has(RoleFrontend) {
@@ -350,8 +351,8 @@ func (s *Server) look() error {
 	return err
 }
 
-// shutdown stops the node; running is how many of the servers still have to
-// report on ended. Calls in progress get timeout, and the store as long again.
+// shutdown stops the node. running is the number of servers that have yet to report on ended. Calls in progress and
+// the store each get timeout.
 func (s *Server) shutdown(ports []*port.Port, ended <-chan error, running int, timeout time.Duration) error {
 	begin := time.Now()
 	s.stopping.Store(true)
@@ -397,17 +398,17 @@ func (s *Server) shutdown(ports []*port.Port, ended <-chan error, running int, t
 }
 
 const (
-	// cutOffTime is how long cancelled calls may take to end.
+	// cutOffTime is how long cancelled calls may take to return.
 	cutOffTime = 2 * time.Second
-	// minStopTime is what the store gets to stop however short shutdown_timeout is.
+	// minStopTime is the least time that the store gets to stop.
 	minStopTime = time.Second
-	// hungTime is how much longer than its timeouts a stop may take before it is given up: what
-	// waits for a disk that hangs cannot be cut short.
+	// hungTime is how far a stop may overrun its timeouts before it is abandoned. A write to a stalled disk cannot be
+	// cancelled.
 	hungTime = 10 * time.Second
-	// failedStopTime takes the place of shutdown_timeout when the store has failed. There is
-	// nothing to save; the other nodes are to hear of it and to get this one's partitions.
+	// failedStopTime replaces shutdown_timeout after the store has failed. There is nothing to save, and other nodes
+	// should take over soon.
 	failedStopTime = 3 * time.Second
-	// failedStopLimit bounds the whole stop then. It is shorter than what the engine waits
-	// before it panics after some errors, so that the process ends with its own exit code.
+	// failedStopLimit bounds the whole stop in that case. It is shorter than the engine's delay before it panics after
+	// some errors, so that the process exits with its own code.
 	failedStopLimit = 8 * time.Second
 )

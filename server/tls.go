@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
-// publicTLS has the certificates for clients, nil when the address is not encrypted.
+// publicTLS returns the TLS configuration for clients, or nil without TLS.
 func publicTLS(c TLSConfig, optional bool, logger *slog.Logger) (*tls.Config, error) {
 	if c == (TLSConfig{}) {
 		return nil, nil
@@ -29,9 +29,8 @@ func publicTLS(c TLSConfig, optional bool, logger *slog.Logger) (*tls.Config, er
 	return source.Server(certs.ServerOptions{MinVersion: tls.VersionTLS12, ClientAuth: auth, Protocols: protocolsFor}), nil
 }
 
-// protocolsFor returns what a client may speak that offers some protocols in its TLS
-// handshake. A client that offers HTTP/1.1 wants the HTTP API, which has no HTTP/2: a client of gRPC
-// offers HTTP/2 alone.
+// protocolsFor selects the ALPN protocols for a client. One that offers HTTP/1.1 wants the HTTP API, which has no
+// HTTP/2; gRPC clients offer only HTTP/2.
 func protocolsFor(offered []string) []string {
 	if slices.Contains(offered, "http/1.1") {
 		return []string{"http/1.1"}

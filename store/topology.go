@@ -16,7 +16,6 @@ type topology struct {
 	changed chan struct{}
 }
 
-// Sets implements router.Topology.
 func (t *topology) Sets() ([]router.Set, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -141,7 +141,6 @@ func (b *lb) setPeer(p balance.Peer) {
 	}
 }
 
-// UpdateClientConnState implements balancer.Balancer.
 func (b *lb) UpdateClientConnState(s balancer.ClientConnState) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -233,7 +232,6 @@ func (b *lb) ResolverError(err error) {
 // UpdateSubConnState implements balancer.Balancer; gRPC does not call it.
 func (b *lb) UpdateSubConnState(balancer.SubConn, balancer.SubConnState) {}
 
-// ExitIdle implements balancer.Balancer.
 func (b *lb) ExitIdle() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -246,7 +244,6 @@ func (b *lb) ExitIdle() {
 	}
 }
 
-// Close implements balancer.Balancer.
 func (b *lb) Close() {
 	b.unregister()
 	b.mu.Lock()

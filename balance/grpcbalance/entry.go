@@ -128,14 +128,12 @@ func (e *entry) setStatus() {
 // connections does what an aperture wants done.
 type connections struct{}
 
-// Connect implements balance.Connections.
 func (connections) Connect(n *balance.Node) {
 	e := n.Value().(*entry)
 	e.wanted.Store(true)
 	e.warm()
 }
 
-// Release implements balance.Connections.
 func (connections) Release(n *balance.Node) {
 	e := n.Value().(*entry)
 	e.wanted.Store(false)

@@ -21,7 +21,6 @@ const (
 
 type picker struct{ lb *lb }
 
-// Pick implements balancer.Picker.
 func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	b := p.lb
 	attempt := retry.AttemptOf(info.Ctx)

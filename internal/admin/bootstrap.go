@@ -20,7 +20,7 @@ import (
 // retryPause is between two tries of what passes.
 const retryPause = 50 * time.Millisecond
 
-// needsCluster is the error on a node by itself.
+// needsCluster is the error on a single node.
 func (s *Service) needsCluster() error {
 	if s.members == nil || s.clusterID == "" {
 		return misconfigured("", "this is a single node, whose store was created at its first start; to run a cluster, set cluster.id on all nodes")
@@ -28,7 +28,6 @@ func (s *Service) needsCluster() error {
 	return nil
 }
 
-// BootstrapCluster implements v1.ClusterService.
 func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapClusterRequest) (*v1.BootstrapClusterResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.BootstrapClusterResponse, error) {
 		if err := s.needsCluster(); err != nil {
@@ -242,7 +241,6 @@ func (s *Service) make(ctx context.Context, p Planned, names setNames) (err erro
 	}
 }
 
-// AddReplicaSet implements v1.ClusterService.
 func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetRequest) (*v1.AddReplicaSetResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.AddReplicaSetResponse, error) {
 		if err := s.needsCluster(); err != nil {

@@ -35,7 +35,6 @@ const (
 	changeList = 10_000
 )
 
-// UpdateBuckets implements v1.ClusterService.
 func (s *Service) UpdateBuckets(ctx context.Context, req *v1.UpdateBucketsRequest) (*v1.UpdateBucketsResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.UpdateBucketsResponse, error) {
 		buckets, err := list(req.GetBuckets(), s.router.BucketCount())
@@ -134,7 +133,6 @@ func (s *Service) change(ctx context.Context, set string, buckets []shard.Bucket
 	return nil
 }
 
-// CancelMoves implements v1.ClusterService.
 func (s *Service) CancelMoves(ctx context.Context, req *v1.CancelMovesRequest) (*v1.CancelMovesResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.CancelMovesResponse, error) {
 		buckets, err := list(req.GetBuckets(), s.router.BucketCount())
@@ -178,7 +176,6 @@ type sending struct {
 	hopeless bool                // no other bucket can move
 }
 
-// MoveBuckets implements v1.ClusterService.
 func (s *Service) MoveBuckets(req *v1.MoveBucketsRequest, stream grpc.ServerStreamingServer[v1.MoveBucketsResponse]) error {
 	return userError(s.moveBuckets(stream.Context(), req, stream.Send))
 }

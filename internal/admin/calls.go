@@ -25,7 +25,6 @@ var modes = map[v1.CallMode]router.Mode{
 	v1.CallMode_CALL_MODE_LR: router.CallLR,
 }
 
-// CallFunction implements v1.ClusterService.
 func (s *Service) CallFunction(ctx context.Context, req *v1.CallFunctionRequest) (*v1.CallFunctionResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.CallFunctionResponse, error) {
 		if err := s.checkFunction(req.GetFunction()); err != nil {
@@ -76,7 +75,6 @@ func (s *Service) checkHash(function string, args []byte, bucket shard.BucketID)
 	return nil
 }
 
-// MapFunction implements v1.ClusterService.
 func (s *Service) MapFunction(req *v1.MapFunctionRequest, stream grpc.ServerStreamingServer[v1.MapFunctionResponse]) error {
 	return userError(s.mapFunction(stream.Context(), req, stream.Send))
 }

@@ -31,7 +31,7 @@ const (
 	kindMoving      = "moving"
 	kindNotChecked  = "not_checked"
 	kindUnreachable = "unreachable"
-	kindStranger    = "stranger"
+	kindOutsider    = "stranger"
 	kindForgotten   = "forgotten"
 )
 
@@ -58,7 +58,6 @@ type check struct {
 	sum     v1.CheckStoreSummary
 }
 
-// CheckStore implements v1.ClusterService.
 func (s *Service) CheckStore(req *v1.CheckStoreRequest, stream grpc.ServerStreamingServer[v1.CheckStoreResponse]) error {
 	return userError(s.checkStore(stream.Context(), req, stream.Send))
 }
@@ -131,7 +130,7 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 		set := &info.ReplicaSets[i]
 		if !part(set) && answers(set) && !set.OnlyEmptyAnswer() {
 			found = append(found, &v1.StoreFinding{
-				Severity: severityWarning, Kind: kindStranger, ReplicaSet: set.Name, Text: "its nodes are running, but it is not part of the store",
+				Severity: severityWarning, Kind: kindOutsider, ReplicaSet: set.Name, Text: "its nodes are running, but it is not part of the store",
 				Repair: "add it with: switchyard cluster add-set " + set.Name + "; or stop its nodes",
 			})
 			continue
@@ -182,7 +181,7 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 		set := &info.Removed[i]
 		if up := set.Answering(); len(up) > 0 {
 			found = append(found, &v1.StoreFinding{
-				Severity: severityWarning, Kind: kindStranger, ReplicaSet: set.Name, Text: "it was removed from the store, but some of its nodes are running", Repair: router.WhatRemoved(set.Name, up),
+				Severity: severityWarning, Kind: kindOutsider, ReplicaSet: set.Name, Text: "it was removed from the store, but some of its nodes are running", Repair: router.WhatRemoved(set.Name, up),
 			})
 		}
 		c.removed = append(c.removed, set.Name)
@@ -205,7 +204,7 @@ func (c *check) member(set *router.ReplicaSetInfo, m *router.MemberInfo) *v1.Sto
 		f.Text = "its store has failed: " + m.Warning
 		f.Repair = "see its node's log, and docs/operations.md"
 	case memberState(set, m) == memberNone:
-		f.Severity, f.Kind, f.Text = severityWarning, kindStranger, "its node is running, but it is not a member of the replica set"
+		f.Severity, f.Kind, f.Text = severityWarning, kindOutsider, "its node is running, but it is not a member of the replica set"
 		f.Repair = "add it with: switchyard shard add-member " + set.Name + " " + m.ID + "; or stop the node"
 	default:
 		c.sum.Members++
@@ -232,7 +231,7 @@ func (c *check) unknownSets(info router.Info, set *router.ReplicaSetInfo) (found
 		if !slices.ContainsFunc(info.ReplicaSets, func(f router.ReplicaSetInfo) bool { return f.Name == name }) {
 			if wasRemoved(info, name) {
 				found = append(found, &v1.StoreFinding{
-					Severity: severityWarning, Kind: kindStranger, ReplicaSet: name, Text: "it was removed from the store, but replica set " + set.Name + " does not know this, for example because it was restored from a backup",
+					Severity: severityWarning, Kind: kindOutsider, ReplicaSet: name, Text: "it was removed from the store, but replica set " + set.Name + " does not know this, for example because it was restored from a backup",
 					Repair: "repeat the removal with: switchyard cluster remove-set " + name,
 				})
 				continue

@@ -235,7 +235,7 @@ func TestRestored_aReplicaSetThatForgotWhatMovedIsRedAndCanBeRepaired(t *testing
 		for _, f := range found {
 			repairs[f.GetKind()] = f.GetRepair()
 		}
-		return len(found) == 2 && strings.Contains(repairs[kindNoOwner], "force-create BUCKETS") && strings.Contains(repairs[kindStranger], "remove-set gone")
+		return len(found) == 2 && strings.Contains(repairs[kindNoOwner], "force-create BUCKETS") && strings.Contains(repairs[kindOutsider], "remove-set gone")
 	})
 	if _, err := c.client.RemoveReplicaSet(ctx, &v1.RemoveReplicaSetRequest{Name: "gone"}); err != nil {
 		t.Fatal(err)

@@ -38,7 +38,7 @@ func memberState(set *router.ReplicaSetInfo, m *router.MemberInfo) string {
 	return m.State.String()
 }
 
-// groupOf returns the members of a replica set as it knows them. A node by itself has another name in
+// groupOf returns the members of a replica set as it knows them. A single node has another name in
 // its group of one than in the router.
 func groupOf(set *router.ReplicaSetInfo) []*v1.StorageMember {
 	if len(set.Group) == 1 && len(set.Members) == 1 && set.Master != "" {
@@ -65,7 +65,6 @@ func part(set *router.ReplicaSetInfo) bool {
 	return false
 }
 
-// DescribeStore implements v1.ClusterService.
 func (s *Service) DescribeStore(ctx context.Context, _ *v1.DescribeStoreRequest) (*v1.DescribeStoreResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeStoreResponse, error) {
 		info := s.router.Info(ctx)
@@ -201,7 +200,6 @@ func targetCounts(info router.Info) map[string]int {
 	return out
 }
 
-// DescribeCluster implements v1.ClusterService.
 func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequest) (*v1.DescribeClusterResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeClusterResponse, error) {
 		resp := &v1.DescribeClusterResponse{ClusterId: s.clusterID, BucketCount: s.router.BucketCount(), Warnings: disagreements(s.nodes(), time.Now())}
@@ -275,7 +273,6 @@ func clusterNode(n membership.Node, now time.Time) *v1.ClusterNode {
 	return out
 }
 
-// LocateKey implements v1.ClusterService.
 func (s *Service) LocateKey(ctx context.Context, req *v1.LocateKeyRequest) (*v1.LocateKeyResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.LocateKeyResponse, error) {
 		resp := &v1.LocateKeyResponse{Bucket: req.GetBucket()}

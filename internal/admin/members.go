@@ -13,7 +13,6 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// AddReplica implements v1.ClusterService.
 func (s *Service) AddReplica(ctx context.Context, req *v1.AddReplicaRequest) (*v1.AddReplicaResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.AddReplicaResponse, error) {
 		if err := s.needsCluster(); err != nil {
@@ -108,7 +107,6 @@ func (s *Service) checkMember(ctx context.Context, set, id string) (*v1.StorageI
 	return nil, misconfigured(set, "%s is not one of its members, which are %s", id, strings.Join(names, ", "))
 }
 
-// RemoveReplica implements v1.ClusterService.
 func (s *Service) RemoveReplica(ctx context.Context, req *v1.RemoveReplicaRequest) (*v1.RemoveReplicaResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.RemoveReplicaResponse, error) {
 		if _, err := s.checkMember(ctx, req.GetReplicaSet(), req.GetNode()); err != nil {
@@ -126,7 +124,6 @@ func (s *Service) RemoveReplica(ctx context.Context, req *v1.RemoveReplicaReques
 	})
 }
 
-// ChangeMaster implements v1.ClusterService.
 func (s *Service) ChangeMaster(ctx context.Context, req *v1.ChangeMasterRequest) (*v1.ChangeMasterResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.ChangeMasterResponse, error) {
 		set := req.GetReplicaSet()

@@ -43,7 +43,7 @@ func TestMembers_comeGoAndHandOver(t *testing.T) {
 	_, err = c.client.AddReplica(ctx, &v1.AddReplicaRequest{ReplicaSet: "x", Node: "a3"})
 	wantReason(t, err, codes.NotFound, shard.NoSuchReplicaSet)
 	c.checkUntil(t, "a node that is no member yet", &v1.CheckStoreRequest{OwnersOnly: true}, func(found []*v1.StoreFinding, _ *v1.CheckStoreSummary) bool {
-		return len(found) == 1 && found[0].GetKind() == kindStranger && found[0].GetMember() == "a3"
+		return len(found) == 1 && found[0].GetKind() == kindOutsider && found[0].GetMember() == "a3"
 	})
 	await.True(t, "an alert tells how to add it", func() bool {
 		info, err := c.client.DescribeStore(ctx, &v1.DescribeStoreRequest{})
@@ -86,7 +86,7 @@ func TestMembers_comeGoAndHandOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.checkUntil(t, "what the removed one has does not count", &v1.CheckStoreRequest{}, func(found []*v1.StoreFinding, sum *v1.CheckStoreSummary) bool {
-		return sum.GetOk() && len(found) == 1 && found[0].GetKind() == kindStranger
+		return sum.GetOk() && len(found) == 1 && found[0].GetKind() == kindOutsider
 	})
 }
 

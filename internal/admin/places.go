@@ -173,7 +173,6 @@ func each[T any](stream grpc.ServerStreamingClient[T], fn func(*T) error) error 
 	}
 }
 
-// DescribeBuckets implements v1.ClusterService.
 func (s *Service) DescribeBuckets(ctx context.Context, req *v1.DescribeBucketsRequest) (*v1.DescribeBucketsResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeBucketsResponse, error) {
 		buckets, err := listOrAll(req.GetBuckets(), s.router.BucketCount())

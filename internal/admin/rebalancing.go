@@ -11,7 +11,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer/routed"
 )
 
-// SetRebalancing implements v1.ClusterService.
 func (s *Service) SetRebalancing(ctx context.Context, req *v1.SetRebalancingRequest) (*v1.SetRebalancingResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.SetRebalancingResponse, error) {
 		untold, err := routed.SetOn(ctx, s.router, req.GetOn())
@@ -24,7 +23,6 @@ func (s *Service) SetRebalancing(ctx context.Context, req *v1.SetRebalancingRequ
 	})
 }
 
-// DescribeRebalancing implements v1.ClusterService.
 func (s *Service) DescribeRebalancing(ctx context.Context, _ *v1.DescribeRebalancingRequest) (*v1.DescribeRebalancingResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeRebalancingResponse, error) {
 		st, err := routed.Status(ctx, s.router)

@@ -29,9 +29,9 @@ const (
 type Options struct {
 	// Router reaches the replica sets. Required.
 	Router *router.Router
-	// Members says which nodes there are; nil for a node by itself.
+	// Members says which nodes there are; nil for a single node.
 	Members *membership.Membership
-	// ClusterID is the name of the cluster; empty for a node by itself.
+	// ClusterID is the name of the cluster; empty for a single node.
 	ClusterID string
 	// Forget, if not nil, is told the name of a replica set that was removed.
 	Forget func(replicaSet string)
@@ -88,7 +88,6 @@ func New(o Options) (*Service, error) {
 // Register makes r serve the service.
 func (s *Service) Register(r grpc.ServiceRegistrar) { v1.RegisterClusterServiceServer(r, s) }
 
-// RepairQueue implements v1.ClusterService.
 func (s *Service) RepairQueue(req *v1.RepairQueueRequest, stream grpc.ServerStreamingServer[v1.RepairQueueResponse]) error {
 	if s.repair == nil {
 		return s.UnimplementedClusterServiceServer.RepairQueue(req, stream)

@@ -42,7 +42,6 @@ func (s *Service) retry(ctx context.Context, do func() error) error {
 	}
 }
 
-// UpdateReplicaSet implements v1.ClusterService.
 func (s *Service) UpdateReplicaSet(ctx context.Context, req *v1.UpdateReplicaSetRequest) (*v1.UpdateReplicaSetResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.UpdateReplicaSetResponse, error) {
 		if req.Weight == nil && req.Locked == nil {
@@ -76,7 +75,6 @@ func (s *Service) UpdateReplicaSet(ctx context.Context, req *v1.UpdateReplicaSet
 	})
 }
 
-// RemoveReplicaSet implements v1.ClusterService.
 func (s *Service) RemoveReplicaSet(ctx context.Context, req *v1.RemoveReplicaSetRequest) (*v1.RemoveReplicaSetResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.RemoveReplicaSetResponse, error) {
 		if err := s.needsCluster(); err != nil {

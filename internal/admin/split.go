@@ -32,7 +32,6 @@ func countBeforeSplit(all []router.SplitStatus) (uint32, error) {
 	return count, nil
 }
 
-// StartBucketSplit implements v1.ClusterService.
 func (s *Service) StartBucketSplit(ctx context.Context, _ *v1.StartBucketSplitRequest) (*v1.StartBucketSplitResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.StartBucketSplitResponse, error) {
 		count, err := countBeforeSplit(s.router.SplitStatus(ctx))
@@ -48,7 +47,6 @@ func (s *Service) StartBucketSplit(ctx context.Context, _ *v1.StartBucketSplitRe
 	})
 }
 
-// DescribeBucketSplit implements v1.ClusterService.
 func (s *Service) DescribeBucketSplit(ctx context.Context, _ *v1.DescribeBucketSplitRequest) (*v1.DescribeBucketSplitResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.DescribeBucketSplitResponse, error) { return s.describeBucketSplit(ctx) })
 }
@@ -112,7 +110,6 @@ func (s *Service) describeBucketSplit(ctx context.Context) (*v1.DescribeBucketSp
 	return resp, nil
 }
 
-// FinishBucketSplit implements v1.ClusterService.
 func (s *Service) FinishBucketSplit(ctx context.Context, req *v1.FinishBucketSplitRequest) (*v1.FinishBucketSplitResponse, error) {
 	return unary(ctx, func(ctx context.Context) (*v1.FinishBucketSplitResponse, error) {
 		d, err := s.describeBucketSplit(ctx)

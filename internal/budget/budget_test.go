@@ -159,7 +159,7 @@ func TestKeep_strangersShareASmallPartWithoutATimeout(t *testing.T) {
 		require.Equal(t, []bool{false, true, false}, []bool{owned.gone.Load(), early.gone.Load(), late.gone.Load()})
 		first.Release()
 		second.Release()
-		require.Zero(t, late.pool.keptByStrangers.Load())
+		require.Zero(t, late.pool.keptByUnauthenticated.Load())
 		require.EqualValues(t, 3*mib, late.pool.used[transfer].Load())
 	})
 }

@@ -5,7 +5,7 @@
 //
 //   - Transfers wait for the client: requests that are still arriving, and responses that have not been read. The client decides
 //     how long that takes, so the only way to get this memory back is to close the connection. The same goes for large
-//     headers of open calls, and for the calls of strangers.
+//     headers of open calls, and for the calls of unauthenticated clients.
 //   - Work waits for the node: decoded requests, and room for their responses. It ends by itself, so it is enough to refuse more.
 //
 // Large requests may fill only three quarters of a share, so that small ones still succeed during a flood. When transfers

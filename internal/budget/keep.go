@@ -1,7 +1,7 @@
 package budget
 
-// strangersPart returns what all accounts without an owner may keep together. Its minimum lets many clients connect at once.
-func (p *Pool) strangersPart() int64 { return max(p.node.share/4, 4<<20) }
+// unauthenticatedPart returns what all accounts without an owner may keep together. Its minimum lets many clients connect at once.
+func (p *Pool) unauthenticatedPart() int64 { return max(p.node.share/4, 4<<20) }
 
 // Keep is Charge for what a call has for as long as it is open, such as its headers. That has no timeout, because polls and watches
 // may wait. If the accounts without an owner keep too much, those that have done so for longest are closed.
@@ -11,8 +11,8 @@ func (a *Account) Keep(n int) Hold {
 	}
 	h := Hold{kept: true}
 	a.Charge(&h, n)
-	if p := a.pool; p.keptByStrangers.Load() > p.strangersPart() {
-		p.evictStrangers()
+	if p := a.pool; p.keptByUnauthenticated.Load() > p.unauthenticatedPart() {
+		p.evictUnauthenticated()
 	}
 	return h
 }
@@ -24,21 +24,21 @@ func (a *Account) addKept(n int64) {
 	}
 	a.kept += n
 	if a.owner == "" {
-		a.pool.keptByStrangers.Add(n)
+		a.pool.keptByUnauthenticated.Add(n)
 	}
 }
 
-// evictStrangers brings strangers back within their part. Like makeRoom, it frees more than necessary.
-func (p *Pool) evictStrangers() {
+// evictUnauthenticated brings unauthenticated clients back within their part. Like makeRoom, it frees more than necessary.
+func (p *Pool) evictUnauthenticated() {
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
-	limit := p.strangersPart()
-	if p.keptByStrangers.Load() <= limit {
+	limit := p.unauthenticatedPart()
+	if p.keptByUnauthenticated.Load() <= limit {
 		return
 	}
 	all, _ := p.stragglers()
 	for _, s := range all {
-		if p.keptByStrangers.Load() <= limit/8*7 {
+		if p.keptByUnauthenticated.Load() <= limit/8*7 {
 			return
 		}
 		if s.owner == "" && s.keeps {

@@ -70,7 +70,7 @@ type Pool struct {
 	crowded atomic.Bool  // a transfer did not fit into the node's share during this tick
 	quiet   atomic.Int64 // the tick until which no further closed connection is logged
 
-	keptByStrangers atomic.Int64 // see Account.Keep
+	keptByUnauthenticated atomic.Int64 // see Account.Keep
 
 	evicting sync.Mutex      // keeps two goroutines from making the same room
 	searched map[string]bool // owners for whom no room could be made during this tick

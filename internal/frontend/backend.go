@@ -2,11 +2,10 @@ package frontend
 
 import v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 
-// Backend does what the API promises. Requests that reach it are checked: names,
-// ids, durations and sizes are within the limits, batches are neither empty nor
-// too large and have no nil items, the namespace is set, task ids are set and in
-// lower case, polls have a number and a wait and calls a timeout, lists have a page size. Fields
-// that fall back to the queue's configuration may still be empty.
+// Backend implements the API. Requests that reach it have been checked: names, IDs, durations and sizes are within
+// the limits; batches are neither empty nor too large, and have no nil items; the namespace is set; task IDs are set
+// and in lower case; polls have a count and a wait, calls a timeout, and lists a page size. Fields that default to
+// the queue's configuration may be empty.
 //
 // A backend returns one result per item, in order, and errors with a reason of
 // package api/reason. It must be safe for concurrent use and must return soon

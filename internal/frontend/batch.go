@@ -8,8 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 )
 
-// faults are the errors of a batch's items by index; nil means that all are
-// right, which is the usual case and costs nothing.
+// faults has the errors of a batch's items by index. It is nil, and costs nothing, if all items are valid.
 type faults []error
 
 // add records the fault of item i of n.
@@ -46,7 +45,7 @@ func right[T any](items []T, f faults) []T {
 	return kept
 }
 
-// fulfil has the backend do what is right in a list, and returns the results of all its items.
+// fulfil passes the valid items of a list to the backend, and returns the results of all items.
 func fulfil[Req any, Resp interface{ GetResults() []R }, T, R any](
 	ctx context.Context, f *Frontend, c *call, req Req, list *[]T, bad faults,
 	backend func(context.Context, Req) (Resp, error), failed func(i int, err error) R,

@@ -10,7 +10,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// defaultCallTimeout is how long a call waits that does not say.
+// defaultCallTimeout applies to calls without a timeout.
 const defaultCallTimeout = 10 * time.Second
 
 // Call implements v1.CallServiceServer. It counts as a poll: it waits for somebody
@@ -40,7 +40,7 @@ func (f *Frontend) Call(ctx context.Context, req *v1.CallRequest) (resp *v1.Call
 	return resp, nil
 }
 
-// whyEnded is the error of a call that waited: its caller's, or the node's, or its own.
+// whyEnded returns the error of a waiting call: the caller left, the node is stopping, or the call failed.
 func (c *call) whyEnded(ctx context.Context, req any, err error) error {
 	switch {
 	case ctx.Err() != nil:
@@ -138,7 +138,6 @@ func (f *Frontend) checkPollCalls(ctx context.Context, req *v1.PollCallsRequest)
 	return l.waiting(ctx, "wait", &req.Wait, l.DefaultPollWait, 0)
 }
 
-// AnswerCalls implements v1.CallServiceServer.
 func (f *Frontend) AnswerCalls(ctx context.Context, req *v1.AnswerCallsRequest) (resp *v1.AnswerCallsResponse, err error) {
 	ctx, c, err := f.begin(ctx, mAnswerCalls, req)
 	defer c.end(&err)

@@ -10,7 +10,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 )
 
-// ListErrorGroups implements v1.QueueServiceServer.
 func (f *Frontend) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest) (*v1.ListErrorGroupsResponse, error) {
 	return serve(ctx, f, v1.QueueService_ListErrorGroups_FullMethodName, req, f.backend.ListErrorGroups, func() error {
 		if req.MaxGroups < 0 || req.MaxGroups > api.MaxErrorGroups {
@@ -24,7 +23,6 @@ func (f *Frontend) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsR
 	})
 }
 
-// UpdateErrorGroup implements v1.QueueServiceServer.
 func (f *Frontend) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error) {
 	return serve(ctx, f, v1.QueueService_UpdateErrorGroup_FullMethodName, req, f.backend.UpdateErrorGroup, func() error {
 		if _, ok := v1.UpdateErrorGroupRequest_Action_name[int32(req.Action)]; !ok || req.Action == v1.UpdateErrorGroupRequest_ACTION_UNSPECIFIED {

@@ -10,7 +10,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// ExplainTask implements v1.TaskServiceServer.
 func (f *Frontend) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*v1.ExplainTaskResponse, error) {
 	return serve(ctx, f, v1.TaskService_ExplainTask_FullMethodName, req, f.backend.ExplainTask, func() error {
 		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkID("id", &req.Id), checkKey("key", req.Key), checkWhatIf(req.WhatIf))

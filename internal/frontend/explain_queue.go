@@ -16,7 +16,6 @@ import (
 // defaultListedHistories is the limit of a list of histories that has none.
 const defaultListedHistories = 20
 
-// ExplainQueue implements v1.QueueServiceServer.
 func (f *Frontend) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest) (*v1.ExplainQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_ExplainQueue_FullMethodName, req, f.backend.ExplainQueue, func() error {
 		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkHorizon("late_after", req.LateAfter), checkHorizon("drain_time", req.DrainTime),
@@ -24,7 +23,6 @@ func (f *Frontend) ExplainQueue(ctx context.Context, req *v1.ExplainQueueRequest
 	})
 }
 
-// GetQueueHistory implements v1.QueueServiceServer.
 func (f *Frontend) GetQueueHistory(ctx context.Context, req *v1.GetQueueHistoryRequest) (*v1.GetQueueHistoryResponse, error) {
 	return serve(ctx, f, v1.QueueService_GetQueueHistory_FullMethodName, req, f.backend.GetQueueHistory, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
@@ -34,7 +32,6 @@ func (f *Frontend) GetQueueHistory(ctx context.Context, req *v1.GetQueueHistoryR
 // maxContainsBytes limits the text that is looked for in the names of queues.
 const maxContainsBytes = 255
 
-// ListQueueHistories implements v1.QueueServiceServer.
 func (f *Frontend) ListQueueHistories(ctx context.Context, req *v1.ListQueueHistoriesRequest) (*v1.ListQueueHistoriesResponse, error) {
 	return serve(ctx, f, v1.QueueService_ListQueueHistories_FullMethodName, req, f.backend.ListQueueHistories, func() error {
 		l := f.limits.Load()

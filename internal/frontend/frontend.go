@@ -22,7 +22,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/method"
 )
 
-// Options is what a Frontend is made of.
+// Options configures a Frontend.
 type Options struct {
 	// Backend does the work. Required.
 	Backend Backend

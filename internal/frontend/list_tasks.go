@@ -13,7 +13,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
-// ListTasks implements v1.TaskServiceServer.
 func (f *Frontend) ListTasks(ctx context.Context, req *v1.ListTasksRequest) (*v1.ListTasksResponse, error) {
 	return serve(ctx, f, v1.TaskService_ListTasks_FullMethodName, req, f.backend.ListTasks, func() error {
 		l := f.limits.Load()

@@ -11,14 +11,12 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/quota"
 )
 
-// CreateNamespace implements v1.NamespaceServiceServer.
 func (f *Frontend) CreateNamespace(ctx context.Context, req *v1.CreateNamespaceRequest) (*v1.CreateNamespaceResponse, error) {
 	return serve(ctx, f, v1.NamespaceService_CreateNamespace_FullMethodName, req, f.namespaces.CreateNamespace, func() error {
 		return f.limits.Load().checkNamespace(req.Namespace, req.Quotas)
 	})
 }
 
-// UpdateNamespace implements v1.NamespaceServiceServer.
 func (f *Frontend) UpdateNamespace(ctx context.Context, req *v1.UpdateNamespaceRequest) (*v1.UpdateNamespaceResponse, error) {
 	return serve(ctx, f, v1.NamespaceService_UpdateNamespace_FullMethodName, req, f.namespaces.UpdateNamespace, func() error {
 		quotas := req.Quotas.ProtoReflect()
@@ -36,17 +34,14 @@ func (f *Frontend) UpdateNamespace(ctx context.Context, req *v1.UpdateNamespaceR
 	})
 }
 
-// DescribeNamespace implements v1.NamespaceServiceServer.
 func (f *Frontend) DescribeNamespace(ctx context.Context, req *v1.DescribeNamespaceRequest) (*v1.DescribeNamespaceResponse, error) {
 	return serve(ctx, f, v1.NamespaceService_DescribeNamespace_FullMethodName, req, f.namespaces.DescribeNamespace, func() error { return f.limits.Load().namespace(&req.Namespace) })
 }
 
-// ListNamespaces implements v1.NamespaceServiceServer.
 func (f *Frontend) ListNamespaces(ctx context.Context, req *v1.ListNamespacesRequest) (*v1.ListNamespacesResponse, error) {
 	return serve(ctx, f, v1.NamespaceService_ListNamespaces_FullMethodName, req, f.namespaces.ListNamespaces, func() error { return nil })
 }
 
-// DeleteNamespace implements v1.NamespaceServiceServer.
 func (f *Frontend) DeleteNamespace(ctx context.Context, req *v1.DeleteNamespaceRequest) (*v1.DeleteNamespaceResponse, error) {
 	return serve(ctx, f, v1.NamespaceService_DeleteNamespace_FullMethodName, req, f.namespaces.DeleteNamespace, func() error { return f.limits.Load().checkNamespace(req.Namespace, nil) })
 }

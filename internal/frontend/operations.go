@@ -15,7 +15,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
-// UpdateTasks implements v1.QueueServiceServer.
 func (f *Frontend) UpdateTasks(ctx context.Context, req *v1.UpdateTasksRequest) (*v1.UpdateTasksResponse, error) {
 	return serve(ctx, f, v1.QueueService_UpdateTasks_FullMethodName, req, f.backend.UpdateTasks, func() error {
 		l := f.limits.Load()
@@ -105,7 +104,6 @@ func (l *limits) checkAction(req *v1.UpdateTasksRequest) error {
 	return cmp.Or(l.checkStart(req.RunAt, req.Delay, time.Now()), l.checkOtherQueue("to_queue", req.ToQueue))
 }
 
-// GetOperation implements v1.QueueServiceServer.
 func (f *Frontend) GetOperation(ctx context.Context, req *v1.GetOperationRequest) (*v1.GetOperationResponse, error) {
 	return serve(ctx, f, v1.QueueService_GetOperation_FullMethodName, req, f.backend.GetOperation, func() error {
 		l := f.limits.Load()
@@ -113,7 +111,6 @@ func (f *Frontend) GetOperation(ctx context.Context, req *v1.GetOperationRequest
 	})
 }
 
-// StopOperation implements v1.QueueServiceServer.
 func (f *Frontend) StopOperation(ctx context.Context, req *v1.StopOperationRequest) (*v1.StopOperationResponse, error) {
 	return serve(ctx, f, v1.QueueService_StopOperation_FullMethodName, req, f.backend.StopOperation, func() error {
 		l := f.limits.Load()
@@ -121,7 +118,6 @@ func (f *Frontend) StopOperation(ctx context.Context, req *v1.StopOperationReque
 	})
 }
 
-// ListOperations implements v1.QueueServiceServer.
 func (f *Frontend) ListOperations(ctx context.Context, req *v1.ListOperationsRequest) (*v1.ListOperationsResponse, error) {
 	return serve(ctx, f, v1.QueueService_ListOperations_FullMethodName, req, f.backend.ListOperations, func() error {
 		l := f.limits.Load()

@@ -9,7 +9,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// CreateQueue implements v1.QueueServiceServer.
 func (f *Frontend) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*v1.CreateQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_CreateQueue_FullMethodName, req, f.backend.CreateQueue, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
@@ -19,7 +18,6 @@ func (f *Frontend) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) 
 	})
 }
 
-// UpdateQueue implements v1.QueueServiceServer.
 func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*v1.UpdateQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_UpdateQueue_FullMethodName, req, f.backend.UpdateQueue, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
@@ -38,14 +36,12 @@ func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) 
 	})
 }
 
-// DeleteQueue implements v1.QueueServiceServer.
 func (f *Frontend) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*v1.DeleteQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_DeleteQueue_FullMethodName, req, f.backend.DeleteQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
-// ListQueues implements v1.QueueServiceServer.
 func (f *Frontend) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1.ListQueuesResponse, error) {
 	return serve(ctx, f, v1.QueueService_ListQueues_FullMethodName, req, f.backend.ListQueues, func() error {
 		if err := f.limits.Load().namespace(&req.Namespace); err != nil {
@@ -55,28 +51,24 @@ func (f *Frontend) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*
 	})
 }
 
-// DescribeQueue implements v1.QueueServiceServer.
 func (f *Frontend) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest) (*v1.DescribeQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_DescribeQueue_FullMethodName, req, f.backend.DescribeQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
-// PauseQueue implements v1.QueueServiceServer.
 func (f *Frontend) PauseQueue(ctx context.Context, req *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_PauseQueue_FullMethodName, req, f.backend.PauseQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
-// ResumeQueue implements v1.QueueServiceServer.
 func (f *Frontend) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*v1.ResumeQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_ResumeQueue_FullMethodName, req, f.backend.ResumeQueue, func() error {
 		return f.limits.Load().address(&req.Namespace, req.Queue)
 	})
 }
 
-// PurgeQueue implements v1.QueueServiceServer.
 func (f *Frontend) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
 	return serve(ctx, f, v1.QueueService_PurgeQueue_FullMethodName, req, f.backend.PurgeQueue, func() error {
 		if req.IncludeDead && req.KeepDeadLetters {
@@ -86,7 +78,6 @@ func (f *Frontend) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*
 	})
 }
 
-// ListDeadTasks implements v1.QueueServiceServer.
 func (f *Frontend) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksRequest) (*v1.ListDeadTasksResponse, error) {
 	return serve(ctx, f, v1.QueueService_ListDeadTasks_FullMethodName, req, f.backend.ListDeadTasks, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
@@ -96,7 +87,6 @@ func (f *Frontend) ListDeadTasks(ctx context.Context, req *v1.ListDeadTasksReque
 	})
 }
 
-// RedriveDeadTasks implements v1.QueueServiceServer.
 func (f *Frontend) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTasksRequest) (*v1.RedriveDeadTasksResponse, error) {
 	return serve(ctx, f, v1.QueueService_RedriveDeadTasks_FullMethodName, req, f.backend.RedriveDeadTasks, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
@@ -127,7 +117,6 @@ func (f *Frontend) RedriveDeadTasks(ctx context.Context, req *v1.RedriveDeadTask
 	})
 }
 
-// EndWorkerPolls implements v1.QueueServiceServer.
 func (f *Frontend) EndWorkerPolls(ctx context.Context, req *v1.EndWorkerPollsRequest) (*v1.EndWorkerPollsResponse, error) {
 	return serve(ctx, f, v1.QueueService_EndWorkerPolls_FullMethodName, req, f.backend.EndWorkerPolls, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {

@@ -27,7 +27,6 @@ const (
 	lastYear = 2200
 )
 
-// PutSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_PutSchedule_FullMethodName, req, f.backend.PutSchedule, func() error {
 		l := f.limits.Load()
@@ -35,7 +34,6 @@ func (f *Frontend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) 
 	})
 }
 
-// GetSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_GetSchedule_FullMethodName, req, f.backend.GetSchedule, func() error {
 		if req.NextFires = cmp.Or(req.NextFires, api.DefaultNextFires); req.NextFires < 0 || req.NextFires > maxNextFires {
@@ -45,7 +43,6 @@ func (f *Frontend) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) 
 	})
 }
 
-// ListSchedules implements v1.ScheduleServiceServer.
 func (f *Frontend) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_ListSchedules_FullMethodName, req, f.backend.ListSchedules, func() error {
 		l := f.limits.Load()
@@ -57,7 +54,6 @@ func (f *Frontend) ListSchedules(ctx context.Context, req *v1.ListSchedulesReque
 	})
 }
 
-// RunSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_RunSchedule_FullMethodName, req, f.backend.RunSchedule, func() error {
 		if req.TaskId == "" {
@@ -67,21 +63,18 @@ func (f *Frontend) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) 
 	})
 }
 
-// PauseSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) PauseSchedule(ctx context.Context, req *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_PauseSchedule_FullMethodName, req, f.backend.PauseSchedule, func() error {
 		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
 	})
 }
 
-// ResumeSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) ResumeSchedule(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_ResumeSchedule_FullMethodName, req, f.backend.ResumeSchedule, func() error {
 		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)
 	})
 }
 
-// DeleteSchedule implements v1.ScheduleServiceServer.
 func (f *Frontend) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_DeleteSchedule_FullMethodName, req, f.backend.DeleteSchedule, func() error {
 		return f.limits.Load().schedule(&req.Namespace, req.Queue, req.Name)

@@ -32,7 +32,6 @@ func (f *Frontend) require(name string) error {
 	return nil
 }
 
-// GetServerInfo implements v1.ServerServiceServer.
 func (f *Frontend) GetServerInfo(ctx context.Context, req *v1.GetServerInfoRequest) (*v1.GetServerInfoResponse, error) {
 	return serve(ctx, f, v1.ServerService_GetServerInfo_FullMethodName, req, f.serverInfo, func() error {
 		if n := len(req.Require); n > maxRequired {

@@ -15,7 +15,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 )
 
-// AddTasks implements v1.TaskServiceServer.
 func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp *v1.AddTasksResponse, err error) {
 	ctx, c, err := f.begin(ctx, mAddTasks, req)
 	defer c.end(&err)
@@ -187,7 +186,7 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 	return nil
 }
 
-// checkIdentity checks who somebody says to be.
+// checkIdentity checks the name that a worker gives itself.
 func (l *limits) checkIdentity(identity string) error {
 	if len(identity) > l.IdentityBytes {
 		return tooLarge(reason.InvalidIdentity, "identity", l.IdentityBytes,
@@ -210,7 +209,6 @@ func (l *limits) checkSticky(worker string) error {
 	return nil
 }
 
-// CompleteTasks implements v1.TaskServiceServer.
 func (f *Frontend) CompleteTasks(ctx context.Context, req *v1.CompleteTasksRequest) (resp *v1.CompleteTasksResponse, err error) {
 	ctx, c, err := f.begin(ctx, mCompleteTasks, req)
 	defer c.end(&err)
@@ -227,7 +225,6 @@ func (f *Frontend) CompleteTasks(ctx context.Context, req *v1.CompleteTasksReque
 	return &v1.CompleteTasksResponse{Results: results}, nil
 }
 
-// ReleaseTasks implements v1.TaskServiceServer.
 func (f *Frontend) ReleaseTasks(ctx context.Context, req *v1.ReleaseTasksRequest) (resp *v1.ReleaseTasksResponse, err error) {
 	ctx, c, err := f.begin(ctx, mReleaseTasks, req)
 	defer c.end(&err)
@@ -249,7 +246,6 @@ func (f *Frontend) ReleaseTasks(ctx context.Context, req *v1.ReleaseTasksRequest
 	return &v1.ReleaseTasksResponse{Results: results}, nil
 }
 
-// FailTasks implements v1.TaskServiceServer.
 func (f *Frontend) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (resp *v1.FailTasksResponse, err error) {
 	ctx, c, err := f.begin(ctx, mFailTasks, req)
 	defer c.end(&err)
@@ -277,7 +273,6 @@ func (f *Frontend) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (res
 	return &v1.FailTasksResponse{Results: results}, nil
 }
 
-// ExtendLeases implements v1.TaskServiceServer.
 func (f *Frontend) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest) (resp *v1.ExtendLeasesResponse, err error) {
 	ctx, c, err := f.begin(ctx, mExtendLeases, req)
 	defer c.end(&err)
@@ -303,7 +298,6 @@ func (f *Frontend) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest
 	return &v1.ExtendLeasesResponse{Results: results}, nil
 }
 
-// GetTask implements v1.TaskServiceServer.
 func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.GetTaskResponse, error) {
 	return serve(ctx, f, v1.TaskService_GetTask_FullMethodName, req, f.backend.GetTask, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
@@ -313,7 +307,6 @@ func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.Get
 	})
 }
 
-// RescheduleTask implements v1.TaskServiceServer.
 func (f *Frontend) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskRequest) (*v1.RescheduleTaskResponse, error) {
 	return serve(ctx, f, v1.TaskService_RescheduleTask_FullMethodName, req, f.backend.RescheduleTask, func() error {
 		l := f.limits.Load()
@@ -321,7 +314,6 @@ func (f *Frontend) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskReq
 	})
 }
 
-// CancelTask implements v1.TaskServiceServer.
 func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*v1.CancelTaskResponse, error) {
 	return serve(ctx, f, v1.TaskService_CancelTask_FullMethodName, req, f.backend.CancelTask, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
@@ -331,7 +323,6 @@ func (f *Frontend) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (*
 	})
 }
 
-// CloseBatch implements v1.TaskServiceServer.
 func (f *Frontend) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
 	return serve(ctx, f, v1.TaskService_CloseBatch_FullMethodName, req, f.backend.CloseBatch, func() error {
 		if req.Size < 0 {

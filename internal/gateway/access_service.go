@@ -15,7 +15,6 @@ type accessService struct {
 	gate Gate
 }
 
-// ListAuditEvents implements v1.AccessServiceServer.
 func (s accessService) ListAuditEvents(_ context.Context, req *v1.ListAuditEventsRequest) (*v1.ListAuditEventsResponse, error) {
 	return &v1.ListAuditEventsResponse{Events: s.gate.Audit.Last(req.GetLast())}, nil
 }

@@ -47,7 +47,6 @@ type auditedStream struct {
 	request any
 }
 
-// RecvMsg implements grpc.ServerStream.
 func (s *auditedStream) RecvMsg(m any) error {
 	s.request = m
 	return s.ServerStream.RecvMsg(m)

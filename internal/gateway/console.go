@@ -58,7 +58,6 @@ type consoleMethod struct {
 	stream  grpc.StreamHandler
 }
 
-// RegisterService implements grpc.ServiceRegistrar.
 func (n *consoleNode) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	for _, m := range desc.Methods {
 		n.methods["/"+desc.ServiceName+"/"+m.MethodName] = consoleMethod{service: impl, handler: m.Handler}
@@ -68,7 +67,6 @@ func (n *consoleNode) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	}
 }
 
-// Invoke implements console.Node.
 func (n *consoleNode) Invoke(ctx context.Context, method string, req, resp any, _ ...grpc.CallOption) error {
 	m := n.methods[method]
 	if m.handler == nil {
@@ -99,7 +97,6 @@ func (n *consoleNode) Invoke(ctx context.Context, method string, req, resp any, 
 	return nil
 }
 
-// Stream implements console.Node.
 func (n *consoleNode) Stream(ctx context.Context, method string, req proto.Message, each func(proto.Message) error) error {
 	m := n.methods[method]
 	if m.stream == nil {
@@ -137,17 +134,14 @@ func (n *consoleNode) auditAdd(ctx context.Context, method string, req *v1.AddTa
 	n.gate.AuditCall(ctx, who, path.Base(method), req)(err) // Of a task, the log takes only the ID and the kind.
 }
 
-// Identify implements console.Node.
 func (n *consoleNode) Identify(ctx context.Context) (*access.Identity, error) {
 	return n.gate.Identify(ctx)
 }
 
-// Audit implements console.Node.
 func (n *consoleNode) Audit(ctx context.Context, who *access.Identity, what string, about proto.Message, err error) {
 	n.gate.AuditCall(ctx, who, what, about)(err)
 }
 
-// Receive implements console.Node.
 func (n *consoleNode) Receive(ctx context.Context, size int, read func() error) (err error) {
 	from := OriginOf(ctx)
 	if size > 0 {
@@ -166,13 +160,11 @@ func (n *consoleNode) Receive(ctx context.Context, size int, read func() error) 
 	return nil
 }
 
-// Hold implements console.Node.
 func (n *consoleNode) Hold(ctx context.Context, size int) (func(), error) {
 	hold, err := OriginOf(ctx).Account.Work(size)
 	return hold.Release, err
 }
 
-// Waste implements console.Node.
 func (n *consoleNode) Waste(ctx context.Context, size int) {
 	if c, ok := OriginOf(ctx).Conn.(*port.Conn); ok {
 		c.Account().Waste(size)

@@ -195,7 +195,7 @@ func (g Gate) byCertificate(from *Origin) (*access.Identity, error) {
 // callEnded takes the outcome of a call that was admitted, and returns the error for its caller.
 type callEnded func(req, resp any, err error) error
 
-// admit returns why a call to the cluster may not be made, or else what to call at its end.
+// admit checks an operator's call, and returns the function to call when it ends.
 func (g Gate) admit(ctx context.Context, m *method.Method) (callEnded, error) {
 	changes := m.Changes()
 	if err := g.AdminOnly(ctx); err != nil {

@@ -94,12 +94,11 @@ func NewLinkServer(o Options) *link.Server {
 	return s
 }
 
-// receiveBytes is the largest message that is read at all: what is over our own
-// limit but not over this one gets an error with a reason.
+// receiveBytes is the largest message that is read. It is above the request limit, so that an oversized request gets
+// an error with a reason.
 func receiveBytes(l api.Limits) int { return 2*l.RequestBytes + 1<<20 }
 
-// registerAPI registers the services of the API with s, guarded, and returns what
-// guards further ones.
+// registerAPI registers the guarded services of the API, and returns a registrar that guards further services.
 func registerAPI(s grpc.ServiceRegistrar, o Options) registrar {
 	f := o.Frontend
 	r := registrar{ServiceRegistrar: s, frontend: f, gate: o.Gate, logger: o.Logger, limits: f.Limits()}
@@ -128,7 +127,6 @@ type registrar struct {
 	limits   api.Limits
 }
 
-// RegisterService implements grpc.ServiceRegistrar.
 func (r registrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	guarded := *desc
 	guarded.Methods = make([]grpc.MethodDesc, len(desc.Methods))
@@ -138,9 +136,8 @@ func (r registrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	r.ServiceRegistrar.RegisterService(&guarded, impl)
 }
 
-// guard gives a reason to the errors of requests that cannot be decoded, and
-// turns a panic into an INTERNAL error. It does what an interceptor does, and
-// reaches the decoding, which an interceptor does not.
+// guard wraps a handler with admission, gives decoding errors a reason, and turns a panic into an INTERNAL error. An
+// interceptor could not do this, because it runs after decoding.
 func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHandler {
 	operators, cost := admission("/"+name), costOf("/"+name, r.limits)
 	needed := operators != nil
@@ -180,8 +177,8 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 	}
 }
 
-// received is a request to be decoded. gRPC answers by itself when a codec
-// fails; so ours does not fail, but keeps the error for guard.
+// received is a request to be decoded. gRPC sends its own error when a codec fails, so our codec keeps the error for
+// guard instead.
 type received struct {
 	message any
 	cost    *cost
@@ -224,7 +221,6 @@ type codec struct{ encoding.CodecV2 }
 
 func newCodec() codec { return codec{encoding.GetCodecV2(protocodec.Name)} }
 
-// Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch r := v.(type) {
 	case *response:
@@ -236,7 +232,6 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	return c.CodecV2.Marshal(v)
 }
 
-// Unmarshal implements encoding.CodecV2.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	in, ok := v.(*received)
 	if !ok {

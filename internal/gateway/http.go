@@ -88,9 +88,8 @@ func NewHTTPServer(o Options, mux *http.ServeMux) (*http.Server, error) {
 	}, nil
 }
 
-// guardHTTP reads the body whole and within a limit and a deadline before next
-// sees the request. That it is read to its end lets net/http notice when the
-// client hangs up, which ends the request's context and so a waiting poll.
+// guardHTTP reads the whole body, within a size limit and a deadline, before calling next. Only then can net/http
+// notice that the client has disconnected, which ends a waiting poll.
 func guardHTTP(next http.Handler, o Options) http.Handler {
 	limits, logger := o.Frontend.Limits(), o.Logger
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -240,8 +239,8 @@ type rejectedTask struct {
 
 func (e *rejectedTask) Unwrap() error { return e.error }
 
-// statusOfOneTask makes the rejection of a single task the error of its request. Whoever adds one task looks at the
-// status, not for errors in a list of one.
+// statusOfOneTask fails a request whose only task was rejected. Clients that add one task check the status, not the
+// list of results.
 func statusOfOneTask(_ context.Context, _ http.ResponseWriter, m proto.Message) error {
 	added, ok := m.(*v1.AddTasksResponse)
 	if !ok || len(added.GetResults()) != 1 || added.GetResults()[0].GetError() == nil {
@@ -291,7 +290,7 @@ func writeErrorBody(w http.ResponseWriter, logger *slog.Logger, body ErrorBody) 
 	}
 }
 
-// writeRoutingError answers a request that no call has.
+// writeRoutingError responds to a request that matches no route.
 func writeRoutingError(w http.ResponseWriter, r *http.Request, logger *slog.Logger, code int) {
 	OriginOf(r.Context()).Account.Waste(0)
 	message := "no route for " + r.URL.Path + "; see /openapi.json for all calls"
@@ -305,8 +304,7 @@ func writeRoutingError(w http.ResponseWriter, r *http.Request, logger *slog.Logg
 	writeErrorBody(w, logger, body)
 }
 
-// HTTPStatus is the HTTP status of an error: the usual one of its code, except
-// where HTTP has a better word.
+// HTTPStatus returns the usual HTTP status for an error's code, unless HTTP has a more specific one.
 func HTTPStatus(e *reason.Error) int {
 	switch e.Reason() {
 	case reason.PayloadTooLarge, reason.RequestTooLarge:

@@ -244,15 +244,15 @@ func writePayload(all []jsonField) ([]jsonField, error) {
 // quoted is the JSON of a text without special characters.
 func quoted(s string) json.RawMessage { return json.RawMessage(`"` + s + `"`) }
 
-// Whoever uses payload pays only for these searches.
+// These searches are the only cost for requests that use the payload field.
 func mayHaveText(data []byte) bool {
 	return bytes.Contains(data, []byte(`"text"`)) || bytes.Contains(data, []byte(`"json"`))
 }
 
 func mayHaveFormat(data []byte) bool { return bytes.Contains(data, []byte(`"payloadFormat"`)) }
 
-// findError finds the field because of which data is not the JSON of a message. It returns err without a path if it is
-// none of the fields alone, such as a name that occurs twice.
+// findError finds the field that makes data invalid. It returns err without a path if no single field does, as with a
+// duplicate name.
 func findError(t protoreflect.MessageType, data []byte, err error) error {
 	all, bad := membersOf(data)
 	if bad != nil {

@@ -28,7 +28,7 @@ import (
 // the method has a body, a body when it has none, and fields of a body that are in the path as well. So a redrive of one
 // task by ?ids= would redrive all of them.
 
-// useAll refuses requests of which next would ignore a part.
+// useAll rejects a request if next would ignore part of it.
 func useAll(next runtime.HandlerFunc, logger *slog.Logger) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, path map[string]string) {
 		query, err := url.ParseQuery(r.URL.RawQuery)
@@ -182,7 +182,7 @@ func expected(f protoreflect.FieldDescriptor) string {
 	return "a value that /openapi.json allows"
 }
 
-// requestBody is the body of a request together with what else the request says.
+// requestBody is a request's body together with its path and query parameters.
 type requestBody struct {
 	io.ReadCloser
 	query url.Values        // the URL's parameters

@@ -85,7 +85,7 @@ func (g Gate) screen(ctx context.Context, method string) error {
 	return err
 }
 
-// knows lets a caller in if that needs no lookup.
+// knows admits a caller who can be identified without a lookup.
 func (g Gate) knows(ctx context.Context) bool {
 	if g.Keys != nil && !g.Keys.HasRead() {
 		return false
@@ -122,10 +122,8 @@ type linkMeter struct {
 	gate Gate
 }
 
-// meterLink implements link.ServerOptions.Meter.
 func (g Gate) meterLink(c net.Conn) link.Meter { return linkMeter{c.(*port.Conn), g} }
 
-// Receive implements link.Meter.
 func (m linkMeter) Receive(ctx context.Context, method string, n int) (func(), error) {
 	if err := m.gate.screen(ctx, path.Base(method)); err != nil {
 		countWaste(ctx, err, n)
@@ -135,11 +133,9 @@ func (m linkMeter) Receive(ctx context.Context, method string, n int) (func(), e
 	return hold.Release, err
 }
 
-// Keep implements link.Meter.
 func (m linkMeter) Keep(n int) func() {
 	hold := m.Account().Keep(n)
 	return hold.Release
 }
 
-// Waste implements link.Meter.
 func (m linkMeter) Waste(n int) { m.Account().Waste(n) }

@@ -70,19 +70,16 @@ func (a *answer) release() {
 // httpFrontend admits the answers of HTTP requests, as registrar.guard does for the other protocols.
 type httpFrontend struct{ *frontend.Frontend }
 
-// PollTasks implements v1.TaskServiceServer.
 func (f httpFrontend) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
 	resp, err := f.Frontend.PollTasks(ctx, req)
 	return resp, f.admit(ctx, req, resp, err)
 }
 
-// PollCalls implements v1.CallServiceServer.
 func (f httpFrontend) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (*v1.PollCallsResponse, error) {
 	resp, err := f.Frontend.PollCalls(ctx, req)
 	return resp, f.admit(ctx, req, resp, err)
 }
 
-// Call implements v1.CallServiceServer.
 func (f httpFrontend) Call(ctx context.Context, req *v1.CallRequest) (*v1.CallResponse, error) {
 	resp, err := f.Frontend.Call(ctx, req)
 	return resp, f.admit(ctx, req, resp, err)

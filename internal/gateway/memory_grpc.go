@@ -50,7 +50,6 @@ func poolFor(n int) mem.BufferPool {
 // meteredServer makes the messages of unary methods count against the memory budget. A registrar must have guarded them.
 type meteredServer struct{ *grpc.Server }
 
-// RegisterService implements grpc.ServiceRegistrar.
 func (s meteredServer) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	metered := *desc
 	metered.Methods, metered.Streams = nil, slices.Clone(desc.Streams)
@@ -81,7 +80,7 @@ func meterStreaming(limits api.Limits, g Gate) grpc.StreamServerInterceptor {
 		from := OriginOf(stream.Context())
 		defer from.streaming.Add(-1)
 		limit := int32(MaxStreamingCalls)
-		if from.stranger() && (isHealth(info.FullMethod) || isScaler(info.FullMethod)) {
+		if from.unauthenticated() && (isHealth(info.FullMethod) || isScaler(info.FullMethod)) {
 			limit = MaxUnauthenticatedWatches
 		}
 		if from.streaming.Add(1) > limit {
@@ -106,12 +105,10 @@ type meteredStream struct {
 	in received
 }
 
-// RecvMsg implements grpc.ServerStream.
 func (s *meteredStream) RecvMsg(m any) error {
 	return s.in.read(m, func(any) error { return receive(s.ServerStream, &s.in) })
 }
 
-// SendMsg implements grpc.ServerStream.
 func (s *meteredStream) SendMsg(m any) error { return send(s.ServerStream, m) }
 
 // rawStream is implemented by the streams of gRPC's transport. Despite its name, the method fills a slice of any length.
@@ -175,7 +172,6 @@ type response struct {
 	released atomic.Bool
 }
 
-// Put implements mem.BufferPool.
 func (r *response) Put(b *[]byte) {
 	r.release()
 	r.BufferPool.Put(b)

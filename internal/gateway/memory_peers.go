@@ -58,7 +58,6 @@ type peerPolls struct {
 	room *budget.Peers
 }
 
-// PartitionPollTasks implements v1.MatchingServiceServer.
 func (p peerPolls) PartitionPollTasks(ctx context.Context, req *v1.PartitionPollTasksRequest) (*v1.PartitionPollTasksResponse, error) {
 	resp, err := p.PartitionServer.PartitionPollTasks(ctx, req)
 	if err == nil && !p.admit(ctx, resp) {
@@ -68,7 +67,6 @@ func (p peerPolls) PartitionPollTasks(ctx context.Context, req *v1.PartitionPoll
 	return resp, err
 }
 
-// PartitionPollCalls implements v1.MatchingServiceServer.
 func (p peerPolls) PartitionPollCalls(ctx context.Context, req *v1.PartitionPollCallsRequest) (*v1.PartitionPollCallsResponse, error) {
 	resp, err := p.PartitionServer.PartitionPollCalls(ctx, req)
 	if err == nil && !p.admit(ctx, resp) {
@@ -88,7 +86,6 @@ type peerRegistrar struct {
 	room *budget.Peers
 }
 
-// RegisterService implements grpc.ServiceRegistrar.
 func (r peerRegistrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	metered := *desc
 	metered.Methods = slices.Clone(desc.Methods)
@@ -123,5 +120,4 @@ type watchedPool struct {
 	done func()
 }
 
-// Put implements mem.BufferPool.
 func (p *watchedPool) Put(*[]byte) { p.done() }

@@ -42,7 +42,6 @@ type Origin struct {
 	writer    answerWriter // of that request, and only for its goroutine
 }
 
-// AuthType implements credentials.AuthInfo.
 func (*Origin) AuthType() string { return "switchyard" }
 
 // unknownOrigin has no privileges.
@@ -77,15 +76,15 @@ func OriginOf(ctx context.Context) *Origin {
 	return unknownOrigin
 }
 
-// stranger reports whether the connection has no owner yet.
-func (o *Origin) stranger() bool {
+// unauthenticated reports whether the connection has no owner yet.
+func (o *Origin) unauthenticated() bool {
 	c, ok := o.Conn.(*port.Conn)
-	return ok && c.Stranger()
+	return ok && c.Unauthenticated()
 }
 
-// trust makes the first caller that is let in the owner of the connection. At the admin address, only operators count.
+// trust assigns the connection to its first authenticated caller. At the admin address, only operators count.
 func (o *Origin) trust(id *access.Identity) {
-	if !o.stranger() || o.Listener.Reserved && !id.Has(access.Operate) {
+	if !o.unauthenticated() || o.Listener.Reserved && !id.Has(access.Operate) {
 		return
 	}
 	owner := string(id.Credential) + " " + id.KeyID + " " + id.Name
@@ -106,12 +105,10 @@ type portCreds struct {
 	credentials.TransportCredentials
 }
 
-// ServerHandshake implements credentials.TransportCredentials.
 func (s portCreds) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return c, newOrigin(c), nil
 }
 
-// Clone implements credentials.TransportCredentials.
 func (s portCreds) Clone() credentials.TransportCredentials {
 	return portCreds{s.TransportCredentials.Clone()}
 }

@@ -29,6 +29,6 @@ func TestAdmin_onlyOperatorsOwnConnections(t *testing.T) {
 	for _, right := range []access.Right{access.Manage, access.Operate} {
 		from := newOrigin(c)
 		from.trust(&access.Identity{Grants: []access.Grant{{Rights: right}}})
-		require.Equal(t, right != access.Operate, from.stranger())
+		require.Equal(t, right != access.Operate, from.unauthenticated())
 	}
 }

@@ -46,7 +46,6 @@ type Scaler struct {
 	Frontend Frontend
 }
 
-// IsActive implements externalscaler.ExternalScalerServer.
 func (s Scaler) IsActive(ctx context.Context, ref *externalscaler.ScaledObjectRef) (*externalscaler.IsActiveResponse, error) {
 	wanted, err := s.wanted(ctx, ref)
 	if err != nil {
@@ -81,7 +80,6 @@ func (s Scaler) StreamIsActive(ref *externalscaler.ScaledObjectRef, stream grpc.
 	}
 }
 
-// GetMetricSpec implements externalscaler.ExternalScalerServer.
 func (s Scaler) GetMetricSpec(ctx context.Context, ref *externalscaler.ScaledObjectRef) (*externalscaler.GetMetricSpecResponse, error) {
 	// This shows wrong credentials when the ScaledObject is applied. Its queue may be created later, by its first task.
 	if _, err := s.wanted(ctx, ref); err != nil && reason.Of(err) != reason.QueueNotFound {
@@ -98,7 +96,6 @@ func (s Scaler) GetMetricSpec(ctx context.Context, ref *externalscaler.ScaledObj
 	return &externalscaler.GetMetricSpecResponse{MetricSpecs: []*externalscaler.MetricSpec{spec}}, nil
 }
 
-// GetMetrics implements externalscaler.ExternalScalerServer.
 func (s Scaler) GetMetrics(ctx context.Context, req *externalscaler.GetMetricsRequest) (*externalscaler.GetMetricsResponse, error) {
 	wanted, err := s.wanted(ctx, req.GetScaledObjectRef())
 	if err != nil {

@@ -289,7 +289,6 @@ func answerAfterGivingUp(ctx context.Context, answer error) error {
 	return answer
 }
 
-// NewStream implements grpc.ClientConnInterface.
 func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, gstatus.Error(codes.Unimplemented, "link: streams are not supported")
 }

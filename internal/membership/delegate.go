@@ -22,7 +22,6 @@ var (
 	_ memberlist.PingDelegate     = (*gossip)(nil)
 )
 
-// NodeMeta implements memberlist.Delegate.
 func (g *gossip) NodeMeta(limit int) []byte {
 	meta := g.m.Self().appendMeta(nil)
 	if len(meta) > limit {
@@ -31,10 +30,8 @@ func (g *gossip) NodeMeta(limit int) []byte {
 	return meta
 }
 
-// NotifyMsg implements memberlist.Delegate.
 func (g *gossip) NotifyMsg(msg []byte) { g.take(msg) }
 
-// MergeRemoteState implements memberlist.Delegate.
 func (g *gossip) MergeRemoteState(state []byte, _ bool) { g.take(state) }
 
 func (g *gossip) take(msg []byte) {
@@ -66,14 +63,12 @@ func (g *gossip) AckPayload() []byte {
 	return binary.AppendUvarint(nil, uint64(g.wall().UnixNano()))
 }
 
-// NotifyPingComplete implements memberlist.PingDelegate.
 func (g *gossip) NotifyPingComplete(peer *memberlist.Node, took time.Duration, payload []byte) {
 	if t, n := binary.Uvarint(payload); n > 0 {
 		g.hear(peer.Name, time.Unix(0, int64(t)).Add(took/2))
 	}
 }
 
-// GetBroadcasts implements memberlist.Delegate.
 func (g *gossip) GetBroadcasts(overhead, limit int) [][]byte {
 	return g.queue.GetBroadcasts(overhead, limit)
 }
@@ -98,10 +93,8 @@ func (n change) Invalidates(other memberlist.Broadcast) bool {
 	return ok && o.key == n.key
 }
 
-// NotifyJoin implements memberlist.EventDelegate.
 func (g *gossip) NotifyJoin(peer *memberlist.Node) { g.NotifyUpdate(peer) }
 
-// NotifyUpdate implements memberlist.EventDelegate.
 func (g *gossip) NotifyUpdate(peer *memberlist.Node) {
 	n, err := nodeOf(peer.Name, peer.Meta)
 	if err != nil {
@@ -112,7 +105,6 @@ func (g *gossip) NotifyUpdate(peer *memberlist.Node) {
 	g.m.set(n)
 }
 
-// NotifyLeave implements memberlist.EventDelegate.
 func (g *gossip) NotifyLeave(peer *memberlist.Node) {
 	// The library does not say here whether it left or was found dead; one that leaves has
 	// told its stop before.
@@ -216,7 +208,6 @@ func (g *gossip) meet(peer *memberlist.Node) {
 	g.namesake.Node, g.namesake.Last = n, now
 }
 
-// NotifyConflict implements memberlist.ConflictDelegate.
 func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
 	err := &RefusedError{Node: other.Name, Cause: NameTaken, mayPass: true, text: fmt.Sprintf(
 		"node %q already exists at %s, but another one is at %s; use another node.name", existing.Name, existing.Address(), other.Address())}

@@ -25,7 +25,6 @@ type limitedConn struct {
 	rest io.Reader
 }
 
-// Read implements net.Conn.
 func (c limitedConn) Read(p []byte) (int, error) { return c.rest.Read(p) }
 
 // boundedTransport passes the incoming TCP connections of a transport through a port, because
@@ -66,10 +65,8 @@ func bound(inner memberlist.NodeAwareTransport, conns int, timeout time.Duration
 	return t, nil
 }
 
-// StreamCh implements memberlist.Transport.
 func (t *boundedTransport) StreamCh() <-chan net.Conn { return t.streams }
 
-// Shutdown implements memberlist.Transport.
 func (t *boundedTransport) Shutdown() error {
 	defer t.passing.Wait()
 	return t.port.Close()
@@ -81,7 +78,6 @@ type streamListener struct {
 	done      chan struct{}
 }
 
-// Accept implements net.Listener.
 func (l streamListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.transport.StreamCh():

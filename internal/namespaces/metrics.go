@@ -13,14 +13,12 @@ var (
 	refusedDesc = prometheus.NewDesc("switchyard_namespace_refused_total", "Requests that this node refused, wholly or in part, because of a quota.", labels, nil)
 )
 
-// Describe implements prometheus.Collector.
 func (s *Service) Describe(ch chan<- *prometheus.Desc) {
 	ch <- quotaDesc
 	ch <- usageDesc
 	ch <- refusedDesc
 }
 
-// Collect implements prometheus.Collector.
 func (s *Service) Collect(ch chan<- prometheus.Metric) {
 	for name, t := range s.all() {
 		t.mu.Lock()

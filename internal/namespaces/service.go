@@ -151,7 +151,6 @@ func (s *Service) tenant(name string) *tenant {
 	return s.all()[name]
 }
 
-// QueueQuota implements queues.Quota.
 func (s *Service) QueueQuota(namespace string, r quota.Resource) (limit int64, refuse func() error) {
 	t := s.tenant(namespace)
 	if t == nil {
@@ -186,7 +185,6 @@ func resourcesOf(a quota.Amounts) *v1.Resources {
 	return m
 }
 
-// CreateNamespace implements v1.NamespaceServiceServer.
 func (s *Service) CreateNamespace(ctx context.Context, req *v1.CreateNamespaceRequest) (*v1.CreateNamespaceResponse, error) {
 	n := &v1.Namespace{Name: req.GetNamespace(), Quotas: resourcesOf(amountsOf(req.GetQuotas())), CreatedAt: timestamppb.Now()}
 	if ok, err := s.replace(ctx, n.Name, nil, n); err != nil {
@@ -197,7 +195,6 @@ func (s *Service) CreateNamespace(ctx context.Context, req *v1.CreateNamespaceRe
 	return &v1.CreateNamespaceResponse{Namespace: n}, nil
 }
 
-// UpdateNamespace implements v1.NamespaceServiceServer.
 func (s *Service) UpdateNamespace(ctx context.Context, req *v1.UpdateNamespaceRequest) (*v1.UpdateNamespaceResponse, error) {
 	for {
 		n, row, err := s.get(ctx, req.GetNamespace())
@@ -219,7 +216,6 @@ func (s *Service) UpdateNamespace(ctx context.Context, req *v1.UpdateNamespaceRe
 	}
 }
 
-// DeleteNamespace implements v1.NamespaceServiceServer.
 func (s *Service) DeleteNamespace(ctx context.Context, req *v1.DeleteNamespaceRequest) (*v1.DeleteNamespaceResponse, error) {
 	for {
 		n, row, err := s.get(ctx, req.GetNamespace())
@@ -240,7 +236,6 @@ func (s *Service) DeleteNamespace(ctx context.Context, req *v1.DeleteNamespaceRe
 	}
 }
 
-// ListNamespaces implements v1.NamespaceServiceServer.
 func (s *Service) ListNamespaces(ctx context.Context, _ *v1.ListNamespacesRequest) (*v1.ListNamespacesResponse, error) {
 	all, err := s.list(ctx, router.CallMR)
 	if err != nil {
@@ -249,7 +244,6 @@ func (s *Service) ListNamespaces(ctx context.Context, _ *v1.ListNamespacesReques
 	return &v1.ListNamespacesResponse{Namespaces: all}, nil
 }
 
-// DescribeNamespace implements v1.NamespaceServiceServer.
 func (s *Service) DescribeNamespace(ctx context.Context, req *v1.DescribeNamespaceRequest) (*v1.DescribeNamespaceResponse, error) {
 	n, _, err := s.get(ctx, req.GetNamespace())
 	if err != nil {

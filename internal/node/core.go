@@ -32,14 +32,13 @@ import (
 // Core is the part of a node behind the frontend.
 type Core interface {
 	frontend.Backend
-	// Status returns nil when the node can serve calls. With the reasons NOT_READY and
-	// SHUTTING_DOWN it cannot yet, or for a while. All others, such as STORAGE_FAILED, are
-	// for good: the node ends, because only a new process may do better.
+	// Status returns nil if the node can serve calls. NOT_READY and SHUTTING_DOWN are temporary. Any other reason, such
+	// as STORAGE_FAILED, stops the node, because only a restart can help.
 	Status() error
-	// Ready returns why load balancers should pass the node by although it takes calls, nil when
-	// there is nothing. The node asks it again and again, from one goroutine, with the time of now.
+	// Ready returns why load balancers should avoid a node that accepts calls, or nil. The server calls it periodically,
+	// from one goroutine.
 	Ready(now time.Time) error
-	// Cluster answers operators; nil for nobody.
+	// Cluster serves operators. It may be nil.
 	Cluster() v1.ClusterServiceServer
 	// Upgrades has the feature level; nil for a core that is always at the newest.
 	Upgrades() *upgrade.Service

@@ -12,23 +12,23 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/membership"
 )
 
-// A data directory that is copied takes the identity of its member along. When both are started, each would vote
-// with the vote of the other, and confirm what only the other one keeps. So a node whose name is taken keeps out of its
-// replica set. One that was killed and comes back at another address gets in as soon as the others know that it
-// was dead. One that runs on a copy never does: it ends, and marks its data.
+// A copy of a data directory has the same member identity. If both ran, they would share one vote, and each would
+// acknowledge writes that only it stores. So a node whose name is taken stays out of its replica set. A node that
+// restarts at a new address joins once the others see that its old self is dead. A node on a copy never joins: it
+// marks its data and exits.
 
 const (
-	// namesakePause is between two looks at a node of the same name.
+	// namesakePause is the interval between checks for a node with the same name.
 	namesakePause = 200 * time.Millisecond
-	// namesakeDetections is how long a namesake that cannot be asked must be seen to count as alive, in multiples of
-	// the time that it takes to detect a dead node.
+	// namesakeDetections is how long an unreachable namesake must stay in gossip to count as alive, in multiples of the
+	// failure detection time.
 	namesakeDetections = 10
 )
 
 var errNotJoined = errors.New("the node has not contacted the others yet")
 
-// watchNamesake lets this node's member take part in its replica set, except while another living node
-// has its name, until this node has joined the cluster.
+// watchNamesake keeps this member out of its replica set while another live node has its name. It returns once the
+// node has joined the cluster.
 func (n *Member) watchNamesake(ctx context.Context) {
 	tick := time.NewTicker(namesakePause)
 	defer tick.Stop()

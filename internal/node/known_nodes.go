@@ -24,7 +24,7 @@ type knownNodes struct {
 	logger *slog.Logger
 }
 
-// loadKnownNodes knows no nodes if the file is missing or damaged.
+// loadKnownNodes returns an empty list if the file is missing or damaged.
 func loadKnownNodes(dir string, logger *slog.Logger) *knownNodes {
 	k := &knownNodes{dir: dir, logger: logger}
 	if text, err := os.ReadFile(filepath.Join(dir, KnownNodesFile)); err != nil || json.Unmarshal(text, k) != nil {

@@ -44,8 +44,7 @@ const handOverTime = 3 * time.Second
 // leaveTime bounds the leave notice.
 const leaveTime = time.Second
 
-// Member is the core of a node of a cluster: the parts that its roles ask for, and the port
-// on which other nodes reach them.
+// Member is the core of a node in a cluster: the parts for its roles, and the port for other nodes.
 type Member struct {
 	*queues.Queues
 	*explain.Explainer
@@ -298,7 +297,7 @@ func (n *Member) join(ctx context.Context, known *knownNodes, security transport
 	return nil
 }
 
-// openQueues opens what stands behind the frontend, and this node's partitions.
+// openQueues opens the frontend's backend and, on a matching node, the partitions.
 func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err error) {
 	n.peers, err = peers.New(peers.Options{Members: n.Members, DialOptions: append(gateway.PeerDialOptions(), security.dial...), BatchSize: n.config.Spread, Logger: n.logger})
 	if err != nil {
@@ -333,19 +332,15 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 	return nil
 }
 
-// Cluster implements core.
 func (n *Member) Cluster() v1.ClusterServiceServer { return n.cluster }
 
-// Upgrades implements core.
 func (n *Member) Upgrades() *upgrade.Service { return n.upgrades }
 
-// Keys implements core.
 func (n *Member) Keys() *keys.Service { return n.keys.Service }
 
-// Namespaces implements core.
 func (n *Member) Namespaces() *namespaces.Service { return n.quotas }
 
-// rebalance begins to spread the buckets, whenever this node is the one to do so.
+// rebalance starts the rebalancer, which acts only while it is this node's turn.
 func (n *Member) rebalance(reg prometheus.Registerer) error {
 	node, err := routed.New(routed.Options{
 		Router: n.Router, Storage: n.Storage, Server: n.server, Threshold: n.config.RebalanceThreshold,
@@ -378,7 +373,7 @@ func (n *Member) Stop(ctx context.Context) error {
 	return errors.Join(append(errs, n.close(ctx))...)
 }
 
-// close ends what there is, from the top to the ground.
+// close stops the parts that were opened, from the top down.
 func (n *Member) close(ctx context.Context) error {
 	var errs []error
 	add := func(err error) { errs = append(errs, err) }
@@ -446,8 +441,7 @@ func (n *Member) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// handOver makes another member the master, so that nobody has to find out that this one is
-// gone.
+// handOver transfers mastership, which spares the replica set a failure detection and an election.
 func (n *Member) handOver(ctx context.Context) {
 	s := n.Storage.Status()
 	if s.State != engine.Master || len(s.Members) < 2 {

@@ -30,7 +30,7 @@ func (n *Member) serve(security transport) (err error) {
 	conns := n.config.MaxConns
 	n.port, err = port.New(port.Options{
 		Listener: n.Listener, Tag: &gateway.Listener{}, TLS: security.server, HelloTimeout: gateway.HelloTimeout,
-		MaxConns: conns, MaxConnsPerAddress: conns, MaxStrangers: gateway.MinUnauthenticated, Logger: n.logger.With("listener", "cluster.listen"),
+		MaxConns: conns, MaxConnsPerAddress: conns, MaxUnauthenticated: gateway.MinUnauthenticated, Logger: n.logger.With("listener", "cluster.listen"),
 	})
 	if err != nil {
 		return err

@@ -15,8 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// Status implements core. A node of a cluster takes calls when it knows the cluster and the
-// store's buckets, and no migration is going on.
+// Status is nil once the node knows the cluster and the store's buckets, and no migration is running.
 func (n *Member) Status() error { return cmp.Or(n.reachStatus(), n.upgrades.Ready()) }
 
 func (n *Member) reachStatus() error {
@@ -62,8 +61,7 @@ func (n *Member) reachStatus() error {
 	return reason.New(codes.Unavailable, reason.NotReady, nil, "the node does not know where the buckets are yet: %s", n.outlook.Load().waits)
 }
 
-// damaged says what is wrong with the data of this node's member, and what to do when that does not fix
-// itself, nil when nothing is.
+// damaged returns an error with advice if this member's data is damaged.
 func (n *Member) damaged() error {
 	if n.Storage == nil {
 		return nil
@@ -75,7 +73,7 @@ func (n *Member) damaged() error {
 	return reason.New(codes.Unavailable, reason.NotReady, nil, "%s", s.Warning)
 }
 
-// storageStatus is the status of a node that is a member of a replica set and nothing else.
+// storageStatus is the status of a node that has only the storage role.
 func (n *Member) storageStatus() error {
 	switch s := n.Storage.Status(); s.State {
 	case engine.Master, engine.Replica:
@@ -87,9 +85,8 @@ func (n *Member) storageStatus() error {
 	}
 }
 
-// Ready implements core. A node is to be passed by when its replica set has no master, as it is then
-// cut off from the others or they are gone, or when it reaches no master at all. An election is
-// neither. A node whose clock keeps it from taking part only hands calls on.
+// Ready fails if the node's replica set has no master, or if the node reaches no master at all, for longer than an
+// election takes. It also fails while the node's clock keeps it inactive.
 func (n *Member) Ready(now time.Time) error {
 	if err := n.Members.Waits(); err != nil {
 		return reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
@@ -123,9 +120,8 @@ func (n *Member) Ready(now time.Time) error {
 	return nil
 }
 
-// hasPlace returns why this node's member has not the vote that it should have, nil when it has it or
-// should have none. Who restarts one node after the other goes by it: without it he would stop the next node
-// while the replica set cannot spare it.
+// hasPlace returns an error if this member should have a vote but has none. Rolling restarts rely on it, so that they
+// do not stop the next node while the replica set cannot spare it.
 func (n *Member) hasPlace(s engine.Status) error {
 	set, o := n.config.ReplicaSet, n.outlook.Load()
 	notReady := func(format string, args ...any) error {
@@ -151,19 +147,17 @@ func (n *Member) hasPlace(s engine.Status) error {
 	return notReady("this node is copying the data of replica set %s and has no vote until it has caught up; do not stop another member before that", set)
 }
 
-// electionTime is how long a master may be missing before that is more than an election. Calls
-// wait meanwhile.
+// electionTime is how long an election may take. Calls wait during that time.
 const electionTime = 2 * time.Second
 
-// absence is for how long something has been missing.
+// absence tracks how long something has been missing.
 type absence struct {
 	seen  bool // it was there once
 	since time.Time
 }
 
-// missing notes whether it is missing now, and reports whether it has been for too long. What was never
-// there is missing from the first moment: a node that has just started knows only what its own data says
-// of its place, which may be old.
+// missing records whether it is missing now, and reports whether that has lasted too long. Something that was never
+// seen counts as missing at once, because a new process has only its own data to go by, which may be stale.
 func (a *absence) missing(now time.Time, is bool) bool {
 	switch {
 	case !is:

@@ -24,8 +24,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/upgrade"
 )
 
-// loneReplicaSet is the name of the one replica set of a node by itself.
-const loneReplicaSet = "main"
+// singleReplicaSet is the name of a single node's replica set.
+const singleReplicaSet = "main"
 
 // Single is the core of a node without a cluster.
 type Single struct {
@@ -46,7 +46,7 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	store, err := storage.Open(ctx, storage.Options{
 		Registry:    functions,
 		BucketCount: c.Engine.BucketCount,
-		ReplicaSet:  loneReplicaSet,
+		ReplicaSet:  singleReplicaSet,
 		Logger:      logger,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
 			return p.openEngine(ctx, m, nil, reg)
@@ -106,19 +106,14 @@ func createStore(ctx context.Context, store *storage.Storage) error {
 	return nil
 }
 
-// Cluster implements core.
 func (n *Single) Cluster() v1.ClusterServiceServer { return n.cluster }
 
-// Upgrades implements core.
 func (n *Single) Upgrades() *upgrade.Service { return n.upgrades }
 
-// Keys implements core.
 func (n *Single) Keys() *keys.Service { return n.keys.Service }
 
-// Namespaces implements core.
 func (n *Single) Namespaces() *namespaces.Service { return n.quotas }
 
-// Status implements core.
 func (n *Single) Status() error {
 	s := n.Storage.Status()
 	switch s.State {
@@ -132,7 +127,6 @@ func (n *Single) Status() error {
 	return reason.New(codes.Unavailable, reason.NotReady, nil, "the store is %v and does not accept writes yet", s.State)
 }
 
-// Ready implements core.
 func (n *Single) Ready(time.Time) error { return stalled(n.Storage.Status()) }
 
 // stalled returns why nothing can be written to a store that has no other member to take its place.
@@ -143,7 +137,6 @@ func stalled(s engine.Status) error {
 	return nil
 }
 
-// Stop implements core.
 func (n *Single) Stop(ctx context.Context) error {
 	n.upgrades.Stop()
 	n.keys.stop()

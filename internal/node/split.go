@@ -7,15 +7,14 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/membership"
 )
 
-// tellTime bounds how long it may take to tell the others, and tellAgain is the pause after a try
-// that failed.
+// tellTime bounds an announcement to the other nodes, and tellAgain is the pause after a failed one.
 const (
 	tellTime  = 5 * time.Second
 	tellAgain = time.Second
 )
 
-// splitFrom is the bucket_count that this node's store is doubling, 0 when it is not, or when this
-// member is so far behind that it only knows of an earlier split.
+// splitFrom returns the bucket_count that this node's store is doubling. It returns 0 without a split, or if this
+// member is so far behind that it knows only of an earlier one.
 func (n *Member) splitFrom() uint32 {
 	if n.Storage == nil {
 		return 0
@@ -27,8 +26,8 @@ func (n *Member) splitFrom() uint32 {
 	return p.BucketCount
 }
 
-// announceSplit tells the other nodes when this one's store begins and ends to double its
-// bucket_count, until ctx ends: nodes of both counts can be in the cluster meanwhile.
+// announceSplit tells the other nodes when this node's store starts and finishes doubling its bucket_count. During a
+// split, the cluster admits nodes with either count.
 func (n *Member) announceSplit(ctx context.Context) {
 	for {
 		changed, again := n.Storage.Changed(), (<-chan time.Time)(nil)

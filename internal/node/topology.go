@@ -10,9 +10,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
-// topology tells a router which replica sets there are: those of the nodes with storage that
-// the membership has seen. A node that vanished stays in it, as it may come back and its
-// replica set counts on it; one that sent a leave notice and comes back elsewhere is found anew.
+// topology gives the router the replica sets of all storage nodes that the membership has seen. A node that vanishes
+// stays listed, because its replica set still counts on it. One that returns at another address is updated.
 type topology struct {
 	members  *membership.Membership
 	sub      *membership.Subscription
@@ -37,7 +36,6 @@ func newTopology(m *membership.Membership) *topology {
 	return t
 }
 
-// Sets implements router.Topology.
 func (t *topology) Sets() ([]router.Set, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,7 +62,7 @@ func (t *topology) addresses(set string) map[string]string {
 	return all
 }
 
-// forget takes a replica set out whose nodes are all gone.
+// forget removes the nodes of a replica set that are no longer alive.
 func (t *topology) forget(set string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,8 +96,8 @@ func (t *topology) run() {
 	}
 }
 
-// lookForRemoved forgets the replica sets that were removed on another node, each removal once: one of
-// that name may come again.
+// lookForRemoved forgets replica sets that were removed through another node. It handles each removal once, because
+// the name may be reused.
 func (t *topology) lookForRemoved() {
 	for _, f := range t.members.Entries() {
 		set, ok := admin.RemovedSet(f)
@@ -116,7 +114,7 @@ func (t *topology) lookForRemoved() {
 	}
 }
 
-// look takes over what the membership sees.
+// look updates the topology from the membership.
 func (t *topology) look() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -131,7 +129,7 @@ func (t *topology) look() {
 	t.arrangeLocked()
 }
 
-// arrangeLocked makes the replica sets out of the nodes.
+// arrangeLocked groups the nodes into replica sets.
 func (t *topology) arrangeLocked() {
 	bySet := map[string][]router.Member{}
 	for _, n := range t.nodes {

@@ -21,7 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/membership"
 )
 
-// transport is how nodes speak to each other: mutual TLS, or in the clear.
+// transport secures the connections between nodes with mutual TLS, or leaves them unencrypted.
 type transport struct {
 	source *certs.Source // nil in the clear, as is server
 	server *tls.Config

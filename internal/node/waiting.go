@@ -14,25 +14,25 @@ import (
 )
 
 const (
-	// lookPause is between two looks at what a node waits for.
+	// lookPause is the interval between checks of what a node is waiting for.
 	lookPause = time.Second
-	// looksBeforeAdvice is how many looks in a row must find nobody who can help before a person is told to. A node
-	// that has just started may not reach the others at once, or meet them during an election.
+	// looksBeforeAdvice is how many checks in a row must fail before the operator is asked to act. A new node may not
+	// reach the others at once, or may find them in an election.
 	looksBeforeAdvice = 5
 )
 
-// outlook is what a node that cannot go on by itself has found out by asking the others.
+// outlook is what a blocked node has learned from the others.
 type outlook struct {
 	// waits says what the node waits for.
 	waits string
-	// place is that of this node's member while that is in question, and unfilled says why nobody fills it.
+	// place is this member's standing while that is in doubt, and unfilled says why no master is copying data to it.
 	place    place
 	unfilled string
-	// helpless is how many looks in a row have found that only a person can help.
+	// helpless counts the consecutive checks that found that only an operator can help.
 	helpless int
 }
 
-// situation is what keeps a node from going on. advice is what a person can do, empty when it passes by itself.
+// situation is what blocks a node. advice is empty if the problem resolves itself.
 type situation struct{ text, advice string }
 
 func (s situation) String() string {
@@ -42,8 +42,7 @@ func (s situation) String() string {
 	return s.text + "; " + s.advice
 }
 
-// look returns the outlook after the next look around, without the place. joined says that the node knows the
-// others.
+// look returns the next outlook, without the place. joined says whether the node has reached the others.
 func (o *outlook) look(waits, unfilled situation, joined bool) (next outlook) {
 	if joined && (waits.advice != "" || unfilled.advice != "") {
 		next.helpless = o.helpless + 1
@@ -55,7 +54,7 @@ func (o *outlook) look(waits, unfilled situation, joined bool) (next outlook) {
 	return next
 }
 
-// place is what a member without a vote or without buckets is to the store, as the others say.
+// place is the standing of a member without a vote or without buckets, according to the other nodes.
 type place int
 
 const (
@@ -73,8 +72,8 @@ const (
 	placeForeign
 )
 
-// lookAround finds out what the node waits for, as long as it waits, until ctx is over. Asking takes up to
-// seconds, so those who want to know the condition of the node do not do it.
+// lookAround keeps the outlook up to date until ctx ends. Asking the other nodes can take seconds, so status checks
+// must not do it themselves.
 func (n *Member) lookAround(ctx context.Context) {
 	tick := time.NewTicker(lookPause)
 	defer tick.Stop()
@@ -103,8 +102,8 @@ func (n *Member) lookAround(ctx context.Context) {
 	}
 }
 
-// alone says that this node's member is the only one of its replica set and its master. It needs nobody
-// else then, and there may be nobody: the others were removed, or given up by `switchyard recover`.
+// alone reports whether this node is the only member of its replica set, and its master. It then needs no other node,
+// and there may be none: they were removed, or dropped by `switchyard recover`.
 func (n *Member) alone() bool {
 	if n.Storage == nil {
 		return false
@@ -155,9 +154,9 @@ func (n *Member) placeIn(info router.Info) place {
 	return is
 }
 
-// placeOf finds out the place of a member; hasData says whether it knows of a group. Only a master can say that
-// a member is none of its group. A replica set that has neither master nor data is a new one, unless
-// another one knows it: then all of its members have lost their data.
+// placeOf determines a member's place; hasData says whether it knows of a group. Only a master can tell that a member
+// is not in its group. A replica set without master or data is new, unless another one knows it: then all its members
+// have lost their data.
 func placeOf(info router.Info, set, member string, hasData bool) place {
 	if hasData && slices.ContainsFunc(info.Removed, func(f router.ReplicaSetInfo) bool { return f.Name == set }) {
 		return placeGone
@@ -199,7 +198,7 @@ func placeOf(info router.Info, set, member string, hasData bool) place {
 	return placeUnknown
 }
 
-// unfilled says why nobody can fill a member of a replica set, "" when its master can.
+// unfilled says why no master can copy data to a member. It is empty if one can.
 func unfilled(info router.Info, set string) situation {
 	for i := range info.ReplicaSets {
 		switch f := &info.ReplicaSets[i]; {
@@ -213,8 +212,8 @@ func unfilled(info router.Info, set string) situation {
 	return situation{"none of its reachable nodes has data", "start the nodes that have it, or restore a backup"}
 }
 
-// waitsFor says what keeps a node from knowing the buckets of the store. Only when every node that is known
-// answers and none has data, there can be no store yet.
+// waitsFor says why a node does not know the store's buckets. It suggests bootstrapping only if every known node
+// responds and none has data.
 func waitsFor(info router.Info, own string) situation {
 	var silent, damaged []string
 	var found situation

@@ -9,8 +9,8 @@ import (
 const (
 	// freeCallCost is the part of its headers that belongs to the fixed cost of a call, so that ordinary calls need no accounting.
 	freeCallCost = 6 << 10
-	// strangerCallCost is that fixed cost. Limits on calls in flight cover it for those who are let in.
-	strangerCallCost = 16 << 10
+	// unauthenticatedCallCost is that fixed cost. Limits on calls in flight cover it for those who are let in.
+	unauthenticatedCallCost = 16 << 10
 	// endedCallCost is the memory of a call that only waits for its status to be written.
 	endedCallCost = 2 << 10
 )
@@ -27,7 +27,7 @@ type call struct{ fixed, headers budget.Hold }
 // beginCall counts a call whose headers take headerCost bytes.
 func (c *Conn) beginCall(stream uint32, headerCost int) {
 	c.Queued(endedCallCost + headerCost)
-	if headerCost <= freeCallCost && !c.Stranger() {
+	if headerCost <= freeCallCost && !c.Unauthenticated() {
 		return
 	}
 	s := &c.calls
@@ -37,8 +37,8 @@ func (c *Conn) beginCall(stream uint32, headerCost int) {
 		return // gRPC closes the connection.
 	}
 	begun := call{headers: c.account.Keep(headerCost - freeCallCost)}
-	if c.Stranger() {
-		begun.fixed = c.account.Keep(strangerCallCost)
+	if c.Unauthenticated() {
+		begun.fixed = c.account.Keep(unauthenticatedCallCost)
 	}
 	if s.open == nil {
 		s.open = map[uint32]call{}
@@ -56,7 +56,7 @@ func (s *calls) end(stream uint32) {
 	}
 }
 
-// trust stops counting what only strangers pay for.
+// trust stops counting what only unauthenticated clients pay for.
 func (s *calls) trust() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

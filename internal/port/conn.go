@@ -29,11 +29,11 @@ type Conn struct {
 	calls   calls
 	frames  *frames // nil unless it speaks HTTP/2 to a port with Distrust
 
-	stranger atomic.Bool   // It gives way even while it is at work.
-	trusted  chan struct{} // closed by Trust
+	unauthenticated atomic.Bool   // It gives way even while it is at work.
+	trusted         chan struct{} // closed by Trust
 
 	// Only the goroutine that reads uses these.
-	nextTurn time.Time // when a stranger may begin further calls
+	nextTurn time.Time // when an unauthenticated client may begin further calls
 	paced    uint      // calls of Pace
 
 	mu     sync.Mutex
@@ -45,7 +45,7 @@ type Conn struct {
 	serial     uint64
 	owner      string
 	neighbours *group        // the connections of its address
-	waiting    *list.Element // its place among the port's strangers; removing it twice does no harm
+	waiting    *list.Element // its place among the port's unauthenticated clients; removing it twice does no harm
 	counted    bool
 	known      bool          // it was handed on
 	silent     *list.Element // in the port's list of connections that can give way; nil when it is at work
@@ -69,12 +69,12 @@ func (c *Conn) SetIdle(idle bool) {
 	c.port.mu.Lock()
 	defer c.port.mu.Unlock()
 	if c.counted {
-		c.port.setIdle(c, idle || c.Stranger())
+		c.port.setIdle(c, idle || c.Unauthenticated())
 	}
 }
 
-// Stranger reports whether the connection still waits for Trust.
-func (c *Conn) Stranger() bool { return c.stranger.Load() }
+// Unauthenticated reports whether the connection is still waiting for Trust.
+func (c *Conn) Unauthenticated() bool { return c.unauthenticated.Load() }
 
 // Trust says that a call in progress on the connection was let in; see Options.Distrust. The first owner stays, and must not be
 // empty. When connections or memory run out, the owner that holds the most gives way.
@@ -82,14 +82,14 @@ func (c *Conn) Trust(owner string) {
 	p := c.port
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !c.stranger.Swap(false) || !c.counted {
+	if !c.unauthenticated.Swap(false) || !c.counted {
 		return
 	}
 	close(c.trusted)
 	c.owner = owner
 	c.account.SetOwner(owner)
 	c.calls.trust()
-	p.strangers.Remove(c.waiting)
+	p.unauthenticated.Remove(c.waiting)
 	p.setIdle(c, false)
 	for _, g := range []*group{p.all, c.neighbours} {
 		g.owned[c] = struct{}{}
@@ -97,7 +97,6 @@ func (c *Conn) Trust(owner string) {
 	}
 }
 
-// Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
 	if c.frames != nil {
 		return c.readHTTP2(p)
@@ -201,7 +200,6 @@ func (c *Conn) Queued(n int) {
 	}
 }
 
-// Close implements net.Conn.
 func (c *Conn) Close() error {
 	c.port.mu.Lock()
 	c.port.forget(c)
@@ -235,7 +233,6 @@ func (l *listener) hand(c net.Conn) {
 	}
 }
 
-// Accept implements net.Listener.
 func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
@@ -245,11 +242,9 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener.
 func (l *listener) Close() error {
 	l.once.Do(func() { close(l.done) })
 	return nil
 }
 
-// Addr implements net.Listener.
 func (l *listener) Addr() net.Addr { return l.addr }

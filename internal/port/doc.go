@@ -3,9 +3,9 @@
 // With certificates it does the TLS handshakes first, so all three work encrypted on the
 // same port.
 //
-// It also keeps strangers from using up the connections of a node. Their number is limited,
+// It also keeps unauthenticated clients from using up the connections of a node. Their number is limited,
 // in all and per address. When a limit is reached, connections on which nothing has been
 // asked give way to new ones, so whoever opens thousands of silent connections locks nobody
 // out. If there are few of those, the owner with the most connections gives way. Unfinished
-// handshakes and headers, large headers and the calls of strangers count against the memory budget.
+// handshakes and headers, large headers and the calls of unauthenticated clients count against the memory budget.
 package port

@@ -23,12 +23,12 @@ const (
 const (
 	// headerBlockCost is the memory of unfinished headers. Their length says little, because one byte can stand for a whole field.
 	headerBlockCost = 128 << 10
-	// A stranger may begin strangerCalls in each strangerPeriod. gRPC starts a goroutine for every call that it reads, and would
+	// An unauthenticated client may begin unauthenticatedCalls in each unauthenticatedPeriod. gRPC starts a goroutine for every call that it reads, and would
 	// read thousands before the first one is refused.
-	strangerCalls  = 16
-	strangerPeriod = 50 * time.Millisecond
-	// strangerRead leaves what a stranger sends beyond that in the kernel.
-	strangerRead = 4 << 10
+	unauthenticatedCalls  = 16
+	unauthenticatedPeriod = 50 * time.Millisecond
+	// unauthenticatedRead leaves what an unauthenticated client sends beyond that in the kernel.
+	unauthenticatedRead = 4 << 10
 )
 
 // framer finds the frames in one direction of a connection.
@@ -67,7 +67,7 @@ type frames struct {
 	tooMany bool // One had too many fields.
 
 	hold    budget.Hold // for an unfinished block
-	allowed int         // the value of blocks at which a stranger has to wait
+	allowed int         // the value of blocks at which an unauthenticated client has to wait
 }
 
 func newFrames() *frames { return &frames{in: framer{left: http2PrefaceBytes}} }
@@ -125,17 +125,17 @@ func (f *frames) sent(p []byte, open *calls) {
 	}
 }
 
-// readHTTP2 counts headers and calls, and paces the calls of strangers.
+// readHTTP2 counts headers and calls, and paces the calls of unauthenticated clients.
 func (c *Conn) readHTTP2(p []byte) (int, error) {
 	f, limit := c.frames, math.MaxInt
-	if c.Stranger() {
+	if c.Unauthenticated() {
 		if f.blocks == f.allowed {
 			if err := c.awaitTurn(); err != nil {
 				return 0, err
 			}
-			f.allowed = f.blocks + strangerCalls
+			f.allowed = f.blocks + unauthenticatedCalls
 		}
-		p, limit = p[:min(len(p), strangerRead)], f.allowed
+		p, limit = p[:min(len(p), unauthenticatedRead)], f.allowed
 	} else {
 		f.blocks = 0 // It must never reach the limit.
 	}

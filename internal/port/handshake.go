@@ -27,7 +27,6 @@ type handshake struct {
 	finished bool
 }
 
-// Read implements net.Conn.
 func (h *handshake) Read(p []byte) (int, error) {
 	if h.finished {
 		return h.Conn.Read(p)

@@ -8,11 +8,11 @@ import (
 // yieldEvery is how many frames a connection may take before others get the processor.
 const yieldEvery = 64
 
-// Pace is Pause for a server that calls it before each frame. It also holds strangers to the rate that they have with gRPC.
+// Pace is Pause for a server that calls it before each frame. It also holds unauthenticated clients to the rate that they have with gRPC.
 func (c *Conn) Pace() error {
 	n := c.paced
 	c.paced++
-	if n%strangerCalls == 0 && c.Stranger() {
+	if n%unauthenticatedCalls == 0 && c.Unauthenticated() {
 		return c.awaitTurn()
 	}
 	if n%yieldEvery == 0 {
@@ -22,7 +22,7 @@ func (c *Conn) Pace() error {
 	return c.Pause()
 }
 
-// awaitTurn waits until a stranger may begin strangerCalls more calls.
+// awaitTurn waits until an unauthenticated client may begin unauthenticatedCalls more calls.
 func (c *Conn) awaitTurn() error {
 	select {
 	case <-time.After(time.Until(c.nextTurn)):
@@ -30,6 +30,6 @@ func (c *Conn) awaitTurn() error {
 	case <-c.life.Done():
 	}
 	err := c.Pause()
-	c.nextTurn = time.Now().Add(strangerPeriod)
+	c.nextTurn = time.Now().Add(unauthenticatedPeriod)
 	return err
 }

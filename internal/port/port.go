@@ -43,8 +43,8 @@ type Options struct {
 	MaxConns, MaxConnsPerAddress int
 	// Distrust makes every connection give way like a silent one until Conn.Trust is called.
 	Distrust bool
-	// MaxStrangers limits the connections that are still in their handshake or, with Distrust, not trusted; 0 for no limit.
-	MaxStrangers int
+	// MaxUnauthenticated limits the connections that are still in their handshake or, with Distrust, not trusted; 0 for no limit.
+	MaxUnauthenticated int
 	// Budget limits the memory of the connections; nil for no limit.
 	Budget *budget.Pool
 	// Logger gets what goes wrong. Required.
@@ -62,20 +62,20 @@ type Port struct {
 	done chan struct{} // closed when the port closes
 	wg   sync.WaitGroup
 
-	mu         sync.Mutex
-	closed     bool
-	admitted   uint64
-	all        *group
-	perAddress map[netip.Addr]*group
-	strangers  list.List // of *Conn: those that count for MaxStrangers; oldest first
-	silent     list.List // of *Conn: those that are idle or not trusted; longest first
-	warned     time.Time // when a refusal was last logged
+	mu              sync.Mutex
+	closed          bool
+	admitted        uint64
+	all             *group
+	perAddress      map[netip.Addr]*group
+	unauthenticated list.List // of *Conn: those that count for MaxUnauthenticated; oldest first
+	silent          list.List // of *Conn: those that are idle or not trusted; longest first
+	warned          time.Time // when a refusal was last logged
 }
 
 // New starts to accept connections. They wait until somebody accepts from the listener of
 // their protocol.
 func New(o Options) (*Port, error) {
-	o.Logger = logthrottle.New(o.Logger) // Strangers can cause all that a port logs.
+	o.Logger = logthrottle.New(o.Logger) // Unauthenticated clients can cause all that a port logs.
 	p := &Port{
 		opts: o, metrics: newMetrics(), done: make(chan struct{}),
 		all: newGroup(), perAddress: make(map[netip.Addr]*group),
@@ -164,7 +164,7 @@ func (p *Port) accept() {
 func (p *Port) admit(nc net.Conn) *Conn {
 	c := &Conn{Conn: nc, raw: nc, port: p, address: addressOf(nc), trusted: make(chan struct{})}
 	c.life, c.end = context.WithCancel(context.Background())
-	c.stranger.Store(p.opts.Distrust)
+	c.unauthenticated.Store(p.opts.Distrust)
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
@@ -188,14 +188,14 @@ func (p *Port) admit(nc net.Conn) *Conn {
 	if evicted != nil {
 		defer p.evict(evicted).Close()
 	}
-	if most := p.opts.MaxStrangers; most > 0 && p.strangers.Len() >= most {
-		defer p.evict(p.mostDispensable(&p.strangers)).Close()
+	if most := p.opts.MaxUnauthenticated; most > 0 && p.unauthenticated.Len() >= most {
+		defer p.evict(p.mostDispensable(&p.unauthenticated)).Close()
 	}
 	if p.perAddress[c.address] == nil {
 		p.perAddress[c.address] = newGroup()
 	}
 	p.admitted++
-	c.serial, c.neighbours, c.waiting = p.admitted, p.perAddress[c.address], p.strangers.PushBack(c)
+	c.serial, c.neighbours, c.waiting = p.admitted, p.perAddress[c.address], p.unauthenticated.PushBack(c)
 	p.all.open++
 	c.neighbours.open++
 	c.counted = true
@@ -224,7 +224,7 @@ func (p *Port) forget(c *Conn) {
 	c.end()
 	c.account.Close()
 	p.setIdle(c, false)
-	p.strangers.Remove(c.waiting)
+	p.unauthenticated.Remove(c.waiting)
 	p.all.remove(c)
 	p.metrics.open.Dec()
 	if c.neighbours.remove(c); c.neighbours.open == 0 {
@@ -251,7 +251,7 @@ func (p *Port) greet(c *Conn) {
 	p.mu.Lock()
 	c.known = true
 	if !p.opts.Distrust {
-		p.strangers.Remove(c.waiting)
+		p.unauthenticated.Remove(c.waiting)
 	}
 	p.mu.Unlock()
 	c.SetIdle(false)

@@ -13,7 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 )
 
-// connect returns the port's side of a new connection, which is a stranger's if owner is empty.
+// connect returns the port's side of a new connection, which is an unauthenticated client's if owner is empty.
 func (f *fixture) connect(t *testing.T, owner string) *Conn {
 	hostile.Send(t, f.addr, []byte("GET"))
 	c := (<-f.http1).(*Conn)
@@ -42,7 +42,7 @@ func TestPort_theOwnerWithTheMostConnectionsGivesWay(t *testing.T) {
 }
 
 func TestPort_strangersHaveALimitOfTheirOwn(t *testing.T) {
-	f := start(t, Options{Distrust: true, MaxStrangers: 2})
+	f := start(t, Options{Distrust: true, MaxUnauthenticated: 2})
 	trusted, oldest := f.connect(t, "owner"), f.connect(t, "")
 	f.connect(t, "")
 	require.NoError(t, oldest.Life().Err())
@@ -67,13 +67,13 @@ func TestPort_longHandshakesAreCutOff(t *testing.T) {
 	})
 }
 
-func TestPort_callsOfStrangersArePaced(t *testing.T) {
-	data := hostile.Streams(3*strangerCalls, "/a/b", nil, false)
-	for stranger, want := range map[bool]time.Duration{true: 2 * strangerPeriod, false: 0} {
+func TestPort_callsOfUnauthenticatedArePaced(t *testing.T) {
+	data := hostile.Streams(3*unauthenticatedCalls, "/a/b", nil, false)
+	for stranger, want := range map[bool]time.Duration{true: 2 * unauthenticatedPeriod, false: 0} {
 		for _, size := range []int{1, 7, len(data)} {
 			synctest.Test(t, func(t *testing.T) {
 				c := &Conn{Conn: sending(t, data), life: t.Context(), frames: newFrames()}
-				c.stranger.Store(stranger)
+				c.unauthenticated.Store(stranger)
 				began, got := time.Now(), make([]byte, len(data))
 				for i := 0; i < len(got); i += size {
 					_, err := io.ReadFull(c, got[i:min(i+size, len(got))])
@@ -86,12 +86,12 @@ func TestPort_callsOfStrangersArePaced(t *testing.T) {
 	}
 }
 
-func TestPort_framesOfStrangersArePaced(t *testing.T) {
-	for stranger, want := range map[bool]time.Duration{true: 2 * strangerPeriod, false: 0} {
+func TestPort_framesOfUnauthenticatedArePaced(t *testing.T) {
+	for stranger, want := range map[bool]time.Duration{true: 2 * unauthenticatedPeriod, false: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			c, began := &Conn{life: t.Context()}, time.Now()
-			c.stranger.Store(stranger)
-			for range 3 * strangerCalls {
+			c.unauthenticated.Store(stranger)
+			for range 3 * unauthenticatedCalls {
 				require.NoError(t, c.Pace())
 			}
 			require.Equal(t, want, time.Since(began))

@@ -119,7 +119,6 @@ func retryInfo(err error) time.Duration {
 // the caller.
 type Error struct{ err error }
 
-// Error implements error.
 func (e *Error) Error() string { return e.err.Error() }
 
 // Unwrap returns the error of the last attempt.
@@ -128,7 +127,6 @@ func (e *Error) Unwrap() error { return e.err }
 // GRPCStatus returns the status of the last attempt.
 func (e *Error) GRPCStatus() *status.Status { return status.Convert(e.err) }
 
-// RetrySignal implements retry.Signaller.
 func (e *Error) RetrySignal() retry.Signal { return retry.Never }
 
 // finish is the error that the caller gets.

@@ -218,7 +218,6 @@ func (s *stream) current() opened {
 	return s.now
 }
 
-// SendMsg implements grpc.ClientStream.
 func (s *stream) SendMsg(m any) error {
 	s.mu.Lock()
 	if !s.committed.Load() {
@@ -279,7 +278,6 @@ func (s *stream) resume(old opened, err error) error {
 	return s.begin(s.c.clock(), err)
 }
 
-// CloseSend implements grpc.ClientStream.
 func (s *stream) CloseSend() error {
 	s.mu.Lock()
 	s.closed = true
@@ -288,7 +286,6 @@ func (s *stream) CloseSend() error {
 	return now.CloseSend()
 }
 
-// RecvMsg implements grpc.ClientStream.
 func (s *stream) RecvMsg(m any) error {
 	s.turn <- struct{}{}
 	defer s.yield()
@@ -338,8 +335,6 @@ func (s *stream) Header() (md metadata.MD, err error) {
 	return md, err
 }
 
-// Trailer implements grpc.ClientStream.
 func (s *stream) Trailer() metadata.MD { return s.current().Trailer() }
 
-// Context implements grpc.ClientStream.
 func (s *stream) Context() context.Context { return s.current().Context() }

@@ -204,7 +204,6 @@ func (s *Service) list(ctx context.Context) (found []stored, m marks, err error)
 	return found, m, err
 }
 
-// CreateKey implements v1.AccessServiceServer.
 func (s *Service) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
 	return s.createWith(ctx, fnCreate, req)
 }
@@ -270,7 +269,6 @@ func invalid(field, format string, args ...any) error {
 	return reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"field": field}, format, args...)
 }
 
-// ListKeys implements v1.AccessServiceServer.
 func (s *Service) ListKeys(ctx context.Context, _ *v1.ListKeysRequest) (*v1.ListKeysResponse, error) {
 	found, _, err := s.list(ctx)
 	if err != nil {
@@ -286,7 +284,6 @@ func (s *Service) ListKeys(ctx context.Context, _ *v1.ListKeysRequest) (*v1.List
 	return resp, nil
 }
 
-// RevokeKey implements v1.AccessServiceServer.
 func (s *Service) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) (*v1.RevokeKeyResponse, error) {
 	if (req.GetId() == "") != req.GetAll() {
 		return nil, invalid("id", "set either the ID of a key or all")

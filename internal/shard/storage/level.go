@@ -19,7 +19,6 @@ const (
 	metaLevel = "level"
 )
 
-// Level implements engine.Leveled.
 func (m machine) Level() feature.Level { return parseLevel(m.s.metadata.get(metaLevel)) }
 
 func parseLevel(text string) feature.Level {

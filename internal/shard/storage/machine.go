@@ -37,7 +37,6 @@ func (m machine) Reset(r engine.Reader) error {
 	return m.s.table.read(r)
 }
 
-// Splits implements engine.Splitter.
 func (machine) Splits() {}
 
 // Apply carries out a command. The outcome must follow from the rows and the command alone, never

@@ -17,14 +17,12 @@ type collector struct{ s *Storage }
 // Collector returns the storage's metrics for Prometheus, besides those of its engine.
 func (s *Storage) Collector() prometheus.Collector { return collector{s} }
 
-// Describe implements prometheus.Collector.
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descRead
 	ch <- descDiffer
 	ch <- descCompared
 }
 
-// Collect implements prometheus.Collector.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(descRead, prometheus.CounterValue, float64(c.s.looks.read.Load()))
 	ch <- prometheus.MustNewConstMetric(descDiffer, prometheus.GaugeValue, float64(len(c.s.differences())))

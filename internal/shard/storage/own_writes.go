@@ -63,7 +63,6 @@ func (t *Tx) noteOwnRange(from, to []byte) {
 	})
 }
 
-// Get implements engine.Reader.
 func (o *ownWrites) Get(key []byte) ([]byte, bool, error) {
 	// Written rows come first, because a key may have been written again after its range was deleted.
 	if r, ok := o.rows.Get(ownRow{key: key}); ok {
@@ -75,7 +74,6 @@ func (o *ownWrites) Get(key []byte) ([]byte, bool, error) {
 	return o.before.Get(key)
 }
 
-// Scan implements engine.Reader.
 func (o *ownWrites) Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
 	// fn may write, and a scan that met those rows might never end. The clone is cheap, because it shares its nodes
 	// until one of the trees changes.

@@ -16,7 +16,6 @@ type pairReader struct {
 	key []byte // scratch
 }
 
-// Get implements engine.Reader.
 func (x *pairReader) Get(key []byte) ([]byte, bool, error) {
 	p := x.p
 	if len(key) < prefixLen || binary.BigEndian.Uint32(key) != uint32(p.own()) {
@@ -43,7 +42,6 @@ func (x *pairReader) Get(key []byte) ([]byte, bool, error) {
 	return x.r.Get(x.key)
 }
 
-// Scan implements engine.Reader.
 func (x *pairReader) Scan(fromKey, toKey []byte, reverse bool, fn func(key, value []byte) bool) error {
 	p := x.p
 	if len(fromKey) < prefixLen-1 || len(toKey) < prefixLen-1 || binary.BigEndian.Uint32(fromKey) != uint32(p.own()) {

@@ -10,7 +10,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
-// ReadBarrier implements engine.Engine.
 func (e *Engine) ReadBarrier(ctx context.Context) error {
 	if err := e.mayRead(ctx); err != nil {
 		return err

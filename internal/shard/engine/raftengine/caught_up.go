@@ -7,7 +7,6 @@ import "github.com/switchyard-dev/switchyard/internal/shard"
 // applied both that index and an entry of that term. The index alone is not enough, because a new master may not
 // know yet what earlier ones have committed. The goal never moves, so a member that always lags still reaches it.
 
-// HearCommitted implements raftrpc.Host.
 func (e *Engine) HearCommitted(index, term uint64) {
 	if e.readsFrom.Load() != nil || index == 0 {
 		return
@@ -18,7 +17,6 @@ func (e *Engine) HearCommitted(index, term uint64) {
 	}
 }
 
-// CaughtUp implements engine.Engine.
 func (e *Engine) CaughtUp() error {
 	from := e.readsFrom.Load()
 	if from != nil && e.ail.part == partAll && e.fsm.applied.Load() >= from.index && e.fsm.appliedTerm.Load() >= from.term {

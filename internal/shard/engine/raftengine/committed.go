@@ -112,7 +112,6 @@ func (e *Engine) noteCommitted() {
 	}
 }
 
-// Follow implements raftrpc.Host.
 func (e *Engine) Follow(master string, term uint64, log raftrpc.Written) error {
 	for _, known := range []raftrpc.Written{e.known(), e.proven} {
 		from, lacks := log.Lacks(known, false)
@@ -140,7 +139,6 @@ func (e *Engine) Follow(master string, term uint64, log raftrpc.Written) error {
 	return e.failure()
 }
 
-// MayElect implements raftrpc.Host.
 func (e *Engine) MayElect(candidate string, log raftrpc.Written) bool {
 	if e.raftUp.Load() == nil {
 		return true // Raft refuses by itself

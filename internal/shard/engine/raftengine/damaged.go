@@ -332,7 +332,6 @@ func (e *Engine) damageNow() string {
 	return e.meta.Load().Damage
 }
 
-// HoldsBack implements raftrpc.Host.
 func (e *Engine) HoldsBack() bool {
 	r := e.raftUp.Load()
 	if e.ail.part != partLog || r == nil {

@@ -52,7 +52,6 @@ const (
 	handOverAgain = 10 * time.Second
 )
 
-// DiskFull implements raftrpc.Host.
 func (e *Engine) DiskFull() bool { return e.room.now() == roomNone }
 
 // NoRoom reports whether only commands that free space should be accepted. That is so on a master

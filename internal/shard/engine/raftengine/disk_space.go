@@ -133,7 +133,6 @@ func (e *FullDiskError) Error() string {
 	return text
 }
 
-// Is implements errors.Is.
 func (e *FullDiskError) Is(target error) bool { return target == syscall.ENOSPC }
 
 // fullDisk returns the error for data that cannot be opened for lack of space.

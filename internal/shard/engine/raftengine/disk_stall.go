@@ -71,7 +71,6 @@ func (e *Engine) stallWarning() string {
 	}
 }
 
-// DiskStalled implements raftrpc.Host.
 func (e *Engine) DiskStalled() bool { return e.lead.stalls.Load() }
 
 // checkDisk gives up mastership when the disk stalls, and resumes it if the disk responds before

@@ -18,7 +18,6 @@ const heldBackName = "do-not-start"
 // heldBack marks an error after which no start may use the data, and nobody may delete it.
 type heldBack struct{ error }
 
-// HoldBack implements engine.Group.
 func (e *Engine) HoldBack(reason error) { e.fail(heldBack{reason}) }
 
 // markHeldBack makes later starts refuse, if err asks for that.

@@ -149,7 +149,6 @@ func (e *Engine) updateMeta(change func(*meta)) error {
 	return nil
 }
 
-// Propose implements engine.Engine.
 func (e *Engine) Propose(cmd engine.Command, done func([]byte, error)) {
 	var err error
 	switch {
@@ -166,7 +165,6 @@ func (e *Engine) Propose(cmd engine.Command, done func([]byte, error)) {
 	}
 }
 
-// View implements engine.Engine.
 func (e *Engine) View(ctx context.Context, fn func(engine.Reader) error) error {
 	if err := ctx.Err(); err != nil {
 		return err

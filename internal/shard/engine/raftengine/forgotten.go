@@ -23,7 +23,6 @@ func (m *meta) holdsForgotten(identity string) bool {
 	return m.Forgotten != "" && slices.Contains(strings.Split(m.Forgotten, "\n"), identity)
 }
 
-// Forgot implements raftrpc.Host.
 func (e *Engine) Forgot(identity string) error {
 	if e.meta.Load().holdsForgotten(identity) {
 		// Reports are retried, and a repeat must neither rewrite the file nor log the error again.

@@ -12,7 +12,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
-// HandOver implements engine.Group.
 func (e *Engine) HandOver(ctx context.Context, id string) error {
 	return e.asMaster(ctx, func(m *mastership) error { return e.handOver(ctx, m, id) })
 }

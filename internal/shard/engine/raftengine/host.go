@@ -11,13 +11,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
-// Identity implements raftrpc.Host.
 func (e *Engine) Identity() string { return e.meta.Load().MemberID }
 
 // id returns this member's name. Everything except Raft knows it by that, not by its identity.
 func (e *Engine) id() string { return raftrpc.NameOf(e.Identity()) }
 
-// Group implements raftrpc.Host.
 func (e *Engine) Group() string {
 	if m := e.meta.Load(); m.Started || m.Quarantined {
 		return m.Group
@@ -25,7 +23,6 @@ func (e *Engine) Group() string {
 	return ""
 }
 
-// Claim implements raftrpc.Host.
 func (e *Engine) Claim() engine.Claim {
 	if e.raftUp.Load() == nil {
 		return engine.Claim{Group: e.Group()}
@@ -98,7 +95,6 @@ func (e *Engine) Keepalive(term uint64) bool {
 	return id != ""
 }
 
-// Leads implements raftrpc.Host.
 func (e *Engine) Leads(term uint64) bool {
 	r := e.raftUp.Load()
 	return r == nil || r.State() == raft.Leader && r.CurrentTerm() == term

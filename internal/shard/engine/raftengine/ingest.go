@@ -53,7 +53,6 @@ func (b *tableBuffer) Write(p []byte) error {
 func (*tableBuffer) Finish() error { return nil }
 func (*tableBuffer) Abort()        {}
 
-// MakeTable implements engine.TableMaker.
 func (e *Engine) MakeTable(rows iter.Seq2[[]byte, []byte]) ([]byte, error) {
 	buf := tableBuffers.Get().(*tableBuffer)
 	defer tableBuffers.Put(buf)
@@ -98,10 +97,8 @@ func (g *tableGate) open(db *pebble.DB) (_ bool, err error) {
 	return !g.shut, nil
 }
 
-// ExpectTables implements engine.Ingester.
 func (t *tx) ExpectTables() { t.f.gate = tableGate{shut: true} }
 
-// Ingest implements engine.Ingester.
 func (t *tx) Ingest() error {
 	// What earlier commands wrote, a deletion of this range above all, must be older than the table.
 	if err := t.Flush(); err != nil {

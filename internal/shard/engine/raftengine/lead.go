@@ -87,7 +87,6 @@ func (l *leading) poke() {
 	}
 }
 
-// Watch implements engine.Engine.
 func (e *Engine) Watch(fn func(engine.Leadership)) (stop func()) {
 	w := &watcher{fn: fn}
 	e.lead.mu.Lock()

@@ -93,7 +93,6 @@ func (e *Engine) known() raftrpc.Written {
 	return raftrpc.Written{Stretches: *e.fsm.stretches.Load(), Applied: applied}
 }
 
-// Written implements raftrpc.Host.
 func (e *Engine) Written() raftrpc.Written { return e.toEnd(e.known()) }
 
 // toEnd looks up in the log who wrote what is not applied yet.

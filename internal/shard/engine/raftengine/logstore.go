@@ -147,7 +147,6 @@ func (e *Engine) Floor(previous uint64) (index, term uint64) {
 	return first, l.Term
 }
 
-// Applied implements raftrpc.Host.
 func (e *Engine) Applied() (index, term uint64) {
 	r := e.raftUp.Load()
 	if r == nil {

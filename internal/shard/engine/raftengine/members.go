@@ -89,7 +89,6 @@ func enqueue(ctx context.Context) time.Duration {
 
 func (e *Engine) servers() []raft.Server { return e.raft.GetConfiguration().Configuration().Servers }
 
-// Bootstrap implements engine.Group.
 func (e *Engine) Bootstrap(ctx context.Context, members []engine.Member) error {
 	self := -1
 	ids := make(map[string]bool, len(members))
@@ -370,7 +369,6 @@ func (e *Engine) server(name string) (found raft.Server, ok bool) {
 	return found, ok
 }
 
-// RemoveMember implements engine.Group.
 func (e *Engine) RemoveMember(ctx context.Context, id string) error {
 	return e.asMaster(ctx, func(m *mastership) error {
 		var identities []raft.ServerID

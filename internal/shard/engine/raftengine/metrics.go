@@ -152,7 +152,6 @@ func desc(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc("switchyard_store_"+name, help, nil, nil)
 }
 
-// Describe implements prometheus.Collector.
 func (e *Engine) Describe(ch chan<- *prometheus.Desc) {
 	prometheus.DescribeByCollect(e, ch)
 	// These have series only at times.

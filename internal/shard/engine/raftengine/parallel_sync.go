@@ -87,7 +87,6 @@ func (t *timedLog) runSync(s *parallelSync) {
 // finishSync waits until no sync is under way.
 func (t *timedLog) finishSync() error { return t.e.AwaitSynced(context.Background(), math.MaxUint64) }
 
-// AwaitSynced implements raftrpc.Host.
 func (e *Engine) AwaitSynced(ctx context.Context, index uint64) error {
 	// Only the latest sync matters, because it began after all earlier ones had succeeded.
 	s := e.log.syncing.Load()

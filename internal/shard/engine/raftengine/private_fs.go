@@ -12,22 +12,18 @@ import (
 // hold payloads. Pebble has no option for that, and the umask is not ours to change in a program that embeds a node.
 type privateFS struct{ vfs.FS }
 
-// Create implements vfs.FS.
 func (p privateFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := p.FS.Create(name, category)
 	return restrict(name, f, err)
 }
 
-// Lock implements vfs.FS.
 func (p privateFS) Lock(name string) (io.Closer, error) {
 	lock, err := p.FS.Lock(name)
 	return restrict(name, lock, err)
 }
 
-// MkdirAll implements vfs.FS.
 func (p privateFS) MkdirAll(dir string, _ os.FileMode) error { return p.FS.MkdirAll(dir, 0o700) }
 
-// Unwrap implements vfs.FS.
 func (p privateFS) Unwrap() vfs.FS { return p.FS }
 
 func restrict[F io.Closer](name string, f F, err error) (none F, _ error) {

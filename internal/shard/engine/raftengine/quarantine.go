@@ -68,7 +68,6 @@ func rowsDamage(fsys vfs.FS, dir string, err error) error {
 	return damage(err)
 }
 
-// Discard implements engine.Group.
 func (e *Engine) Discard(reason error) error {
 	if e.opts.Transport == nil || !e.hasOthers() {
 		return &shard.Error{Code: shard.InvalidConfig, Reason: "no other member has a copy of this member's data"}
@@ -101,7 +100,6 @@ const askedFor = 2 * time.Second
 // member takes to end; one that answers later has kept its data.
 const sparedFor = 2 * (markTimeout + closeGrace)
 
-// CanSpare implements raftrpc.Host.
 func (e *Engine) CanSpare(identity string, process uint64) bool {
 	m := e.lead.master.Load()
 	name := raftrpc.NameOf(identity)

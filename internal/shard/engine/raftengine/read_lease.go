@@ -32,7 +32,6 @@ func (l *readLease) age(now time.Time) time.Duration {
 	return max(now.Sub(l.from), now.Round(0).Sub(l.from).Abs())
 }
 
-// LeaseBarrier implements engine.Engine.
 func (e *Engine) LeaseBarrier(ctx context.Context) error {
 	if err := e.mayRead(ctx); err != nil {
 		return err
@@ -82,7 +81,6 @@ func (e *Engine) askReadIndex() (uint64, error) {
 	return 0, errors.New("no master is known")
 }
 
-// ReadIndex implements raftrpc.Host.
 func (e *Engine) ReadIndex(ctx context.Context) (uint64, error) {
 	if e.raftUp.Load() == nil {
 		return 0, errStarting

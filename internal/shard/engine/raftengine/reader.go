@@ -23,7 +23,6 @@ type reader struct {
 	inside bool
 }
 
-// DisableCache implements engine.CachingReader.
 func (r *reader) DisableCache() { r.cursors.keep = false }
 
 // note records the first error.

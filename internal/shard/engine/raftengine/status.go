@@ -13,7 +13,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
-// Status implements engine.Engine.
 func (e *Engine) Status() engine.Status {
 	s := engine.Status{
 		State: engine.Replica, Applied: e.fsm.applied.Load(), Logged: e.raft.LastIndex(), Committed: e.raft.CommitIndex(),

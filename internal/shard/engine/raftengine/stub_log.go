@@ -75,7 +75,6 @@ func (s *stubLog) termOf(index uint64) uint64 {
 	return 0
 }
 
-// ReadEntry implements raftrpc.Host.
 func (e *Engine) ReadEntry(index uint64, l *raft.Log) error {
 	err := e.log.GetLog(index, l)
 	if err == nil && e.log.onFloor(index, new(raft.Log)) {

@@ -97,7 +97,6 @@ func (t *tx) settle() error {
 	return t.f.batch.SetRepr(own)
 }
 
-// Freeze implements engine.Freezer.
 func (t *tx) Freeze() (engine.Reader, func() error, error) {
 	if err := t.Flush(); err != nil {
 		return nil, nil, err

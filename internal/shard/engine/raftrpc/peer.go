@@ -235,7 +235,6 @@ func (t *Transport) identify(name, address string) (r *v1.IdentifyResponse, err 
 	return r, nil
 }
 
-// AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 {
 		r, err := t.heartbeat(id, address, req.Term)
@@ -356,7 +355,6 @@ func (t *Transport) appended(ctx context.Context, id raft.ServerID, req *raft.Ap
 	return nil
 }
 
-// RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	r, err := t.vote(id, address, &v1.RequestVoteRequest{
 		Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm, HandOver: req.LeadershipTransfer,
@@ -367,7 +365,6 @@ func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress, re
 	return err
 }
 
-// RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	r, err := t.vote(id, address, &v1.RequestVoteRequest{
 		Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm, PreVote: true,
@@ -393,7 +390,6 @@ func (t *Transport) vote(id raft.ServerID, address raft.ServerAddress, req *v1.R
 	return r, err
 }
 
-// TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(id raft.ServerID, address raft.ServerAddress, _ *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	_, err := t.control(id, address, t.opts.VoteTimeout, func(ctx context.Context, c v1.RaftServiceClient) error {
 		_, err := c.TimeoutNow(ctx, &v1.TimeoutNowRequest{Sender: t.sender(id)})

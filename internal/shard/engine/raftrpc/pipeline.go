@@ -43,7 +43,6 @@ func (f *future) Start() time.Time                      { return f.start }
 func (f *future) Request() *raft.AppendEntriesRequest   { return f.req }
 func (f *future) Response() *raft.AppendEntriesResponse { return f.resp }
 
-// AppendEntriesPipeline implements raft.Transport.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerAddress) (raft.AppendPipeline, error) {
 	ctx, cancel := context.WithCancel(t.ctx)
 	stream, err := t.openEntries(ctx, id, address)
@@ -160,10 +159,8 @@ func (l *pipeline) receive() {
 	}
 }
 
-// Consumer implements raft.AppendPipeline.
 func (l *pipeline) Consumer() <-chan raft.AppendFuture { return l.done }
 
-// Close implements raft.AppendPipeline.
 func (l *pipeline) Close() error {
 	l.cancel()
 	<-l.ended

@@ -21,7 +21,6 @@ const (
 	installTimeout = 10 * time.Minute
 )
 
-// InstallSnapshot implements raft.Transport.
 func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	c, err := t.data(id, address)
 	if err != nil {

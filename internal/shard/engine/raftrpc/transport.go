@@ -272,10 +272,8 @@ func (t *Transport) KeepOut(why error) {
 	}
 }
 
-// Consumer implements raft.Transport.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.consume }
 
-// LocalAddr implements raft.Transport.
 func (t *Transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.opts.Address) }
 
 // EncodePeer implements raft.Transport. Raft compares candidates and masters by what
@@ -283,10 +281,8 @@ func (t *Transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t
 // the address.
 func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { return []byte(id) }
 
-// DecodePeer implements raft.Transport.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler implements raft.Transport.
 func (t *Transport) SetHeartbeatHandler(fn func(raft.RPC)) { t.beat.Store(&fn) }
 
 // Close ends all calls in both directions and all connections. Later ones fail.

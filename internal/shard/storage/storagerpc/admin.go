@@ -47,21 +47,18 @@ func bucketIDs(seen Storage, ids []uint32) ([]shard.BucketID, error) {
 	return out, nil
 }
 
-// CompareRows implements StorageService.
 func (s *Server) CompareRows(ctx context.Context, req *v1.CompareRowsRequest) (*v1.CompareRowsResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.CompareRowsResponse, error) {
 		return s.storage.CompareRows(ctx, req.GetFrom(), req.GetBytesPerSecond())
 	})
 }
 
-// SumRows implements StorageService.
 func (s *Server) SumRows(ctx context.Context, req *v1.SumRowsRequest) (*v1.SumRowsResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.SumRowsResponse, error) {
 		return s.storage.SumRows(ctx, req.GetLook())
 	})
 }
 
-// VerifyFiles implements StorageService.
 func (s *Server) VerifyFiles(ctx context.Context, req *v1.VerifyFilesRequest) (*v1.VerifyFilesResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.VerifyFilesResponse, error) {
 		v, err := s.storage.VerifyFiles(ctx, req.GetFrom(), 0)
@@ -69,14 +66,12 @@ func (s *Server) VerifyFiles(ctx context.Context, req *v1.VerifyFilesRequest) (*
 	})
 }
 
-// DiscardRows implements StorageService.
 func (s *Server) DiscardRows(ctx context.Context, req *v1.DiscardRowsRequest) (*v1.DiscardRowsResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.DiscardRowsResponse, error) {
 		return &v1.DiscardRowsResponse{}, s.storage.DiscardRows(ctx, req.GetReason())
 	})
 }
 
-// SendBuckets implements StorageService.
 func (s *Server) SendBuckets(ctx context.Context, req *v1.SendBucketsRequest) (*v1.SendBucketsResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.SendBucketsResponse, error) {
 		buckets, err := s.bucketIDs(ctx, req.GetBuckets())
@@ -97,7 +92,6 @@ func (s *Server) SendBuckets(ctx context.Context, req *v1.SendBucketsRequest) (*
 	})
 }
 
-// CancelSends implements StorageService.
 func (s *Server) CancelSends(ctx context.Context, req *v1.CancelSendsRequest) (*v1.CancelSendsResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.CancelSendsResponse, error) {
 		buckets, err := s.bucketIDs(ctx, req.GetBuckets())
@@ -108,7 +102,6 @@ func (s *Server) CancelSends(ctx context.Context, req *v1.CancelSendsRequest) (*
 	})
 }
 
-// ChangeBuckets implements StorageService.
 func (s *Server) ChangeBuckets(ctx context.Context, req *v1.ChangeBucketsRequest) (*v1.ChangeBucketsResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.ChangeBucketsResponse, error) {
 		buckets, err := s.bucketIDs(ctx, req.GetBuckets())
@@ -138,7 +131,6 @@ func (s *Server) ChangeBuckets(ctx context.Context, req *v1.ChangeBucketsRequest
 // listChunk is how many buckets one message of a list has.
 const listChunk = 1000
 
-// ListBuckets implements StorageService.
 func (s *Server) ListBuckets(req *v1.ListBucketsRequest, stream grpc.ServerStreamingServer[v1.ListBucketsResponse]) error {
 	_, err := admin(stream.Context(), s, func(ctx context.Context) (*v1.ListBucketsResponse, error) {
 		resp, referenced := &v1.ListBucketsResponse{}, s.storage.LongReferenced()
@@ -174,7 +166,6 @@ func wanted(state uint32, states []uint32) bool {
 	return false
 }
 
-// CheckBuckets implements StorageService.
 func (s *Server) CheckBuckets(req *v1.CheckBucketsRequest, stream grpc.ServerStreamingServer[v1.CheckBucketsResponse]) error {
 	_, err := admin(stream.Context(), s, func(ctx context.Context) (*v1.CheckBucketsResponse, error) {
 		buckets, err := s.bucketIDs(ctx, req.GetBuckets())
@@ -196,28 +187,24 @@ func (s *Server) CheckBuckets(req *v1.CheckBucketsRequest, stream grpc.ServerStr
 	return err
 }
 
-// BootstrapStorage implements StorageService.
 func (s *Server) BootstrapStorage(ctx context.Context, req *v1.BootstrapStorageRequest) (*v1.BootstrapStorageResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.BootstrapStorageResponse, error) {
 		return &v1.BootstrapStorageResponse{}, s.storage.BootstrapReplicaSet(ctx, req)
 	})
 }
 
-// SetWeight implements StorageService.
 func (s *Server) SetWeight(ctx context.Context, req *v1.SetWeightRequest) (*v1.SetWeightResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.SetWeightResponse, error) {
 		return &v1.SetWeightResponse{}, s.storage.SetWeight(ctx, req.GetWeight())
 	})
 }
 
-// SetLock implements StorageService.
 func (s *Server) SetLock(ctx context.Context, req *v1.SetLockRequest) (*v1.SetLockResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.SetLockResponse, error) {
 		return &v1.SetLockResponse{}, s.storage.SetLock(ctx, req.GetLocked())
 	})
 }
 
-// ForgetReplicaSet implements StorageService.
 func (s *Server) ForgetReplicaSet(ctx context.Context, req *v1.ForgetReplicaSetRequest) (*v1.ForgetReplicaSetResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.ForgetReplicaSetResponse, error) {
 		if req.GetRemoval() {
@@ -227,7 +214,6 @@ func (s *Server) ForgetReplicaSet(ctx context.Context, req *v1.ForgetReplicaSetR
 	})
 }
 
-// AddMember implements StorageService.
 func (s *Server) AddMember(ctx context.Context, req *v1.AddMemberRequest) (*v1.AddMemberResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.AddMemberResponse, error) {
 		if req.GetMember().GetId() == "" || req.GetMember().GetAddress() == "" {
@@ -237,21 +223,18 @@ func (s *Server) AddMember(ctx context.Context, req *v1.AddMemberRequest) (*v1.A
 	})
 }
 
-// RemoveMember implements StorageService.
 func (s *Server) RemoveMember(ctx context.Context, req *v1.RemoveMemberRequest) (*v1.RemoveMemberResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.RemoveMemberResponse, error) {
 		return &v1.RemoveMemberResponse{}, s.storage.RemoveMember(ctx, req.GetId())
 	})
 }
 
-// HandOver implements StorageService.
 func (s *Server) HandOver(ctx context.Context, req *v1.HandOverRequest) (*v1.HandOverResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.HandOverResponse, error) {
 		return &v1.HandOverResponse{}, s.storage.HandOver(ctx, req.GetId())
 	})
 }
 
-// RebalancerStatus implements StorageService.
 func (s *Server) RebalancerStatus(ctx context.Context, _ *v1.RebalancerStatusRequest) (*v1.RebalancerStatusResponse, error) {
 	return admin(ctx, s, func(context.Context) (*v1.RebalancerStatusResponse, error) {
 		r := s.rebalancer.Load()
@@ -267,7 +250,6 @@ func (s *Server) RebalancerStatus(ctx context.Context, _ *v1.RebalancerStatusReq
 // Rebalances makes r answer for the rebalancer of this node from now on.
 func (s *Server) Rebalances(r Rebalancer) { s.rebalancer.Store(&r) }
 
-// SetRebalancer implements StorageService.
 func (s *Server) SetRebalancer(ctx context.Context, req *v1.SetRebalancerRequest) (*v1.SetRebalancerResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.SetRebalancerResponse, error) {
 		return &v1.SetRebalancerResponse{}, s.storage.SetRebalancing(ctx, req.GetOn(), req.GetVersion())

@@ -73,7 +73,6 @@ type callStream struct {
 	workers sync.WaitGroup                // the readers
 }
 
-// Calls implements StorageService.
 func (s *Server) Calls(stream grpc.BidiStreamingServer[v1.CallsRequest, v1.CallsResponse]) error {
 	ctx, end, err := s.begin(stream.Context())
 	if err != nil {

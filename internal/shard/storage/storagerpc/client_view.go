@@ -96,7 +96,6 @@ func (r *remoteReader) strange(what string) error {
 	return r.failed
 }
 
-// Get implements engine.Reader.
 func (r *remoteReader) Get(key []byte) (value []byte, ok bool, err error) {
 	resp, err := r.ask(&v1.ViewRequest{Get: [][]byte{key}})
 	if err != nil {
@@ -109,7 +108,6 @@ func (r *remoteReader) Get(key []byte) (value []byte, ok bool, err error) {
 	return v.GetValue(), v.GetFound(), nil
 }
 
-// GetMany implements storage.ManyReader.
 func (r *remoteReader) GetMany(keys [][]byte, fn func(i int, value []byte, ok bool) bool) error {
 	for i := 0; i < len(keys); {
 		chunk := keys[i:min(i+maxGets, len(keys))]
@@ -130,7 +128,6 @@ func (r *remoteReader) GetMany(keys [][]byte, fn func(i int, value []byte, ok bo
 	return nil
 }
 
-// Scan implements engine.Reader.
 func (r *remoteReader) Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
 	// The keys belong to the caller, who may change them during fn.
 	from, to = bytes.Clone(from), bytes.Clone(to)

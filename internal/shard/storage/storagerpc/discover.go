@@ -12,7 +12,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// Discover implements StorageService.
 func (s *Server) Discover(req *v1.DiscoverRequest, stream grpc.ServerStreamingServer[v1.DiscoverResponse]) error {
 	ctx, end, err := s.begin(stream.Context())
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// StorageInfo implements StorageService.
 func (s *Server) StorageInfo(ctx context.Context, _ *v1.StorageInfoRequest) (*v1.StorageInfoResponse, error) {
 	_, end, err := s.begin(ctx)
 	if err != nil {

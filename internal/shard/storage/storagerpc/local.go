@@ -40,7 +40,6 @@ type loop struct {
 	running *sync.WaitGroup // handlers of streams
 }
 
-// Invoke implements grpc.ClientConnInterface.
 func (l loop) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	for _, m := range v1.StorageService_ServiceDesc.Methods {
 		if method != "/"+v1.StorageService_ServiceDesc.ServiceName+"/"+m.MethodName {

@@ -15,7 +15,6 @@ import (
 // mapCalls is how many writes of one MapCall are in flight at the same time.
 const mapCalls = 512
 
-// Ref implements StorageService.
 func (s *Server) Ref(ctx context.Context, req *v1.RefRequest) (*v1.RefResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.RefResponse, error) {
 		seen, err := s.seen(ctx)
@@ -40,14 +39,12 @@ func AppendRange(ranges []*v1.BucketRange, b shard.BucketID, state shard.State) 
 	return append(ranges, &v1.BucketRange{First: uint32(b), Last: uint32(b), State: uint32(state)})
 }
 
-// Unref implements StorageService.
 func (s *Server) Unref(ctx context.Context, req *v1.UnrefRequest) (*v1.UnrefResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.UnrefResponse, error) {
 		return &v1.UnrefResponse{}, s.storage.Unref(ctx, req.GetId())
 	})
 }
 
-// MapCall implements StorageService.
 func (s *Server) MapCall(req *v1.MapCallRequest, stream grpc.ServerStreamingServer[v1.MapCallResponse]) error {
 	ctx, end, err := s.begin(stream.Context())
 	if err != nil {

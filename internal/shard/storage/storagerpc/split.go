@@ -8,7 +8,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
-// StartSplit implements StorageService.
 func (s *Server) StartSplit(ctx context.Context, req *v1.StartSplitRequest) (*v1.StartSplitResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.StartSplitResponse, error) {
 		var err error
@@ -26,7 +25,6 @@ func (s *Server) StartSplit(ctx context.Context, req *v1.StartSplitRequest) (*v1
 	})
 }
 
-// SplitStatus implements StorageService.
 func (s *Server) SplitStatus(ctx context.Context, _ *v1.SplitStatusRequest) (*v1.SplitStatusResponse, error) {
 	return admin(ctx, s, func(_ context.Context) (*v1.SplitStatusResponse, error) {
 		p := s.storage.SplitProgress()
@@ -42,7 +40,6 @@ func (s *Server) SplitStatus(ctx context.Context, _ *v1.SplitStatusRequest) (*v1
 	})
 }
 
-// FinishSplit implements StorageService.
 func (s *Server) FinishSplit(ctx context.Context, req *v1.FinishSplitRequest) (*v1.FinishSplitResponse, error) {
 	return admin(ctx, s, func(ctx context.Context) (*v1.FinishSplitResponse, error) {
 		return &v1.FinishSplitResponse{}, s.storage.FinishSplit(ctx, req.GetBucketCount(), req.GetDespiteMisplaced())

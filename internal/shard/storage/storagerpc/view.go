@@ -42,7 +42,6 @@ func view(ctx context.Context, s Storage, kind v1.StorageCallKind, bucket shard.
 // errViewOver ends a view whose client has ended it or is gone.
 var errViewOver = errors.New("storagerpc: the view is closed")
 
-// View implements StorageService.
 func (s *Server) View(stream grpc.BidiStreamingServer[v1.ViewRequest, v1.ViewResponse]) error {
 	ctx, end, err := s.begin(stream.Context())
 	if err != nil {

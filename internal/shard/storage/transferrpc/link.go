@@ -24,7 +24,6 @@ var (
 // Attach gives the link its router. Until then, it returns temporary errors.
 func (l *Link) Attach(r *router.Router) { l.router.Store(r) }
 
-// Transfer implements storage.Link.
 func (l *Link) Transfer(ctx context.Context, req *v1.TransferRequest) (resp *v1.TransferResponse, err error) {
 	r := l.router.Load()
 	// The storage treats this code as temporary, and sends the message again.
@@ -41,7 +40,6 @@ func (l *Link) Transfer(ctx context.Context, req *v1.TransferRequest) (resp *v1.
 	return resp, nil
 }
 
-// OnMember implements storage.MemberLink.
 func (l *Link) OnMember(ctx context.Context, replicaSet, id string, fn func(context.Context, v1.StorageServiceClient) error) error {
 	r := l.router.Load()
 	if r == nil {

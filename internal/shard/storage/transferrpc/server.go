@@ -39,7 +39,6 @@ func Register(r grpc.ServiceRegistrar, to Receiver, log *slog.Logger) {
 	v1.RegisterTransferServiceServer(r, &service{to: to, log: log})
 }
 
-// Transfer implements TransferService.
 func (s *service) Transfer(ctx context.Context, req *v1.TransferRequest) (resp *v1.TransferResponse, err error) {
 	// A message from another replica set must not be able to end this process.
 	defer func() {
