@@ -103,8 +103,9 @@ func (svc *Service) MoveDead(ctx context.Context, p job.Partition, from *uint64)
 		return true, nil
 	}
 	var dead chunk
+	find := selected(rows.Selection{Sources: rows.Sources{Dead: true}, From: *from, Limit: job.PageRows})
 	err = svc.WithPage(ctx, func() (err error) {
-		dead, err = job.View(ctx, p, func(v *storage.View) (chunk, error) { return deadChunk(v, p, *from, 0, job.PageRows) })
+		dead, err = job.View(ctx, p, func(v *storage.View) (chunk, error) { return find.in(v, p) })
 		return err
 	})
 	if err == nil {

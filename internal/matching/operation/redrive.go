@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -37,7 +38,12 @@ func (svc *Service) ListPartitionDeadTasks(ctx context.Context, preq *v1.ListPar
 	}
 	resp, err := job.Durable(ctx, svc.Node, id, func(v *storage.View, p job.Partition) (*v1.ListDeadTasksResponse, error) {
 		page := &v1.ListDeadTasksResponse{}
-		tasks, next, err := rows.DeadTasks(v, p.UID(), from, int(req.GetPageSize()), api.PageBytes)
+		m, err := queues.ViewMeta(v, id)
+		if err != nil || m == nil {
+			return page, err
+		}
+		dead := rows.Selection{Sources: rows.Sources{Dead: true}, From: from, Before: m.NextSeq, Limit: int(req.GetPageSize()), BodyBytes: api.PageBytes}
+		tasks, next, err := dead.Read(v, m)
 		for i := range tasks {
 			page.Tasks = append(page.Tasks, job.TaskProto(&tasks[i], p, svc.Now()))
 		}
@@ -65,11 +71,11 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 		return nil, err
 	}
 	to := req.GetToQueue()
-	byID := func(v *storage.View, p job.Partition) (chunk, error) {
+	var byID findTasks = func(v rows.View, m *rows.Meta) (chunk, error) {
 		if to != "" {
-			return movableByID(v, p, ids)
+			return movableByID(v, m.UID, ids)
 		}
-		return deadByID(v, p, ids, false)
+		return deadByID(v, m.UID, ids, false)
 	}
 	switch {
 	case to != "" && len(ids) == 0 && req.GetAll():
@@ -77,64 +83,51 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 	case preq.GetLook():
 		return svc.lookForDead(ctx, id, req, byID)
 	case to != "":
-		found, err := job.Durable(ctx, svc.Node, id, byID)
+		found, err := job.Durable(ctx, svc.Node, id, byID.in)
 		if err != nil {
 			return nil, err
 		}
 		moved, err := svc.moveTasks(ctx, id, found.tasks, to)
 		return &v1.RedrivePartitionResponse{Redriven: moved, NotFound: found.absent}, failedAfter(moved, err)
 	}
-	resp := &v1.RedrivePartitionResponse{}
-	redrive := func(find findTasks) (chunk, error) {
-		var r *partition.Redrive
-		found, err := svc.withTasks(ctx, id, find, func(tasks []rows.StoredTask, look uint64) partition.AnyRequest {
-			r = &partition.Redrive{Look: look, Tasks: tasks}
-			return r
-		})
-		if err == nil && r != nil {
-			resp.Redriven += int64(r.Redriven)
-		}
-		return found, failedAfter(resp.GetRedriven(), err)
-	}
+	c := &change{svc: svc, id: id, request: func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int) {
+		r := &partition.Redrive{Look: look, Tasks: tasks}
+		return r, &r.Redriven
+	}}
+	var found chunk
 	switch {
 	case len(ids) > 0:
-		found, err := redrive(byID)
-		resp.NotFound = found.absent
-		return resp, err
+		found, err = c.once(ctx, byID)
 	case req.GetLimit() > 0:
-		longest, err := svc.longestDead(ctx, id, req.GetLimit())
-		for some := range slices.Chunk(longest, job.MaxChunk) {
-			if err != nil {
-				break
-			}
-			_, err = redrive(func(v *storage.View, p job.Partition) (c chunk, err error) {
-				c.tasks, err = rows.DeadBySeq(v, p.UID(), some)
-				return c, err
-			})
+		err = c.redriveLongest(ctx, req.GetLimit())
+	case req.GetAll():
+		// This ends however fast tasks die: one that dies again is below from, and one that was added meanwhile is not selected.
+		for more := true; more && err == nil; more = found.next != 0 {
+			found, err = c.once(ctx, c.next(rows.Sources{Dead: true}, found.next))
 		}
-		return resp, err
-	case !req.GetAll():
-		return resp, nil
 	}
-	// This ends however fast tasks die: one that dies again is before from, and one that was
-	// added meanwhile is not before before.
-	var from, before uint64
-	for {
-		found, err := redrive(func(v *storage.View, p job.Partition) (chunk, error) {
-			return deadChunk(v, p, from, before, nextChunk(resp.Redriven))
+	return &v1.RedrivePartitionResponse{Redriven: c.changed, NotFound: found.absent}, failedAfter(c.changed, err)
+}
+
+func (c *change) redriveLongest(ctx context.Context, limit int64) error {
+	longest, err := c.svc.longestDead(ctx, c.id, limit)
+	for some := range slices.Chunk(longest, job.MaxChunk) {
+		if err != nil {
+			break
+		}
+		_, err = c.once(ctx, func(v rows.View, m *rows.Meta) (found chunk, err error) {
+			found.tasks, err = rows.DeadBySeq(v, m.UID, some)
+			return found, err
 		})
-		if err != nil || len(found.tasks) == 0 {
-			return resp, err
-		}
-		from, before = found.next, found.before
 	}
+	return err
 }
 
 // lookForDead says what a redrive would find.
 func (svc *Service) lookForDead(ctx context.Context, id routing.Partition, req *v1.RedriveDeadTasksRequest, byID findTasks) (*v1.RedrivePartitionResponse, error) {
 	resp := &v1.RedrivePartitionResponse{}
 	if len(req.GetIds()) > 0 {
-		found, err := job.Durable(ctx, svc.Node, id, byID)
+		found, err := job.Durable(ctx, svc.Node, id, byID.in)
 		resp.NotFound, resp.DeadAt = found.absent, found.deadAt
 		for _, t := range found.tasks {
 			resp.Found = append(resp.Found, t.ID.String())
@@ -156,9 +149,9 @@ func (svc *Service) longestDead(ctx context.Context, id routing.Partition, limit
 
 // deadByID finds dead tasks by their ids. One that is there and not dead is an error, before
 // anything is done to the others: whoever names tasks means those. With letters, waiting dead letters count as dead.
-func deadByID(v rows.View, p job.Partition, ids []routing.TaskID, letters bool) (c chunk, err error) {
+func deadByID(v rows.View, uid uint64, ids []routing.TaskID, letters bool) (c chunk, err error) {
 	for _, id := range ids {
-		f, ok, err := rows.FindTask(v, p.UID(), id)
+		f, ok, err := rows.FindTask(v, uid, id)
 		switch {
 		case err != nil:
 			return c, err

@@ -20,9 +20,9 @@ import (
 // Redriving into another queue. It takes dead letters as well as dead tasks, since that is how they get back.
 
 // movableByID is deadByID for a redrive into another queue.
-func movableByID(v rows.View, p job.Partition, ids []routing.TaskID) (chunk, error) {
-	c, err := deadByID(v, p, ids, true)
-	links := depend.Links{View: v, UID: p.UID()}
+func movableByID(v rows.View, uid uint64, ids []routing.TaskID) (chunk, error) {
+	c, err := deadByID(v, uid, ids, true)
+	links := depend.Links{View: v, UID: uid}
 	for i := 0; i < len(c.tasks) && err == nil; i++ {
 		var linked bool
 		if linked, err = links.Has(&c.tasks[i]); linked && err == nil {

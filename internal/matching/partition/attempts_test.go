@@ -10,13 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // attemptsOfDead counts the rows that the histories of the dead tasks must have.
-func attemptsOfDead(v rows.View, uid uint64) (n int64) {
-	dead, _, _ := rows.DeadTasks(v, uid, 0, math.MaxInt, math.MaxInt)
+func attemptsOfDead(r *partitiontest.Runner) (n int64) {
+	dead := r.Select(rows.Sources{Dead: true}, math.MaxInt)
 	for _, d := range dead {
 		n += int64(min(d.Attempt, rows.KeptAttempts))
 	}
@@ -100,8 +101,7 @@ func TestAttempts_goWithTheirTask(t *testing.T) {
 		},
 		"purged": func(r *rig, _ routing.TaskID) {
 			r.Find(func(v rows.View, look uint64) partition.AnyRequest {
-				tasks, err := rows.WaitingTasks(v, &rows.Meta{UID: r.UID}, math.MaxUint64, 10)
-				require.NoError(t, err)
+				tasks := rows.Stored(r.Select(rows.Sources{Scheduled: true}, 10))
 				return &partition.Remove{Look: look, Tasks: tasks, Purge: true}
 			}, nil)
 		},

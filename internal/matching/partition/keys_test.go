@@ -166,8 +166,7 @@ func (s *keySim) find(id routing.TaskID) (rows.Found, bool) {
 
 func (s *keySim) redrive() {
 	s.Find(func(v rows.View, look uint64) partition.AnyRequest {
-		dead, _, err := rows.DeadTasks(v, s.UID, 0, 100, 1<<20)
-		require.NoError(s.t, err)
+		dead := s.Select(rows.Sources{Dead: true}, 100)
 		r := &partition.Redrive{Look: look}
 		for _, d := range dead {
 			r.Tasks, s.redriven[d.ID] = append(r.Tasks, d.StoredTask), true

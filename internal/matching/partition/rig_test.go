@@ -95,8 +95,7 @@ func (r *rig) redriveAll() int {
 	v := &partition.Redrive{}
 	r.Find(func(view rows.View, look uint64) partition.AnyRequest {
 		v.Look = look
-		dead, _, err := rows.DeadTasks(view, r.UID, 0, 100, 1<<20)
-		require.NoError(r.t, err)
+		dead := r.Select(rows.Sources{Dead: true}, 100)
 		for _, d := range dead {
 			v.Tasks = append(v.Tasks, d.StoredTask)
 		}

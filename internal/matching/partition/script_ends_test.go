@@ -21,8 +21,8 @@ func (s *script) reschedule(r *partitiontest.Runner, name string, in time.Durati
 }
 
 // diedOfExpiry counts the dead tasks that their last worker can still complete.
-func diedOfExpiry(v rows.View, uid uint64) (n int64) {
-	dead, _, _ := rows.DeadTasks(v, uid, 0, math.MaxInt, math.MaxInt)
+func diedOfExpiry(r *partitiontest.Runner) (n int64) {
+	dead := r.Select(rows.Sources{Dead: true}, math.MaxInt)
 	for _, d := range dead {
 		if strings.HasPrefix(d.LastError, "lease ran out") {
 			n++

@@ -413,10 +413,7 @@ func (s *script) cancel(r *partitiontest.Runner, name string) {
 func (s *script) redrive(r *partitiontest.Runner) {
 	redrive := &partition.Redrive{}
 	r.Find(func(v rows.View, look uint64) partition.AnyRequest {
-		dead, _, err := rows.DeadTasks(v, r.UID, 0, 100, 1<<20)
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		dead := r.Select(rows.Sources{Dead: true}, 100)
 		redrive.Look = look
 		for _, d := range dead {
 			redrive.Tasks = append(redrive.Tasks, d.StoredTask)

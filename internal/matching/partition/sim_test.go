@@ -253,9 +253,9 @@ func (s *sim) drain() {
 			case rows.SpaceIDs, rows.SpaceDead, rows.SpaceDeferred:
 				want = r.Observe().Counts.Dead
 			case rows.SpaceLate:
-				want = diedOfExpiry(s.Store, r.UID)
+				want = diedOfExpiry(r)
 			case rows.SpaceAttempts:
-				want = attemptsOfDead(s.Store, r.UID)
+				want = attemptsOfDead(r)
 			case rows.SpaceClock, rows.SpaceOperations:
 				continue
 			case rows.SpacePasses:

@@ -186,18 +186,9 @@ func (s *sim) lookAndChange() {
 			}
 			found = []rows.StoredTask{f.StoredTask}
 		case what < 7: // purge a few
-			m, err := s.Store.Meta(r.ID)
-			if err == nil {
-				found, err = rows.WaitingTasks(v, &m, 1<<60, 5)
-			}
-			if err != nil {
-				s.fatalf("waiting: %v", err)
-			}
+			found = rows.Stored(r.Select(rows.Sources{Fresh: true, Scheduled: true, Held: true}, 5))
 		default:
-			dead, _, err := rows.DeadTasks(v, r.UID, 0, 5, 1<<20)
-			if err != nil {
-				s.fatalf("dead: %v", err)
-			}
+			dead := r.Select(rows.Sources{Dead: true}, 5)
 			redrive := &partition.Redrive{Look: look}
 			for _, d := range dead {
 				redrive.Tasks = append(redrive.Tasks, d.StoredTask)

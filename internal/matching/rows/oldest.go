@@ -3,7 +3,6 @@ package rows
 import (
 	"cmp"
 	"encoding/binary"
-	"math"
 	"slices"
 )
 
@@ -29,45 +28,20 @@ func OldestWaiting(v View, m *Meta, limit int) ([]StoredTask, error) {
 func oldestFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, err error) {
 	// No index orders all waiting tasks by age. Any priority or state may have all of the oldest, so each is read up to
 	// the limit and the results are merged.
+	read := func(m *Meta, sources Sources) {
+		found, _, bad := Selection{Sources: sources, From: from, Before: m.NextSeq, Limit: limit}.Read(v, m)
+		tasks, err = append(tasks, Stored(found)...), cmp.Or(err, bad)
+	}
 	for p := range m.Priorities {
-		if m.Priorities[p].Fresh == 0 || err != nil {
-			continue
-		}
-		// With their low marks at the end, the other priorities are skipped.
 		only := *m
-		for other := range only.Priorities {
-			if other != p {
-				only.Priorities[other].Low = math.MaxUint64
-			}
-		}
-		tasks, err = waitingFresh(v, &only, m.NextSeq, len(tasks)+limit, tasks)
+		clear(only.Priorities[:])
+		only.Priorities[p] = m.Priorities[p]
+		read(&only, Sources{Fresh: true})
 	}
-	// The counts save scans of spaces that have nothing but tombstones.
-	if m.Counts.Held > 0 && err == nil {
-		tasks, err = waitingHeld(v, m.UID, from, m.NextSeq, len(tasks)+limit, tasks)
-	}
-	if m.Counts.Scheduled > 0 && err == nil {
-		tasks, err = oldestScheduled(v, m.UID, from, len(tasks)+limit, tasks)
-	}
+	read(m, Sources{Held: true, Scheduled: true})
 	// Unlike times, sequence numbers have no ties and survive a step of the clock.
 	slices.SortFunc(tasks, func(a, b StoredTask) int { return cmp.Compare(a.Seq, b.Seq) })
 	return tasks[:min(len(tasks), limit)], err
-}
-
-// oldestScheduled appends scheduled tasks in the order in which they were added.
-func oldestScheduled(v View, uid, from uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
-	var bad error
-	// The space timers is ordered by start time. This one has the same tasks by sequence number.
-	err := v.Scan(SpaceWhen, appendSeqKey(nil, uid, from), UIDEnd(uid), false, func(key, _ []byte) bool {
-		f := Found{StoredTask: StoredTask{Seq: LastSeq(key), Loc: deferred}}
-		if bad = f.findState(v, uid); bad == nil {
-			_, bad = f.readBody(v, uid)
-		}
-		f.ErrorSize = len(f.LastError)
-		tasks = append(tasks, f.StoredTask)
-		return bad == nil && len(tasks) < limit
-	})
-	return tasks, cmp.Or(err, bad)
 }
 
 // Spared counts the waiting tasks that an operator has put into a queue that drops its oldest. They do not count towards its

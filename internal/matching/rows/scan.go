@@ -1,8 +1,10 @@
 package rows
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
+	"math"
 	"slices"
 )
 
@@ -49,51 +51,6 @@ func scanPriority(v View, uid uint64, begin Position, reverse bool, fn func(p Po
 		return fn(p, value)
 	})
 	return cmp.Or(err, bad)
-}
-
-// DeadTasks returns up to limit dead tasks in the order of their sequence numbers, starting at from. next is where the
-// next page starts, or 0 if there is none. The page also ends once it has reached maxBytes.
-func DeadTasks(v View, uid, from uint64, limit, maxBytes int) (out []Found, next uint64, err error) {
-	type row struct {
-		seq uint64
-		DeadRow
-	}
-	var rows []row
-	var bad error
-	err = v.Scan(SpaceDead, appendSeqKey(nil, uid, from), UIDEnd(uid), false, func(key, value []byte) bool {
-		r := row{seq: LastSeq(key)}
-		// The page is full, but only a further row shows that there is another page.
-		if len(rows) >= limit {
-			next = r.seq
-			return false
-		}
-		if bad = r.decode(value); bad != nil {
-			return false
-		}
-		rows = append(rows, r)
-		return true
-	})
-	if err == nil {
-		err = bad
-	}
-	if err != nil {
-		return nil, 0, err
-	}
-	// Users see dead tasks with their payload, and a redrive or purge needs the id, which is only in the body.
-	v = ReadAhead(v, len(rows), func(v View, i int) { _, _ = rows[i].task(v, uid, rows[i].seq) })
-	size := 0
-	for _, r := range rows {
-		if size >= maxBytes {
-			return out, r.seq, nil
-		}
-		f, err := r.task(v, uid, r.seq)
-		if err != nil {
-			return nil, 0, err
-		}
-		out = append(out, f)
-		size += f.Size + len(f.LastError)
-	}
-	return out, next, nil
 }
 
 // DeadSince is a dead task, by its sequence number, with the time of its death in unix nanoseconds.
@@ -176,22 +133,6 @@ func FindAgain(v View, uid uint64, t *StoredTask) (f Found, ok bool, err error) 
 	return f, ok && !f.Gone && f.Seq == t.Seq && f.State != StoredLeased, err
 }
 
-// WaitingTasks returns up to limit tasks that wait for a worker, their time or other tasks, with sequence numbers below before:
-// first held ones, then fresh ones, then scheduled ones. m is the partition's meta row in the same view.
-func WaitingTasks(v View, m *Meta, before uint64, limit int) ([]StoredTask, error) {
-	// A caller removes what it gets and calls again until there is nothing left, so it does not matter that the
-	// schedule is not reached before the backlog is empty.
-	// Held tasks come first, because removing the others would release them.
-	tasks, err := waitingHeld(v, m.UID, 0, before, limit, nil)
-	if err == nil && len(tasks) < limit {
-		tasks, err = waitingFresh(v, m, before, limit, tasks)
-	}
-	if err != nil || len(tasks) >= limit {
-		return tasks, err
-	}
-	return waitingScheduled(v, m.UID, before, limit, tasks)
-}
-
 // lows returns the low marks for ScanBacklog.
 func (m *Meta) lows() *[MaxPriority + 1]uint64 {
 	var lows [MaxPriority + 1]uint64
@@ -201,51 +142,81 @@ func (m *Meta) lows() *[MaxPriority + 1]uint64 {
 	return &lows
 }
 
-func waitingFresh(v View, m *Meta, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
-	// A purge calls this again for each chunk that it has deleted. Without the low marks, each call would skip the
-	// tombstones of all previous ones.
-	var bad error
-	err := ScanBacklog(v, m.UID, Position{}, m.lows(), func(p Position, body []byte) bool {
-		// A purge that also took the tasks added since it began would never end in a busy queue. The backlog is not
-		// ordered by sequence number, so a newer task does not end the scan.
-		if p.Seq >= before {
-			return true
-		}
-		// The body stays in the backlog during the first lease, but a leased task is not waiting.
-		var leased bool
-		if _, leased, bad = v.Get(SpaceLeases, appendSeqKey(nil, m.UID, p.Seq)); bad != nil || leased {
-			return bad == nil
-		}
-		t := StoredTask{Seq: p.Seq, Loc: Location{Priority: p.Priority, Pass: p.Pass}, State: StoredFresh, AddedAt: BodyAddedAt(body), Size: len(body)}
-		t.ID, bad = BodyID(body)
-		_, key, _ := BodyShare(body)
-		t.Key, t.Ties = string(key), BodyTies(body)
-		tasks = append(tasks, t)
-		return bad == nil && len(tasks) < limit
-	})
-	return tasks, cmp.Or(err, bad)
+// Selection asks for a page of tasks to change or list. It cannot select ended tasks.
+type Selection struct {
+	Sources
+	// From and Before bound the sequence numbers. From does not apply to fresh tasks, which are in the order of delivery.
+	From, Before uint64
+	Limit        int
+	// BodyBytes, unless it is 0, asks for the Body of the tasks that are not fresh. The page ends once it has that many bytes.
+	BodyBytes int
 }
 
-// waitingScheduled appends scheduled tasks to tasks.
-func waitingScheduled(v View, uid, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
-	var bad error
-	err := v.Scan(SpaceTimers, binary.BigEndian.AppendUint64(nil, uid), UIDEnd(uid), false, func(key, value []byte) bool {
-		t := StoredTask{Seq: LastSeq(key), State: StoredScheduled, At: int64(binary.BigEndian.Uint64(key[8:]))}
-		if t.Seq >= before {
-			return true
+// Read returns the fresh tasks first, and then the others by sequence number. next is the From of the
+// following page, or 0 if there is none. m is the meta row in the same view.
+func (s Selection) Read(v View, m *Meta) (tasks []Found, next uint64, err error) {
+	fresh := Walk{Sources: Sources{Fresh: s.Fresh}, MaxTasks: math.MaxInt, MaxEffort: math.MaxInt}
+	others := fresh
+	others.Sources, others.From = s.Sources, binary.BigEndian.AppendUint64(Cursor{sectionOthers}, s.From)
+	visit := func(e *Entry) (goOn bool, err error) {
+		if e.Seq >= s.Before {
+			return e.State == StoredFresh, nil // Only the backlog can have older tasks behind this one.
 		}
-		var s Scheduled
-		if bad = s.Decode(value); bad != nil {
-			return false
+		if len(tasks) >= s.Limit {
+			next = e.Seq
+			return false, nil
 		}
-		// Removing a task also changes the row of its id, but the timer index knows tasks only by sequence number. The id
-		// is in the body.
-		t.Loc, t.ErrorSize, t.Attempt, t.Admitted = s.Loc, len(s.LastError), s.Attempt, s.Admitted
-		if _, bad = t.readBody(v, uid); bad != nil {
-			return false
+		if ok, err := e.ReadState(); !ok || err != nil {
+			return true, err
 		}
-		tasks = append(tasks, t)
-		return len(tasks) < limit
+		if e.State == StoredFresh {
+			if err := e.ReadHead(); err != nil {
+				return false, err
+			}
+			_, key, _ := BodyShare(e.body)
+			e.Key, e.Ties = string(key), BodyTies(e.body)
+		}
+		tasks = append(tasks, e.Found)
+		return true, nil
+	}
+	if _, err = fresh.Run(v, m, visit); err == nil && next == 0 {
+		_, err = others.Run(v, m, visit)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	// In a cluster, each body that is read by itself is a round trip.
+	v = ReadAhead(v, len(tasks), func(v View, i int) {
+		if t := &tasks[i]; t.State != StoredFresh {
+			_, _, _ = v.Get(t.Loc.Space(), t.Loc.AppendBodyKey(nil, m.UID, t.Seq))
+		}
 	})
-	return tasks, cmp.Or(err, bad)
+	size := 0
+	for i := range tasks {
+		t := &tasks[i]
+		if t.State == StoredFresh {
+			continue
+		}
+		if s.BodyBytes > 0 && size >= s.BodyBytes {
+			return tasks[:i], t.Seq, nil
+		}
+		body, err := t.readBody(v, m.UID)
+		if err == nil && s.BodyBytes > 0 {
+			err = t.Body.Decode(bytes.Clone(body))
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		size += t.Size + t.ErrorSize
+	}
+	return tasks, next, nil
+}
+
+// Stored returns the part of each task that a partition needs to change it.
+func Stored(found []Found) []StoredTask {
+	tasks := make([]StoredTask, len(found))
+	for i := range found {
+		tasks[i] = found[i].StoredTask
+	}
+	return tasks
 }

@@ -1,7 +1,6 @@
 package rows
 
 import (
-	"cmp"
 	"encoding/binary"
 	"math"
 	"time"
@@ -272,22 +271,6 @@ func (h *Held) decode(b []byte) error {
 		return Corrupt("held task")
 	}
 	return r.end("held task")
-}
-
-// waitingHeld appends held tasks to tasks; see WaitingTasks.
-func waitingHeld(v View, uid, from, before uint64, limit int, tasks []StoredTask) ([]StoredTask, error) {
-	var bad error
-	err := v.Scan(SpaceHeld, appendSeqKey(nil, uid, from), appendSeqKey(nil, uid, before), false, func(key, value []byte) bool {
-		t := StoredTask{Seq: LastSeq(key), State: StoredHeld, Loc: deferred}
-		if bad = t.Held.decode(value); bad == nil {
-			_, bad = t.readBody(v, uid)
-		}
-		// The error counts towards the partition's bytes, so whoever removes the task has to subtract it.
-		t.ErrorSize, t.Attempt = len(t.Held.LastError), t.Held.Attempt
-		tasks = append(tasks, t)
-		return bad == nil && len(tasks) < limit
-	})
-	return tasks, cmp.Or(err, bad)
 }
 
 // readBody fills in what only the body of a waiting task knows. The body is valid until the next read of v.

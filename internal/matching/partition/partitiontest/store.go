@@ -176,3 +176,12 @@ func (s *Store) Count(space shard.Space, uid uint64) (n int64) {
 	_ = s.Scan(space, binary.BigEndian.AppendUint64(nil, uid), rows.UIDEnd(uid), false, func(_, _ []byte) bool { n++; return true })
 	return n
 }
+
+// Select returns up to limit of the partition's stored tasks in some states.
+func (r *Runner) Select(sources rows.Sources, limit int) []rows.Found {
+	m, err := r.Queue.Store.Meta(r.ID)
+	check(err)
+	tasks, _, err := rows.Selection{Sources: sources, Before: m.NextSeq, Limit: limit}.Read(r.Queue.Store, &m)
+	check(err)
+	return tasks
+}

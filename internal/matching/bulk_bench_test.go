@@ -1,0 +1,62 @@
+package matching
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// The calls that change or list many tasks, on a real store in memory.
+func BenchmarkManyTasks(b *testing.B) {
+	const tasks = 20_000
+	purge := func(f *fixture) { f.purge("q") }
+	for _, c := range []struct {
+		name          string
+		delayed, dead bool
+		run           func(*fixture)
+	}{
+		{name: "purge ready", run: purge},
+		{name: "purge delayed", delayed: true, run: purge},
+		{name: "purge dead", dead: true, run: purge},
+		{name: "redrive", dead: true, run: func(f *fixture) {
+			resp, err := f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "q", All: true})
+			require.NoError(f, err)
+			require.EqualValues(f, tasks, resp.GetRedriven())
+		}},
+		{name: "list dead", dead: true, run: func(f *fixture) {
+			for req := (&v1.ListDeadTasksRequest{Namespace: "default", Queue: "q", PageSize: 500}); ; {
+				resp, err := f.ListDeadTasks(f.ctx, req)
+				require.NoError(f, err)
+				if req.PageToken = resp.GetNextPageToken(); req.PageToken == "" {
+					return
+				}
+			}
+		}},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			for b.Loop() {
+				b.StopTimer()
+				f := newFixture(b, newStore(b, ""), nil)
+				for range tasks / 1000 {
+					batch := make([]*v1.TaskSpec, 1000)
+					for i := range batch {
+						if batch[i] = spec(string(make([]byte, 256))); c.delayed {
+							batch[i].Delay = durationpb.New(time.Hour)
+						}
+					}
+					f.add("q", batch...)
+				}
+				if c.dead {
+					f.killReady(map[string]int{})
+				}
+				b.StartTimer()
+				c.run(f)
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*tasks), "ns/task")
+		})
+	}
+}

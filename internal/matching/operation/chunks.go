@@ -1,0 +1,88 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// A purge or a redrive changes tasks chunk by chunk, each in one write, while its caller waits.
+
+// findTasks finds the next chunk. m is the partition's meta row in the same view. It may run again.
+type findTasks func(v rows.View, m *rows.Meta) (chunk, error)
+
+type chunk struct {
+	tasks  []rows.StoredTask
+	before uint64   // the Before of the selection
+	next   uint64   // its next From, or 0 at the end
+	absent []string // IDs that were asked for and are not there
+	deadAt []int64  // of the tasks that were asked for by ID
+}
+
+// selected finds a page of a selection. Without a Before, it selects the tasks that have been added so far.
+func selected(s rows.Selection) findTasks {
+	return func(v rows.View, m *rows.Meta) (chunk, error) {
+		s := s
+		s.Before = cmp.Or(s.Before, m.NextSeq)
+		found, next, err := s.Read(v, m)
+		return chunk{tasks: rows.Stored(found), before: s.Before, next: next}, err
+	}
+}
+
+func (find findTasks) in(v *storage.View, p job.Partition) (chunk, error) {
+	m, err := queues.ViewMeta(v, p.ID())
+	if err != nil || m == nil {
+		return chunk{}, err
+	}
+	return find(v, m)
+}
+
+// change is a call that removes or redrives tasks of a partition.
+type change struct {
+	svc *Service
+	id  routing.Partition
+	// request returns the request for some tasks, and where the partition counts those that it has changed.
+	request func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int)
+	changed int64
+	// before keeps the call from taking tasks that are added while it runs. It is set by the first lookup.
+	before uint64
+}
+
+// once changes one chunk, if there is any.
+func (c *change) once(ctx context.Context, find findTasks) (found chunk, err error) {
+	changed := new(int)
+	err = c.svc.With(ctx, c.id, func(p job.Partition) (err error) {
+		found, err = job.Lookup(ctx, p, func(v *storage.View) (chunk, error) { return find.in(v, p) }, func(found chunk, look uint64) (r partition.AnyRequest) {
+			if len(found.tasks) > 0 {
+				r, changed = c.request(found.tasks, look)
+			}
+			return r
+		})
+		return err
+	})
+	if c.before = cmp.Or(c.before, found.before); err == nil {
+		c.changed += int64(*changed)
+	}
+	return found, err
+}
+
+// next selects the next chunk. Finding a task can cost a round trip to the master, so chunks start small and grow: a call
+// with a short deadline makes progress each time it is repeated.
+func (c *change) next(sources rows.Sources, from uint64) findTasks {
+	return selected(rows.Selection{Sources: sources, From: from, Before: c.before, Limit: int(min(job.FirstChunk+c.changed, job.MaxChunk))})
+}
+
+// failedAfter keeps an error from promising that nothing was done when earlier chunks have changed tasks.
+func failedAfter(tasks int64, err error) error {
+	if err == nil || tasks == 0 {
+		return err
+	}
+	return reason.Uncertain(err)
+}
